@@ -15,7 +15,7 @@ use std::process::Command;
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5800";
 /// The releases, as commits.
-const RELEASES: [&str; 2] = ["ddd843f", "853ce32"];
+const RELEASES: [&str; 3] = ["ddd843f", "853ce32", "15caa472"];
 
 /// Keys, rows and records fill the disks in turn, and are deleted.
 pub(super) fn full_disk(context: &Context, tally: &mut Tally) {

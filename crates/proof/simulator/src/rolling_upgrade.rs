@@ -24,11 +24,11 @@ use peer::{Hello, LocalMember, PROTOCOL_VERSION};
 use replica::{FIRST_FEATURE_LEVEL, LogEvent};
 use store::{Envelope, Kind};
 
-/// What the current build speaks: one more than is released, by which only a rule of simulated
-/// tallies was corrected.
+/// What the current build speaks: one more than is released. It also corrects a rule of simulated
+/// tallies.
 pub(crate) const LEVEL: u32 = CORRECTED_FROM;
 /// What old builds may speak.
-pub(crate) const OLD_LEVELS: [u32; 3] = [FIRST_FEATURE_LEVEL, FIRST_FEATURE_LEVEL, 3];
+pub(crate) const OLD_LEVELS: [u32; 3] = [FIRST_FEATURE_LEVEL, 4, 3];
 
 /// The cluster's id in handshakes.
 const CLUSTER: u64 = 0xc1;

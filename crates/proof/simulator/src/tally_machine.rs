@@ -15,7 +15,7 @@ use store::{
 pub(crate) const CODE: u8 = 200;
 
 /// From this feature level on, every amount counts in full.
-pub(crate) const CORRECTED_FROM: u32 = 4;
+pub(crate) const CORRECTED_FROM: u32 = 5;
 /// What an amount counted for at most before.
 pub(crate) const OLD_MOST: u32 = 100;
 
