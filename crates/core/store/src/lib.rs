@@ -16,6 +16,7 @@ mod decider;
 mod engine;
 mod envelope;
 mod failure;
+mod gaps;
 mod idempotent_receiver;
 mod key_layout;
 pub mod limits;
@@ -40,6 +41,7 @@ pub use engine::{
 };
 pub use envelope::{Caller, Envelope, FrameCommand, SessionId};
 pub use failure::{Stop, StoreFailure};
+pub use gaps::Gaps;
 pub use key_layout::{
     Bounds, LONG_VALUES, Layout, META, PREFIX_LENGTH, after_prefix, as_slices, has_long_value,
 };

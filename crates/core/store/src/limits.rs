@@ -46,4 +46,14 @@ impl Default for StoreLimits {
 /// A leader that decides requests goes on to log them once their decisions have so many bytes.
 pub(crate) const DECIDED_BYTES: usize = 16 << 20;
 
+/// One of so many deleted keys becomes a mark (`gaps`). To pass twice as many tombstones takes
+/// about as long as to begin a scan anew.
+pub(crate) const MARK_RATE: u64 = 32;
+/// Bytes of all marks, of all gaps, and of the keys of the last puts.
+pub(crate) const MARK_BYTES: usize = 4 << 20;
+pub(crate) const GAP_BYTES: usize = 4 << 20;
+pub(crate) const RECENT_PUT_BYTES: usize = 1 << 20;
+/// What each of them takes beside its keys.
+pub(crate) const GAP_ENTRY_BYTES: usize = 96;
+
 const _: () = core::assert!(HASH_INTERVAL.is_power_of_two());
