@@ -14,6 +14,9 @@ pub(crate) const LARGE_COMMANDS_LEVEL: u32 = 3;
 /// Bytes that an envelope adds to its command, without the caller's name.
 pub(crate) const ENVELOPE_BYTES: usize = 64;
 
+/// A request that leaders decide is not sent on once so many of them have ended while they had it.
+pub(crate) const ENDED_LEADERS_MAX: u8 = 2;
+
 /// Limits of one node core. The defaults are for production; simulation uses smaller ones to reach
 /// them.
 #[derive(Clone, Debug)]

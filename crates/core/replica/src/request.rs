@@ -123,6 +123,8 @@ pub enum RequestError {
     Behind,
     /// A snapshot replaced the entry of this write before this member applied it, so the reply is
     /// lost. The write took effect, unless its session has expired: then it may or may not have.
+    /// The same holds for a request that was not sent on, since two leaders ended while they had
+    /// it.
     OutcomeUnknown,
     /// The node is stopping. The outcome of a write is unknown.
     Stopping,

@@ -5,10 +5,14 @@
 //! list until this node has applied it or its deadline passes. If the leader changes, the write is
 //! sent to the next one. This is safe because the idempotent receiver (`store`) applies it once.
 //!
+//! A request that the leader decides before it is logged can be what ended that leader. So the next
+//! leader gets it with a mark, and no third one gets it after a second one has ended.
+//!
 //! Invariants: sequence numbers of a session grow by one; `unsent` is a subset of `waiting`; the
 //! number of writes and their bytes stay within their limits. Not here: answering callers
 //! (`applier`).
 
+use crate::limits::ENDED_LEADERS_MAX;
 use crate::{ReplicaLimits, RequestError, RequestId};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId, Term, WallTime};
@@ -33,6 +37,10 @@ struct Waiting {
     deadline: Monotonic,
     admitted: Monotonic,
     bytes: usize,
+    /// When it was first sent to the leadership that the list follows.
+    sent_at: Option<Monotonic>,
+    /// Leaders whose connection closed while they had it.
+    ended_leaders: u8,
 }
 
 /// A leader and its term.
@@ -70,6 +78,9 @@ pub(crate) struct RequestWaitingList {
     /// The leader that received everything that is not in `unsent`.
     sent_to: Option<Leadership>,
     retry: Option<Retry>,
+    /// The last leadership that was known, and whether its connection has closed since.
+    followed: Option<Leadership>,
+    has_lost_leader: bool,
 }
 
 /// When to send unanswered writes again to a remote leader: those with numbers below `below`.
@@ -104,6 +115,8 @@ impl RequestWaitingList {
             retry_after: limits.forward_retry,
             sent_to: None,
             retry: None,
+            followed: None,
+            has_lost_leader: false,
         }
     }
 
@@ -148,7 +161,9 @@ impl RequestWaitingList {
         self.bytes += bytes;
         self.deadlines.insert((deadline, sequence));
         self.unsent.insert(sequence);
-        let waiting = Waiting { request, caller, command, deadline, admitted, bytes };
+        let (sent_at, ended_leaders) = (None, 0);
+        let waiting =
+            Waiting { request, caller, command, deadline, admitted, bytes, sent_at, ended_leaders };
         self.waiting.insert(sequence, waiting);
         Ok(sequence)
     }
@@ -246,6 +261,50 @@ impl RequestWaitingList {
         }
     }
 
+    /// Notes whether the connection to the last known leader is closed. That counts for the writes
+    /// that wait now.
+    pub(crate) fn watch_leader(&mut self, is_absent: impl FnOnce(NodeId) -> bool) {
+        let is_absent = self.followed.is_some_and(|last| is_absent(last.leader));
+        self.has_lost_leader = (self.has_lost_leader || is_absent) && !self.waiting.is_empty();
+    }
+
+    /// Follows a leadership. If it is a new one, the last leader has ended if its connection has
+    /// closed, and has hung if it had a request for `hang` or longer. `mark` gives what is sent in
+    /// place of such a request, or `None` if it cannot be the cause. Returns those that are not
+    /// sent again.
+    pub(crate) fn follow(
+        &mut self,
+        to: Leadership,
+        now: Monotonic,
+        hang: Duration,
+        mark: impl Fn(&Proposal) -> Option<Proposal>,
+    ) -> Vec<Expired> {
+        if self.followed.replace(to) == Some(to) {
+            return Vec::new();
+        }
+        let has_ended = std::mem::take(&mut self.has_lost_leader);
+        let mut withheld = Vec::new();
+        for (&sequence, waiting) in &mut self.waiting {
+            let is_suspect = |sent_at: &Monotonic| has_ended || now.since(*sent_at) >= hang;
+            let suspect = waiting.sent_at.take().filter(is_suspect);
+            let Some(marked) = suspect.and_then(|_| mark(&waiting.command)) else { continue };
+            waiting.command = marked;
+            waiting.ended_leaders += u8::from(has_ended);
+            if waiting.ended_leaders >= ENDED_LEADERS_MAX {
+                withheld.push(Expired { sequence, request: waiting.request });
+            }
+        }
+        for Expired { sequence, .. } in &withheld {
+            self.remove(*sequence);
+        }
+        withheld
+    }
+
+    fn on_sent(&mut self, sequence: u64, now: Monotonic) {
+        let waiting = self.waiting.get_mut(&sequence).expect("the unsent wait");
+        waiting.sent_at.get_or_insert(now);
+    }
+
     /// The leader refused some writes: sends them again after a pause. Ignores the refusal if it is
     /// from an older term.
     pub(crate) fn on_refused(&mut self, term: Term, now: Monotonic) {
@@ -288,6 +347,7 @@ impl RequestWaitingList {
             batch.push(envelope);
             self.unsent.pop_first();
             self.taken.push(sequence);
+            self.on_sent(sequence, now);
         }
         if !batch.is_empty() {
             self.mark_sent(to, us, now);
@@ -417,6 +477,60 @@ mod tests {
         assert_eq!(sent(&mut list, FIRST, 2), []);
         list.remove(1);
         assert_eq!(sent(&mut list, SECOND, 3), [2], "the new leader may not have it");
+    }
+
+    const THIRD: Leadership = Leadership { leader: NodeId(4), term: Term(3) };
+    const HANG: Duration = Duration::from_nanos(100);
+
+    /// Follows a leadership. Returns the withheld writes, and those that were marked.
+    fn follow(list: &mut RequestWaitingList, to: Leadership, now: u64) -> (Vec<u64>, usize) {
+        let marked = std::cell::Cell::new(0);
+        let mark = |command: &Proposal| {
+            marked.set(marked.get() + 1);
+            Some(command.clone())
+        };
+        let withheld = list.follow(to, Monotonic(now), HANG, mark);
+        (withheld.iter().map(|one| one.sequence).collect(), marked.get())
+    }
+
+    #[test]
+    fn a_request_is_marked_after_one_ended_leader_and_withheld_after_two() {
+        let mut list = list();
+        follow(&mut list, FIRST, 0);
+        open(&mut list);
+        assert_eq!(sent(&mut list, FIRST, 1), [1]);
+        list.watch_leader(|leader| leader == FIRST.leader);
+        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        assert_eq!(follow(&mut list, SECOND, 2), (vec![], 1), "the first leader had only one");
+        assert_eq!(sent(&mut list, SECOND, 2), [1, 2]);
+        list.watch_leader(|_| true);
+        assert_eq!(follow(&mut list, THIRD, 3), (vec![1], 2));
+        assert_eq!(sent(&mut list, THIRD, 3), [2]);
+    }
+
+    #[test]
+    fn a_handover_marks_nothing_and_a_leader_that_hung_withholds_nothing() {
+        let mut list = list();
+        follow(&mut list, FIRST, 0);
+        open(&mut list);
+        assert_eq!(sent(&mut list, FIRST, 1), [1]);
+        list.watch_leader(|_| false);
+        assert_eq!(follow(&mut list, SECOND, 2), (vec![], 0));
+        for (to, next, now) in [(SECOND, THIRD, 200), (THIRD, FIRST, 400)] {
+            assert_eq!(sent(&mut list, to, now - 150), [1]);
+            assert_eq!(follow(&mut list, next, now), (vec![], 1));
+        }
+    }
+
+    #[test]
+    fn what_is_logged_as_it_came_follows_any_number_of_leaders() {
+        let mut list = list();
+        open(&mut list);
+        for to in [FIRST, SECOND, THIRD] {
+            assert!(list.follow(to, START, HANG, |_| None).is_empty());
+            assert_eq!(sent(&mut list, to, 1), [1]);
+            list.watch_leader(|_| true);
+        }
     }
 
     #[test]

@@ -84,6 +84,13 @@ pub trait MachineKind: Debug + Send + Sync {
         None
     }
 
+    /// A request for the decider, marked as one that a leader had when it ended or hung. The
+    /// request may be the cause, so the next leader is careful with it. `None` if nothing is
+    /// decided.
+    fn repetition(&self, _request: &Proposal) -> Option<Proposal> {
+        None
+    }
+
     /// Creates the part of this kind that runs only at a group's leader.
     fn leader_side(&self) -> Box<dyn LeaderSide> {
         Box::new(Idle)

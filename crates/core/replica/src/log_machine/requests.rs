@@ -6,6 +6,7 @@ use crate::config::FIRST_FEATURE_LEVEL;
 use crate::follower_reads::{Reader, WaitingRead};
 use crate::group_log::GroupLog;
 use crate::limits::{COMMAND_BYTES, ENVELOPE_BYTES, LARGE_COMMANDS_LEVEL, OLD_COMMAND_BYTES};
+use crate::request_waiting_list::{Expired, Leadership};
 use crate::{ApplierEvent, Ask, LogEffect, PeerMessage, Reply, Request, RequestError, RequestId};
 use clocks::{GroupId, Monotonic, WallTime};
 use mutants::{Bug, planted};
@@ -126,17 +127,7 @@ impl LogMachine {
         let log = self.log(group);
         let writes = log.waiting.expire(now);
         let reads = log.reads.expire(now);
-        let session = log.waiting.session();
-        for expired in &writes {
-            log.copy.heard.remove(&expired.sequence);
-        }
-        for expired in writes {
-            let forget = ApplierEvent::Forget { group, session, sequence: expired.sequence };
-            self.effects.push_back(LogEffect::Applier(forget));
-            if let Some(request) = expired.request.filter(|_| !planted(Bug::ExpiryUnanswered)) {
-                self.reply(request, Err(RequestError::TimedOut));
-            }
-        }
+        self.end_writes(group, writes, &RequestError::TimedOut);
         for read in reads {
             if let Some(index) = read.index {
                 let forget = ApplierEvent::ForgetRead { group, index, request: read.request };
@@ -148,11 +139,40 @@ impl LogMachine {
         }
     }
 
+    /// Answers writes that have left the waiting list without an outcome.
+    fn end_writes(&mut self, group: GroupId, writes: Vec<Expired>, error: &RequestError) {
+        let session = self.log(group).waiting.session();
+        for Expired { sequence, request } in writes {
+            self.log(group).copy.heard.remove(&sequence);
+            let forget = ApplierEvent::Forget { group, session, sequence };
+            self.effects.push_back(LogEffect::Applier(forget));
+            if let Some(request) = request.filter(|_| !planted(Bug::ExpiryUnanswered)) {
+                self.reply(request, Err(error.clone()));
+            }
+        }
+    }
+
+    /// The leadership that gets the writes. Ends those that no further leader may get.
+    fn follow_leader(&mut self, group: GroupId, now: Monotonic) -> Option<Leadership> {
+        let (level, hang) = (self.level_to_write(), self.config.election_timeout / 2);
+        let log = self.groups.get_mut(&group).expect("the group is one of ours");
+        log.waiting.watch_leader(|leader| self.absent.contains(&leader));
+        let to = log.leadership()?;
+        let mark = |request: &Proposal| {
+            let marked = log.kind.repetition(request)?;
+            Some(if marked.needs().feature_level <= level { marked } else { request.clone() })
+        };
+        let withheld = log.waiting.follow(to, now, hang, mark);
+        self.end_writes(group, withheld, &RequestError::OutcomeUnknown);
+        Some(to)
+    }
+
     pub(super) fn send_writes(&mut self, group: GroupId, now: Monotonic, wall: WallTime) {
         let us = self.config.node;
         let batch_bytes = self.config.window.append_bytes;
-        let log = self.log(group);
-        let Some(to) = log.leadership() else { return log.waiting.no_leader() };
+        let Some(to) = self.follow_leader(group, now) else {
+            return self.log(group).waiting.no_leader();
+        };
         loop {
             let commands = self.log(group).waiting.take_unsent(to, us, now, wall, batch_bytes);
             if commands.is_empty() {
