@@ -70,7 +70,7 @@ const ROWS: [Row; 38] = [
     },
     Row {
         name: "structures",
-        ours: &["clocks", "store"],
+        ours: &["clocks", "memory", "store"],
         external: &["bytes"],
         development: &["proptest"],
     },
@@ -229,7 +229,7 @@ const ROWS: [Row; 38] = [
     Row {
         name: "workflows",
         ours: &["clocks", "mutants", "store", "structures", "temporal_api"],
-        external: &["bytes", "jiff", "prost", "prost-types"],
+        external: &["bytes", "jiff", "prost", "prost-types", "serde_json"],
         development: &["proptest"],
     },
     Row {
@@ -245,6 +245,7 @@ const ROWS: [Row; 38] = [
             "etcd_api",
             "grpc",
             "keyspace",
+            "memory",
             "node",
             "replica",
             "store",
@@ -252,7 +253,17 @@ const ROWS: [Row; 38] = [
             "temporal_api",
             "workflows",
         ],
-        external: &["base64", "bytes", "prost", "prost-types", "ring", "tokio", "tonic", "tracing"],
+        external: &[
+            "base64",
+            "bytes",
+            "http-body",
+            "prost",
+            "prost-types",
+            "ring",
+            "tokio",
+            "tonic",
+            "tracing",
+        ],
         development: &["tempfile"],
     },
     Row {

@@ -10,9 +10,12 @@ const REQUEST: u8 = 110;
 const DECISION: u8 = 111;
 
 const TAKES_SPACE: u8 = 1;
+const IS_REPETITION: u8 = 2;
 
 /// From this feature level on, members have groups of this kind.
 const FEATURE_LEVEL: u32 = 3;
+/// From this one on, leaders know the mark of a repetition.
+const REPETITION_FEATURE_LEVEL: u32 = 5;
 
 /// What a client wants, for the leader to decide. It is never logged itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +25,10 @@ pub struct Request {
     /// Only the decider reads it. An empty one asks for the deletion of expired keys.
     pub body: Bytes,
 }
+
+/// A request that a leader had when it ended or hung, on its way to the next one.
+#[derive(Debug)]
+pub(crate) struct Repetition(pub(crate) Request);
 
 /// The new value of a record; `None` deletes it. The first byte of the name is its [`Space`].
 pub type Change = (Bytes, Option<Bytes>);
@@ -50,16 +57,20 @@ pub enum Outcome {
 
 impl Request {
     fn decode(mut input: Bytes) -> Result<Request, DecodeError> {
-        let takes_space = get_flags(&mut input, TAKES_SPACE)? != 0;
+        let takes_space = get_flags(&mut input, TAKES_SPACE | IS_REPETITION)? & TAKES_SPACE != 0;
         Ok(Request { takes_space, body: input })
+    }
+
+    fn encode_with(&self, flags: u8, out: &mut BytesMut) {
+        out.put_u8(REQUEST);
+        out.put_u8(flags | (u8::from(self.takes_space) * TAKES_SPACE));
+        out.put_slice(&self.body);
     }
 }
 
 impl Proposable for Request {
     fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(REQUEST);
-        out.put_u8(u8::from(self.takes_space) * TAKES_SPACE);
-        out.put_slice(&self.body);
+        self.encode_with(0, out);
     }
 
     fn weight(&self) -> usize {
@@ -70,6 +81,25 @@ impl Proposable for Request {
         let takes_space = self.takes_space;
         Needs { feature_level: FEATURE_LEVEL, takes_space, is_leaders: false }
     }
+}
+
+impl Proposable for Repetition {
+    fn encode(&self, out: &mut BytesMut) {
+        self.0.encode_with(IS_REPETITION, out);
+    }
+
+    fn weight(&self) -> usize {
+        self.0.weight()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { feature_level: REPETITION_FEATURE_LEVEL, ..self.0.needs() }
+    }
+}
+
+/// Whether an encoded command is a [`Repetition`].
+pub(crate) fn is_repetition(command: &[u8]) -> bool {
+    matches!(command, [REQUEST, flags, ..] if flags & IS_REPETITION != 0)
 }
 
 impl TypedCommand for Request {

@@ -1,7 +1,8 @@
 //! Draft: what a decision reads and changes. It sees the applied state, what was decided since, and
-//! its own changes.
+//! its own changes. All of these count in the thread's frame.
 
 use crate::command::Change;
+use crate::frame;
 use crate::pending::Pending;
 use crate::reader::Reader;
 use bytes::Bytes;
@@ -35,7 +36,10 @@ impl<'a> Draft<'a> {
     /// If the engine fails.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, EngineError> {
         match self.changes.get(name).or_else(|| self.pending.get(name)) {
-            Some(changed) => Ok(changed.clone()),
+            Some(changed) => {
+                frame::burn_record(changed.as_ref().map_or(0, Bytes::len))?;
+                Ok(changed.clone())
+            }
             None => self.reader.get(name),
         }
     }
@@ -46,22 +50,28 @@ impl<'a> Draft<'a> {
         from: &'s [u8],
         to: &'s [u8],
     ) -> impl Iterator<Item = Result<Pair, EngineError>> + 's {
-        let decided = self.pending.between(from, to);
+        let decided = self.pending.between(from, to).inspect(count);
         let base = overlaid(self.reader.scan(from, to), decided, Ordering::Less);
         let bounds = (Bound::Included(from), Bound::Excluded(to));
         let changes = (from < to).then(|| self.changes.range::<[u8], _>(bounds));
         let own = changes.into_iter().flatten().map(|(name, new)| (name.clone(), new.clone()));
-        overlaid(base, own, Ordering::Less)
+        overlaid(base, own.inspect(count), Ordering::Less)
     }
 
     pub fn put(&mut self, name: Bytes, value: Bytes) {
         self.bytes += name.len() + value.len();
-        self.changes.insert(name, Some(value));
+        self.change((name, Some(value)));
     }
 
     pub fn delete(&mut self, name: Bytes) {
         self.bytes += name.len();
-        self.changes.insert(name, None);
+        self.change((name, None));
+    }
+
+    fn change(&mut self, (name, value): Change) {
+        // If this ends the request, its next read fails.
+        let _ = frame::burn_record(0);
+        self.changes.insert(name, value);
     }
 
     /// About the bytes of all changes so far.
@@ -74,4 +84,9 @@ impl<'a> Draft<'a> {
     pub fn into_changes(self) -> Vec<Change> {
         self.changes.into_iter().collect()
     }
+}
+
+/// Counts a change that a scan meets. If that ends the request, its next read fails.
+fn count((name, value): &Change) {
+    let _ = frame::burn_record(value.as_ref().map_or(0, |value| name.len() + value.len()));
 }

@@ -6,6 +6,8 @@
 //! when these are corrected. It knows only what has to happen without a request: expired keys need
 //! one, and the elements of a deleted key are removed in the background.
 //!
+//! Each decision and each read runs in a [`frame`], which counts its work and its memory.
+//!
 //! This crate does not know consensus, the log, a clock, a specific engine or other state machines.
 #![forbid(unsafe_code)]
 
@@ -15,6 +17,7 @@ mod deadline_watch;
 mod decisions;
 mod draft;
 mod first_deadlines;
+pub mod frame;
 pub mod limits;
 mod pending;
 mod progress;

@@ -12,3 +12,25 @@ pub const EXPIRY_RETRY: Duration = Duration::from_secs(1);
 /// Deadlines that a member keeps in memory, and their bytes.
 pub(crate) const DEADLINES_KNOWN: usize = 1000;
 pub(crate) const DEADLINE_BYTES: usize = 1 << 20;
+
+/// Fuel of a decision, which all other writes wait for, and of a read. A unit is a byte that is
+/// read.
+pub const DECISION_FUEL: usize = 64 << 20;
+pub const READ_FUEL: usize = 256 << 20;
+/// What a record costs beside its bytes.
+pub const RECORD_FUEL: usize = 64;
+/// Memory of a decision and of a read.
+pub const DECISION_MEMORY_BYTES: usize = 384 << 20;
+pub const READ_MEMORY_BYTES: usize = 768 << 20;
+/// Processor time of a decision and of a read. Fuel ends most long requests before that.
+pub const DECISION_TIME: Duration = Duration::from_secs(2);
+pub const READ_TIME: Duration = Duration::from_secs(10);
+/// What a request may take at the next leader, if the last one ended or hung while it had it.
+pub const REPETITION_MEMORY_BYTES: usize = 64 << 20;
+pub const REPETITION_TIME: Duration = Duration::from_millis(250);
+/// A frame looks at time and memory after so many steps, and at a step that burns so much.
+pub(crate) const LOOK_STEPS: u32 = 32;
+pub(crate) const LOOK_FUEL: usize = 256 << 10;
+
+const _: () = assert!(4 * DECISION_BYTES <= REPETITION_MEMORY_BYTES);
+const _: () = assert!(2 * READ_FUEL <= READ_MEMORY_BYTES);

@@ -24,9 +24,9 @@ impl Pending {
     /// The changed records from one name up to another, which is not included.
     pub fn between<'a>(
         &'a self,
-        from: &'a [u8],
-        to: &'a [u8],
-    ) -> impl DoubleEndedIterator<Item = Change> + 'a {
+        from: &[u8],
+        to: &[u8],
+    ) -> impl DoubleEndedIterator<Item = Change> + use<'a> {
         let bounds = (Bound::Included(from), Bound::Excluded(to));
         let records = (from < to).then(|| self.records.range::<[u8], _>(bounds));
         records.into_iter().flatten().map(|(name, (_, value))| (name.clone(), value.clone()))

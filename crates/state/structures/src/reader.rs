@@ -1,5 +1,6 @@
-//! Reads the records of a group, on any thread.
+//! Reads the records of a group, on any thread. Each one counts in the thread's frame.
 
+use crate::frame;
 use crate::progress::Progress;
 use bytes::{Buf, Bytes};
 use clocks::{GroupId, LogIndex};
@@ -12,6 +13,8 @@ use store::{Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, 
 pub struct Reader {
     state: StateView,
     progress: Progress,
+    /// Whether a record burns fuel. If not, only its time and memory count.
+    burns: bool,
 }
 
 impl Reader {
@@ -30,7 +33,13 @@ impl Reader {
     pub fn of(state: &StateView) -> Result<Reader, StoreFailure> {
         let progress = Progress::decode(state.own_record().clone());
         let progress = progress.map_err(|_| state.corrupt("the progress of its decisions"))?;
-        Ok(Reader { state: state.clone(), progress })
+        Ok(Reader { state: state.clone(), progress, burns: true })
+    }
+
+    /// For a caller that lays changes over these records, and burns fuel for what comes of that.
+    #[must_use]
+    pub fn beneath_changes(&self) -> Reader {
+        Reader { burns: false, ..self.clone() }
     }
 
     #[must_use]
@@ -60,10 +69,13 @@ impl Reader {
     /// for names that are longer than any record's.
     ///
     /// # Errors
-    /// If the engine fails.
+    /// If the engine fails, or the frame ends the request.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let key = self.key(name);
-        if key.len() > KEY_BYTES_MAX { Ok(None) } else { self.state.snapshot().get(&key) }
+        let found =
+            if key.len() > KEY_BYTES_MAX { None } else { self.state.snapshot().get(&key)? };
+        self.count(found.as_ref().map_or(0, Bytes::len))?;
+        Ok(found)
     }
 
     /// The records from one name up to another, which is not included.
@@ -78,7 +90,7 @@ impl Reader {
         let (from, to) = (self.key(from), self.key(to));
         let Some((from, to)) = bounds(&from, &to) else { return Box::new(std::iter::empty()) };
         let pairs = self.state.snapshot().scan(from, to);
-        Box::new(pairs.map(|pair| pair.map(named)))
+        self.counted(pairs)
     }
 
     /// As `scan`, in descending order.
@@ -93,7 +105,23 @@ impl Reader {
         let (from, to) = (self.key(from), self.key(to));
         let Some((from, to)) = bounds(&from, &to) else { return Box::new(std::iter::empty()) };
         let pairs = self.state.snapshot().scan_back(from, to);
-        Box::new(pairs.map(|pair| pair.map(named)))
+        self.counted(pairs)
+    }
+
+    /// A scan that finds nothing counts too.
+    fn counted<'a>(&'a self, pairs: Pairs<'a>) -> Pairs<'a> {
+        if let Err(stopped) = self.count(0) {
+            return Box::new(std::iter::once(Err(stopped)));
+        }
+        Box::new(pairs.map(|pair| {
+            let (name, value) = named(pair?);
+            self.count(name.len() + value.len())?;
+            Ok((name, value))
+        }))
+    }
+
+    fn count(&self, bytes: usize) -> Result<(), EngineError> {
+        Ok(if self.burns { frame::burn_record(bytes) } else { frame::burn(0) }?)
     }
 
     fn key(&self, name: &[u8]) -> Bytes {
@@ -101,6 +129,7 @@ impl Reader {
     }
 }
 
+type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
 type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// The keys from one up to another, which is not included, as bounds that the engine takes. What

@@ -1,7 +1,7 @@
 //! The machine of a group of data structures. It writes the records that the leader has decided on.
 
 use crate::background_deletion::BackgroundDeletion;
-use crate::command::{Command, Decision, Outcome, Request};
+use crate::command::{Command, Decision, Outcome, Repetition, Request};
 use crate::deadline_watch::{DeadlineWatch, NextDeadline};
 use crate::first_deadlines::FirstDeadlines;
 use crate::limits::TIME_INTERVAL;
@@ -83,6 +83,12 @@ impl MachineKind for StructureKind {
 
     fn decider(&self) -> Option<Box<dyn Decider>> {
         Some((self.decider)())
+    }
+
+    fn repetition(&self, request: &Proposal) -> Option<Proposal> {
+        let marked = || request.of::<Repetition>().map(|repetition| &repetition.0);
+        let request = request.of::<Request>().or_else(marked)?;
+        Some(Repetition(request.clone()).into())
     }
 
     fn leader_side(&self) -> Box<dyn LeaderSide> {
