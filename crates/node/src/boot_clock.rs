@@ -17,7 +17,17 @@ pub fn monotonic_now() -> Monotonic {
 
 /// Monotonic time without injected faults.
 pub(crate) fn real_monotonic_now() -> Monotonic {
-    let now = clock_gettime(ClockId::Boottime);
+    read(ClockId::Boottime)
+}
+
+/// The processor time that the calling thread has taken. A busy machine does not make it longer.
+#[must_use]
+pub fn processor_time() -> Monotonic {
+    read(ClockId::ThreadCPUTime)
+}
+
+fn read(clock: ClockId) -> Monotonic {
+    let now = clock_gettime(clock);
     let seconds = u64::try_from(now.tv_sec).expect("the time since boot is not negative");
     let nanos = u64::try_from(now.tv_nsec).expect("nanoseconds are not negative");
     Monotonic(seconds * 1_000_000_000 + nanos)

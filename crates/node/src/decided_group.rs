@@ -1,18 +1,27 @@
 //! Decided Group: a group whose leader decides requests before they are logged (`structures`), as
 //! faces use it. It is founded with the first request of the cluster.
 
-use crate::NodeHandle;
+use crate::{NodeHandle, processor_time};
 use clocks::GroupId;
 use replica::RequestError;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::Refusal;
+use structures::frame::Budget;
 use structures::{Outcome, Request};
 
 /// How long the cluster may take for a request.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a group is asked again that this node is still opening.
 const OPENING_INTERVAL: Duration = Duration::from_millis(20);
+
+impl NodeHandle {
+    /// What one read of records may take. Its memory is a share of the pool of all clients.
+    #[must_use]
+    pub fn read_budget(&self) -> Budget {
+        Budget::of_read(Some(Arc::clone(self.memory())), Some(processor_time))
+    }
+}
 
 /// The group of one kind.
 #[derive(Debug)]

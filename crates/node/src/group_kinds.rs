@@ -1,7 +1,7 @@
 //! The kinds of groups that a node can host. A kind that is listed here runs, is in backups, and
 //! survives `restore` and `--force-new-cluster`.
 
-use crate::monotonic_now;
+use crate::{monotonic_now, processor_time};
 use clocks::GroupId;
 use cluster::FoundedGroup;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ pub(crate) fn founded() -> Vec<Kind> {
 }
 
 fn decider() -> Box<dyn Decider> {
-    commands::decider_with_clock(monotonic_now)
+    let clocks = commands::Clocks { monotonic: monotonic_now, processor: processor_time };
+    commands::decider_with_clocks(clocks)
 }
 
 /// The kind with this number.

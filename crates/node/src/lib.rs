@@ -66,7 +66,7 @@ pub use access::{Access, NoVerifier};
 pub use auto_compaction::{Retention, go_duration};
 pub use available::{KeyChanges, OtherMember, Release, Written};
 pub use backup_file::{BackupDescription, BackupFile, BackupWriter};
-pub use boot_clock::{monotonic_now, wall_now};
+pub use boot_clock::{monotonic_now, processor_time, wall_now};
 pub use call_meters::{CallMeters, CallTotals};
 pub use call_traces::CallTrace;
 pub use client_port::{ClientConnection, ClientPort, tune};

@@ -5,6 +5,7 @@ use crate::structure_group::Failed;
 use crate::waiting_pops::left;
 use bytes::Bytes;
 use commands::{Answer, Call, Command, Ending, declared_by, find, needs_one_order};
+use node::NodeHandle;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -60,10 +61,10 @@ impl Connection {
         self.node.opens_available().await?;
         let is_quick = |call: &Call| find(&call.arguments[0]).is_ok_and(Command::is_quick);
         let is_long = !calls.iter().all(is_quick);
-        let (node, calls) = (self.node.clone(), calls.to_vec());
-        let read = move |stop: &Arc<AtomicBool>| node.read_available(&calls, stop);
-        let read = self.shared.group.apart(is_long, read).await?;
-        read.map_err(|error| format!("ERR {error}"))?
+        let calls = calls.to_vec();
+        let read =
+            move |node: &NodeHandle, stop: &Arc<AtomicBool>| node.read_available(&calls, stop);
+        self.shared.group.answers(&self.node, is_long, read).await
     }
 
     /// Waits until so many other nodes have what this connection has written last in an available

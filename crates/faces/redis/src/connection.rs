@@ -9,11 +9,12 @@ use crate::front_end::Shared;
 use crate::limits::{
     LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_BYTES, PIPELINED_MAX,
     READ_AHEAD_DELAY, SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT,
+    UNSHARED_ANSWER_BYTES, UNSHARED_ANSWER_TIME,
 };
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::own_commands::unknown_command;
 use crate::sentinel::is_for_sentinel;
-use crate::structure_group::wall_ms;
+use crate::structure_group::{share_for, wall_ms};
 use crate::subscribing::is_for_subscribers;
 use crate::subscriptions::{Heard, Listener, Topic};
 use crate::tracking::{Together, Tracking};
@@ -30,6 +31,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 /// Why a connection ends.
@@ -48,7 +50,7 @@ pub(crate) struct Connection {
     pub(crate) stream: SecureStream,
     reader: RequestReader,
     pub(crate) out: BytesMut,
-    /// Of the node's memory, for a transaction's answers.
+    /// Of the node's memory, for large answers until they are sent.
     pub(crate) share: Option<Share>,
     /// While the client is subscribed to something.
     pub(crate) listener: Option<Listener>,
@@ -112,7 +114,7 @@ impl Connection {
         certified: Option<String>,
     ) -> Connection {
         let login = Login::new(&node, certified);
-        let reader = RequestReader::new(Arc::clone(&shared.budget));
+        let reader = RequestReader::new(shared.budget.clone());
         let session = Session::new(shared.next_client(), login);
         let (out, share, listener) = (BytesMut::new(), None, None);
         let entry = shared.clients.enter(session.id, [stream.peer(), stream.local()]);
@@ -260,7 +262,7 @@ impl Connection {
                 }
             };
             self.finish(&mut run).await?;
-            self.put_and_send(&answer).await?;
+            self.put_and_send(answer).await?;
             if self.session.is_leaving {
                 return Ok(());
             }
@@ -366,7 +368,9 @@ impl Connection {
         let begun = Instant::now();
         let mut ending = self.run(&run).await;
         // A client may be slow to take its answers.
-        let share = if run.only_reads { self.share_for(&mut ending) } else { None };
+        if run.only_reads {
+            self.share = share_for(&self.node, &mut ending);
+        }
         self.count(&run, begun.elapsed(), &ending);
         if let Ok(Ending::Done(answers)) = &mut ending {
             self.count_receivers(&run.calls, answers).await;
@@ -376,33 +380,15 @@ impl Connection {
             Ok(Ending::TooLarge) if run.calls.len() > 1 => {
                 for call in run.calls {
                     let alone = Run { calls: vec![call], names: Vec::new(), ..run };
-                    let ending = self.run(&alone).await;
+                    let mut ending = self.run(&alone).await;
+                    if run.only_reads {
+                        self.share = share_for(&self.node, &mut ending);
+                    }
                     self.put_ending(ending, 1).await?;
                 }
                 Ok(())
             }
-            ending => {
-                let put = self.put_ending(ending, run.calls.len()).await;
-                drop(share);
-                put
-            }
-        }
-    }
-
-    /// Large answers take a share of the node's memory until the client has them. Without one, the
-    /// client gets an error in their place.
-    pub(crate) fn share_for(&self, ending: &mut Result<Ending, String>) -> Option<Share> {
-        let Ok(Ending::Done(answers)) = ending else { return None };
-        let bytes = answers.iter().map(Answer::weight).sum::<usize>();
-        if bytes <= OUTPUT_BYTES {
-            return None;
-        }
-        match self.node.memory().reserve(bytes) {
-            Ok(share) => Some(share),
-            Err(why) => {
-                *ending = Err(format!("ERR no memory for the answer: {why}"));
-                None
-            }
+            ending => self.put_ending(ending, run.calls.len()).await,
         }
     }
 
@@ -504,10 +490,10 @@ impl Connection {
     ) -> Result<(), Ended> {
         let why = match ending {
             Ok(Ending::Done(answers)) => {
-                for answer in answers {
-                    self.put_and_send(&answer).await?;
-                }
-                return Ok(());
+                // They are one buffer then, which the share stands for.
+                self.out.reserve(answers.iter().map(Answer::weight).sum());
+                answers.into_iter().for_each(|answer| self.put(&answer));
+                return self.send_if_much().await;
             }
             Ok(Ending::Changed | Ending::TooLarge) => TOO_LARGE.to_owned(),
             Err(why) => why,
@@ -517,8 +503,13 @@ impl Connection {
     }
 
     /// Adds an answer, and sends what has gathered if that is much.
-    async fn put_and_send(&mut self, answer: &Answer) -> Result<(), Ended> {
-        self.put(answer);
+    async fn put_and_send(&mut self, answer: Answer) -> Result<(), Ended> {
+        self.put(&answer);
+        drop(answer);
+        self.send_if_much().await
+    }
+
+    async fn send_if_much(&mut self) -> Result<(), Ended> {
         if self.out.len() > OUTPUT_BYTES {
             self.flush().await?;
         }
@@ -538,12 +529,22 @@ impl Connection {
     /// Sends the answers. Many clients take none before they have sent all their requests, so those
     /// are read meanwhile.
     pub(crate) async fn flush(&mut self) -> Result<(), Ended> {
-        let patience =
-            STALLED_CLIENT + Duration::from_secs((self.out.len() / SLOWEST_CLIENT) as u64);
+        if self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none() {
+            self.share = self.node.memory().reserve(self.out.len()).ok();
+        }
+        // A write has happened, so its answer is sent without a share too, but not for long.
+        let is_unshared = self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none();
+        let slowest = Duration::from_secs((UNSHARED_ANSWER_BYTES / SLOWEST_CLIENT) as u64);
+        let patience = if is_unshared { UNSHARED_ANSWER_TIME } else { STALLED_CLIENT + slowest };
         let (mut from, mut to) = tokio::io::split(&mut self.stream);
-        let mut left = &self.out[..];
+        let (mut left, taken) = (&self.out[..], Notify::new());
         let mut sending = pin!(async {
-            to.write_all_buf(&mut left).await?;
+            while !left.is_empty() {
+                let (mut part, rest) = left.split_at(left.len().min(UNSHARED_ANSWER_BYTES));
+                to.write_all_buf(&mut part).await?;
+                left = rest;
+                taken.notify_one();
+            }
             to.flush().await
         });
         let mut give_up = Instant::now() + patience;
@@ -556,13 +557,14 @@ impl Connection {
             tokio::select! {
                 biased;
                 sent = &mut sending => break sent?,
-                read = read, if reads_ahead => {
-                    reads_ahead = read?;
-                    give_up = Instant::now() + patience;
-                }
+                () = taken.notified() => {}
+                read = read, if reads_ahead => reads_ahead = read?,
                 () = sleep_until(give_up) => {
                     return Err(Ended("the client takes no answers".to_owned()));
                 }
+            }
+            if !is_unshared {
+                give_up = Instant::now() + patience;
             }
         }
         self.out.clear();
@@ -576,7 +578,8 @@ impl Connection {
 
 /// What a client is told of a call that reads or changes too much.
 pub(crate) const TOO_LARGE: &str = "ERR too large for one command or transaction: it changes and \
-     answers at most 15 MiB, or only reads, at most 256 MiB, and its scripts run for 1 second";
+     answers at most 15 MiB, or only reads, at most 256 MiB, and it runs for 2 seconds, its \
+     scripts for 1";
 
 /// Why the connection of a subscriber ends that is too far behind.
 pub(crate) const TOO_SLOW: &str = "it takes too few messages";

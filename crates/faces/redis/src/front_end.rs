@@ -12,6 +12,7 @@ use crate::statistics::Statistics;
 use crate::structure_group::StructureGroup;
 use crate::subscriptions::Subscriptions;
 use crate::waiting_line::WaitingLine;
+use crate::wire::request_reader::RequestBudget;
 use node::{ClientConnection, ClientPort, Face, NodeHandle, Serving};
 use std::io;
 use std::sync::Arc;
@@ -29,9 +30,8 @@ pub struct RedisFace {
 /// What the connections of a node have in common.
 pub(crate) struct Shared {
     pub(crate) group: StructureGroup,
-    /// Memory for requests, in units.
-    pub(crate) budget: Arc<Semaphore>,
-    /// The same for open transactions, which may stay so for long.
+    pub(crate) budget: RequestBudget,
+    /// Memory in units for open transactions, which may stay so for long.
     pub(crate) transactions: Arc<Semaphore>,
     pub(crate) calls: CallStatistics,
     /// Clients that wait for keys.
@@ -68,7 +68,7 @@ impl Default for RedisFace {
 
 impl RedisFace {
     pub(crate) fn new(sentinel: Option<Names>) -> RedisFace {
-        let budget = Arc::new(Semaphore::new(budget_units()));
+        let budget = RequestBudget::new(budget_units());
         let names = commands::all().iter().map(|command| command.name);
         let names: Vec<_> = names.chain(OWN.iter().map(|own| own.name)).collect();
         let calls = match sentinel {

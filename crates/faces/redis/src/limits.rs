@@ -38,6 +38,13 @@ pub(crate) const BUDGET_UNIT_BYTES: usize = 1 << 20;
 /// … and together they are at most so much. Further large requests wait.
 pub(crate) const REQUEST_BUDGET_BYTES: usize = 512 << 20;
 
+/// Requests with a small share have these units of their own, so large ones cannot hold them up.
+pub(crate) const SMALL_BUDGET_UNITS: usize = 64;
+/// While other requests wait for memory, one that holds some must go on arriving. In this time …
+pub(crate) const ARRIVAL_CHECK: Duration = Duration::from_secs(3);
+/// … at least so much has to come.
+pub(crate) const ARRIVAL_BYTES: usize = 64 << 10;
+
 /// The budget of this machine.
 pub(crate) fn budget_units() -> usize {
     memory::buffer_bytes(2 * REQUEST_BYTES_MAX, REQUEST_BUDGET_BYTES) / BUDGET_UNIT_BYTES
@@ -54,10 +61,14 @@ pub(crate) const READ_AHEAD_UNITS: usize = 64;
 pub(crate) const READ_AHEAD_DELAY: Duration = Duration::from_millis(20);
 /// Answers go to the client whenever they have this size.
 pub(crate) const OUTPUT_BYTES: usize = 256 << 10;
+/// Larger answers need a share of the node's memory. If there is none for that of a write, the
+/// client has so long to take it.
+pub(crate) const UNSHARED_ANSWER_BYTES: usize = 1 << 20;
+pub(crate) const UNSHARED_ANSWER_TIME: Duration = Duration::from_secs(2);
 /// An answer with more room than this gives it back.
 pub(crate) const OUTPUT_KEPT_BYTES: usize = 64 << 10;
 
-/// How long a client may take for a whole request, and to take an answer …
+/// How long a client may take for a whole request, and for each part of an answer …
 pub(crate) const STALLED_CLIENT: Duration = Duration::from_secs(60);
 /// … with more time for large ones, at this many bytes a second.
 pub(crate) const SLOWEST_CLIENT: usize = 256 << 10;

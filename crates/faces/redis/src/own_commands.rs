@@ -191,7 +191,7 @@ impl Connection {
         let mut ending = self.run_queued(&queued, &watched).await;
         // Others have changed something, which their clients must hear.
         if queued.calls.iter().all(Call::only_reads) {
-            self.share = self.share_for(&mut ending);
+            self.share = structure_group::share_for(&self.node, &mut ending);
         }
         let answers = match ending {
             Ok(Ending::Done(mut answers)) => {

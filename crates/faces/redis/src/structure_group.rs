@@ -1,10 +1,13 @@
 //! Structure Group: sends programs to the group that holds the keys, and reads from it.
 
 use crate::group_clock::GroupClock;
-use crate::limits::{INFORMED_WITHIN, LONG_READS, WATCHED_AT_ONCE};
+use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, WATCHED_AT_ONCE};
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::{Access, Call, Command, Ending, Keyspace, Program, Surroundings, Watched, find};
+use commands::{
+    Access, Answer, BROKEN, Call, Command, Ending, Keyspace, Program, Surroundings, Watched, find,
+};
+use memory::{Share, Shortage};
 use node::{DecidedGroup, NodeHandle};
 use replica::RequestError;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -12,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 use store::{Proposable, StoreFailure};
+use structures::frame::Stopped;
 use structures::{Reader, Request};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -37,14 +41,45 @@ impl Drop for StopOnDrop {
 /// A text for the client.
 pub(crate) type Failed = String;
 
+/// What came of calls that only read.
+type Read = Result<Result<Ending, Failed>, StoreFailure>;
+
 fn failed(error: &RequestError) -> Failed {
     match error {
         RequestError::NoSpace => format!("OOM {error}"),
         RequestError::TimedOut => {
             "ERR too few members answer in time; a write may still take effect".to_owned()
         }
+        RequestError::OutcomeUnknown => {
+            "ERR the write may have taken effect: its reply was lost, or leaders ended while they \
+             had it"
+                .to_owned()
+        }
         error => format!("ERR {error}"),
     }
+}
+
+fn stopped(why: Stopped) -> Failed {
+    match why {
+        Stopped::Panicked => BROKEN.to_owned(),
+        Stopped::Memory(shortage) => no_memory(shortage),
+        why => format!("ERR the read was stopped: {why}"),
+    }
+}
+
+fn no_memory(why: Shortage) -> Failed {
+    format!("ERR no memory for the answer: {why}")
+}
+
+/// Large answers take a share of the node's memory until the client has them. Without one, the
+/// client gets an error in their place.
+pub(crate) fn share_for(node: &NodeHandle, ending: &mut Result<Ending, Failed>) -> Option<Share> {
+    let Ok(Ending::Done(answers)) = ending else { return None };
+    let bytes = answers.iter().map(Answer::weight).sum::<usize>();
+    if bytes <= OUTPUT_BYTES {
+        return None;
+    }
+    node.memory().reserve(bytes).map_err(|why| *ending = Err(no_memory(why))).ok()
 }
 
 impl Default for StructureGroup {
@@ -109,16 +144,16 @@ impl StructureGroup {
             return self.run(node, false, program).await;
         }
         let is_long = !is_here || is_any(|command| !command.is_quick());
-        let (node, calls, clock) = (node.clone(), calls.to_vec(), Arc::clone(&self.clock));
-        let read = move |stop: &Arc<AtomicBool>| {
+        let (calls, clock) = (calls.to_vec(), Arc::clone(&self.clock));
+        let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
             let reader = Reader::open(node.engine(), group)?;
-            let since_applied_ms = clock.since_applied_ms(&node, group, &reader);
+            let since_applied_ms = clock.since_applied_ms(node, group, &reader);
             let (wall_ms, seed) = (wall_ms(), RandomState::new().build_hasher().finish());
             let stop = Some(stop);
             let beside = Surroundings { since_applied_ms, wall_ms, seed, is_transaction, stop };
-            commands::read(&reader, &calls, &beside)
+            commands::read(&reader, &calls, &beside).map(Ok)
         };
-        self.apart(is_long, read).await?.map_err(|error| format!("ERR {error}"))
+        self.answers(node, is_long, read).await
     }
 
     /// What each database holds, and the last entry that this node has applied. Without a majority,
@@ -133,18 +168,16 @@ impl StructureGroup {
             (Ok(Err(why)), None) => return Err(why),
             (Err(_), None) => return Err("ERR this node knows no keys yet".to_owned()),
         };
-        let (node, engine) = (node.clone(), Arc::clone(node.engine()));
-        let is_long = !engine.holds(group);
-        let read = move |_: &Arc<AtomicBool>| {
-            let reader = Reader::open(&engine, group)?;
+        let is_long = !node.engine().holds(group);
+        let read = move |node: &NodeHandle| {
+            let reader = Reader::open(node.engine(), group)?;
             let mut found = commands::keyspaces(&reader)?;
             for (index, count) in node.available_keys()? {
                 found[usize::from(index)] = Keyspace { keys: count.keys, expiring: count.expiring };
             }
             Ok((found, reader.applied()))
         };
-        let found: Result<_, StoreFailure> = self.apart(is_long, read).await?;
-        found.map_err(|error| format!("ERR {error}"))
+        self.framed(node, is_long, read).await
     }
 
     /// The states of keys for WATCH.
@@ -155,18 +188,56 @@ impl StructureGroup {
         keys: &[Bytes],
     ) -> Result<Vec<Watched>, Failed> {
         let group = self.caught_up(node).await?;
-        let (engine, keys) = (Arc::clone(node.engine()), keys.to_vec());
-        let is_long = !engine.holds(group) || keys.len() > WATCHED_AT_ONCE;
-        let read = move |_: &Arc<AtomicBool>| {
-            let reader = Reader::open(&engine, group)?;
-            commands::stamps(&reader, database, &keys)
+        let keys = keys.to_vec();
+        let is_long = !node.engine().holds(group) || keys.len() > WATCHED_AT_ONCE;
+        let read = move |node: &NodeHandle| {
+            commands::stamps(&Reader::open(node.engine(), group)?, database, &keys)
         };
-        self.apart(is_long, read).await?.map_err(|error| format!("ERR {error}"))
+        self.framed(node, is_long, read).await
+    }
+
+    /// Runs calls that only read in a frame. Their answers keep a share of the node's memory while
+    /// they wait for the client's thread.
+    pub(crate) async fn answers(
+        &self,
+        node: &NodeHandle,
+        is_long: bool,
+        read: impl FnOnce(&NodeHandle, &Arc<AtomicBool>) -> Read + Send + 'static,
+    ) -> Result<Ending, Failed> {
+        let node = node.clone();
+        let framed = move |stop: &Arc<AtomicBool>| {
+            let ran = node.read_budget().until(Arc::clone(stop)).run(|| read(&node, stop));
+            let mut ending = match ran {
+                Ok(read) => read.unwrap_or_else(|error| Err(format!("ERR {error}"))),
+                Err(Stopped::Fuel | Stopped::Time | Stopped::Memory(Shortage::Own(_))) => {
+                    Ok(Ending::TooLarge)
+                }
+                Err(why) => Err(stopped(why)),
+            };
+            let share = is_long.then(|| share_for(&node, &mut ending));
+            (ending, share)
+        };
+        self.apart(is_long, framed).await?.0
+    }
+
+    /// Runs a read with a small result in a frame.
+    async fn framed<T: Send + 'static>(
+        &self,
+        node: &NodeHandle,
+        is_long: bool,
+        read: impl FnOnce(&NodeHandle) -> Result<T, StoreFailure> + Send + 'static,
+    ) -> Result<T, Failed> {
+        let node = node.clone();
+        let framed = move |stop: &Arc<AtomicBool>| {
+            node.read_budget().until(Arc::clone(stop)).run(|| read(&node))
+        };
+        let read = self.apart(is_long, framed).await?.map_err(stopped)?;
+        read.map_err(|error| format!("ERR {error}"))
     }
 
     /// Reads at once, or on another thread if it takes long, so that the other clients of this one
     /// need not wait. Some threads are left for password checks.
-    pub(crate) async fn apart<T: Send + 'static>(
+    async fn apart<T: Send + 'static>(
         &self,
         is_long: bool,
         read: impl FnOnce(&Arc<AtomicBool>) -> T + Send + 'static,

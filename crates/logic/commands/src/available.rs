@@ -7,9 +7,8 @@ use crate::answer::Answer;
 use crate::available_records::AvailableRecords;
 use crate::available_writes::{Cause, Effect};
 use crate::command_table::{Access, Command, Merging, find};
-use crate::decider::{BROKEN, call_in, guarded, run_all};
+use crate::decider::{BROKEN, call_in, read_all};
 use crate::failure::{Failure, Result};
-use crate::limits::{READ_BYTES_MAX, READ_TOGETHER_BYTES};
 use crate::program::{Call, Ending};
 use crate::records::Records;
 use crate::state::State;
@@ -21,9 +20,7 @@ use merging::limits::REMOVED_AT_ONCE;
 use merging::{Kind, Merger, Reader, Removal};
 use store::StoreFailure;
 use structures::Pending;
-
-/// Bytes that a program with changes may read, while others wait for it.
-const READ_ALONE_BYTES: usize = 64 << 20;
+use structures::frame::{Budget, Clock, Stopped};
 
 const TOO_LARGE: &str = "ERR this reads too much between writes of an available database";
 
@@ -67,10 +64,9 @@ pub fn read_available(
     beside: &Surroundings<'_>,
 ) -> std::result::Result<Ending, StoreFailure> {
     let (known, pending) = (AvailableRecords::new(reader.keys()), Pending::default());
-    let records = Records::new(&known, &pending, READ_BYTES_MAX, beside.stop);
+    let records = Records::new(&known, &pending);
     let state = State::new(records, (reader.time_ms, beside.wall_ms), 0);
-    let mut state = state.beside(beside);
-    run_all(&mut state, calls, READ_TOGETHER_BYTES)
+    read_all(&mut state.beside(beside), calls, beside)
 }
 
 /// Calls of one client that run together, on the thread that changes the keys of this member.
@@ -79,8 +75,8 @@ pub struct AvailableProgram {
     answers: Vec<Answer>,
     /// What is left to do for the next answer. Others run between its steps.
     open: Option<Open>,
-    /// Bytes that may still be read.
-    readable: usize,
+    /// What the remaining calls may take together.
+    budget: Budget,
     /// The last change.
     last: Option<Dot>,
     /// Whether deletions leave marks.
@@ -99,15 +95,20 @@ struct Open {
 impl AvailableProgram {
     #[must_use]
     pub fn new(calls: Vec<Call>) -> AvailableProgram {
-        let readable = READ_ALONE_BYTES;
         AvailableProgram {
             calls,
             answers: Vec::new(),
             open: None,
-            readable,
+            budget: Budget::of_write(None),
             last: None,
             marks: false,
         }
+    }
+
+    /// With a limit of processor time.
+    #[must_use]
+    pub fn with_clock(self, clock: Clock) -> AvailableProgram {
+        AvailableProgram { budget: Budget::of_write(Some(clock)), ..self }
     }
 
     /// The same for a quorum view, whose deletions compete with values.
@@ -161,7 +162,7 @@ impl AvailableProgram {
                 self.answers.push(open.answer);
             }
             let Some(call) = self.calls.get(self.answers.len()) else { break };
-            match decide(merger, call, now, &mut self.readable) {
+            match decide(merger, call, now, &mut self.budget) {
                 Ok(mut open) => {
                     if self.marks {
                         let removals = open.effect.removals.into_iter();
@@ -181,17 +182,18 @@ impl AvailableProgram {
 
 /// Runs a call as a strong database does, and finds out what it changes. If it is refused, it
 /// changes nothing.
-fn decide(merger: &mut Merger, call: &Call, date: WallTime, readable: &mut usize) -> Result<Open> {
+fn decide(merger: &mut Merger, call: &Call, date: WallTime, budget: &mut Budget) -> Result<Open> {
     let command = find(&call.arguments[0]).map_err(Failure::Refused)?;
     check_available(command, &call.arguments, call.index()).map_err(Failure::Refused)?;
     let time_ms = merger.time_ms();
     let (known, pending) = (AvailableRecords::new(merger.keys()), Pending::default());
-    let records = Records::new(&known, &pending, *readable, None);
+    let records = Records::new(&known, &pending);
     let mut state = State::new(records, (time_ms, date.0), 0);
     state.is_available = true;
-    let answer = guarded(|| call_in(&mut state, call));
-    *readable = state.records.readable();
-    let answer = answer.unwrap_or_else(|| Err(Failure::Refused(BROKEN.to_owned())))?;
+    let answer = match budget.run(|| call_in(&mut state, call)) {
+        Err(Stopped::Panicked) => Err(Failure::Refused(BROKEN.to_owned())),
+        ran => ran?,
+    }?;
     let cause = Cause { command, database: call.index(), time_ms, added: state.added };
     let effect = match command.only_reads(&call.arguments) {
         true => Effect::default(),

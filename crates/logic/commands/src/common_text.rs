@@ -3,10 +3,11 @@
 use crate::answer::Answer;
 use crate::arguments::{Arguments, integer};
 use crate::failure::{Result, refuse};
-use crate::limits::COMPARED_CELLS_MAX;
+use crate::limits::{CELLS_PER_BYTE, COMPARED_CELLS_MAX};
 use crate::state::State;
 use crate::value::Value;
 use bytes::Bytes;
+use structures::frame;
 
 #[derive(Default)]
 struct Options {
@@ -105,9 +106,12 @@ pub(crate) fn longest_common(state: &mut State<'_>, call: &[Bytes]) -> Result<An
         Some(_) => refuse("ERR The specified keys must contain string values"),
     };
     let (one, other) = (text(&call[1])?, text(&call[2])?);
-    if (one.len() + 1).saturating_mul(other.len() + 1) > COMPARED_CELLS_MAX {
+    let cells = (one.len() + 1).saturating_mul(other.len() + 1);
+    if cells > COMPARED_CELLS_MAX {
         return refuse("ERR Insufficient memory, the strings are too long for LCS");
     }
+    frame::burn(cells / CELLS_PER_BYTE)?;
+    frame::reserve(cells * size_of::<u32>())?;
     let lengths = Lengths::of(&one, &other);
     let length = Answer::Integer(lengths.at(one.len(), other.len()).into());
     if options.only_length {

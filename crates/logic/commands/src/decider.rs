@@ -9,8 +9,7 @@ use crate::events::{self, Notices};
 use crate::expiry;
 use crate::failure::{Failure, Result};
 use crate::limits::{
-    DATABASES, DECIDED_BYTES_MAX, READ_BYTES_MAX, READ_TOGETHER_BYTES, SWAPS_FEATURE_LEVEL,
-    TELLING_BYTES, TRANSACTION_BYTES,
+    DATABASES, READ_TOGETHER_BYTES, SWAPS_FEATURE_LEVEL, TELLING_BYTES, TRANSACTION_BYTES,
 };
 use crate::program::{Call, Ending, Program, Watched};
 use crate::records::Records;
@@ -23,8 +22,9 @@ use crate::value::{DatabaseRecord, SETTINGS, TRACKED, key_name};
 use bytes::Bytes;
 use clocks::Monotonic;
 use mutants::{Bug, planted};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use store::{Decider, StateView, StoreFailure};
+use structures::frame::{self, Budget, Stopped};
 use structures::limits::DECISION_BYTES;
 use structures::{Change, Command, Decisions, Pending, Reader, Space};
 
@@ -36,11 +36,20 @@ pub fn decider() -> Box<dyn Decider> {
     Box::new(Sequencer::default())
 }
 
-/// As [`decider`], with a clock that ends scripts which run for long.
+/// The host's clocks, which end programs that run for long.
+#[derive(Clone, Copy, Debug)]
+pub struct Clocks {
+    /// For scripts.
+    pub monotonic: Clock,
+    /// For the frame of each program.
+    pub processor: frame::Clock,
+}
+
+/// As [`decider`], with limits of time.
 #[must_use]
-pub fn decider_with_clock(clock: Clock) -> Box<dyn Decider> {
-    let mut sequencer = Sequencer::default();
-    sequencer.scripts.clock = Some(clock);
+pub fn decider_with_clocks(clocks: Clocks) -> Box<dyn Decider> {
+    let mut sequencer = Sequencer { processor: Some(clocks.processor), ..Sequencer::default() };
+    sequencer.scripts.clock = Some(clocks.monotonic);
     Box::new(sequencer)
 }
 
@@ -51,6 +60,7 @@ struct Sequencer {
     /// `None` before the first decision.
     round: Option<Round>,
     scripts: ScriptRunner,
+    processor: Option<frame::Clock>,
 }
 
 struct Round {
@@ -116,55 +126,52 @@ impl Decider for Sequencer {
         let reader = Reader::of(state)?;
         let mut round = self.catch_up(&reader, now)?;
         let time_ms = round.time_ms(now);
-        let body = match Command::decode(request) {
+        let body = match Command::decode(request.clone()) {
             Ok(Command::Request(request)) => request.body,
             // It comes from a member of another version.
             Ok(Command::Decision(_)) | Err(_) => Bytes::from_static(&[0]),
         };
+        // Expired keys go a few at a time, and must go however slow the machine is.
+        let mut budget = Budget::of_decision(&request, self.processor.filter(|_| !body.is_empty()));
         let is_for_expired = body.is_empty();
         let program = Program::decode(body);
         let wall_ms = program.as_ref().map_or(0, |program| program.wall_ms);
         let nothing = Pending::default();
         let is_unread = planted(Bug::PendingUnread);
         let pending = if is_unread { &nothing } else { self.decisions.pending() };
-        let records = Records::new(&reader, pending, DECIDED_BYTES_MAX, None);
+        let beneath = reader.beneath_changes();
+        let records = Records::new(&beneath, pending);
         let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
         state.notices = round.notices;
         state.changed = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
         self.scripts.begin_program();
         std::mem::swap(&mut state.scripts, &mut self.scripts);
-        let calls = program.as_ref().map_or(0, |program| program.calls.len());
-        let ran = guarded(|| {
-            let ending = match program {
+        let mut expired_ms = round.expired_ms;
+        let ran = budget.run(|| {
+            let ending = match &program {
                 _ if is_for_expired => {
-                    round.expired_ms = expiry::delete_expired(&mut state, round.expired_ms)?;
+                    expired_ms = expiry::delete_expired(&mut state, expired_ms)?;
                     Ending::Done(Vec::new())
                 }
-                Ok(program) => run(&mut state, &program, &round.deletions)?,
+                Ok(program) => run(&mut state, program, &round.deletions)?,
                 Err(error) => {
                     Ending::Done(vec![Answer::Error(format!("ERR the request: {error}"))])
                 }
             };
-            // What has happened is told, however much the program has read.
-            state.records.grant(TELLING_BYTES);
-            // It is refused only if a name is too long, and those of keys are not.
-            match changed_keys::tell(&mut state) {
-                Err(Failure::Broken(failure)) => Err(failure),
-                _ => Ok(ending),
-            }
+            tell_of_changes(&mut state).map(|()| ending)
         });
         let scripts = std::mem::take(&mut state.scripts);
+        self.scripts.clock = scripts.clock;
         let (ending, changes) = match ran {
-            Some(ending) => {
-                self.scripts = scripts;
+            Ok(ending) => {
+                (self.scripts, round.expired_ms) = (scripts, expired_ms);
                 let ending = ending?;
                 let keeps = !matches!(ending, Ending::TooLarge);
                 (ending, if keeps { state.records.into_changes() } else { Vec::new() })
             }
-            None => {
-                // The interpreter may have been left anywhere.
-                self.scripts.clock = scripts.clock;
-                (Ending::Done(vec![Answer::Error(BROKEN.to_owned()); calls]), Vec::new())
+            // The interpreter is dropped, since it may have been left anywhere.
+            Err(why) => {
+                (stopped(why, program.map_or(0, |program| program.calls.len())), Vec::new())
             }
         };
         if let Some((_, new)) = changes.iter().find(|(name, _)| **name == *SETTINGS) {
@@ -182,10 +189,39 @@ impl Decider for Sequencer {
 /// What a client is told whose program has met a mistake of ours.
 pub const BROKEN: &str = "ERR internal error: the command has changed nothing. Please report it";
 
-/// Runs a program. `None` if it has panicked: one client's request must not end the leader, since
-/// the next one would get the same request.
-pub(crate) fn guarded<T>(run: impl FnOnce() -> T) -> Option<T> {
-    catch_unwind(AssertUnwindSafe(run)).ok()
+/// The ending of a program that its frame has stopped.
+pub(crate) fn stopped(why: Stopped, calls: usize) -> Ending {
+    let text = match why {
+        // Its calls may fit one by one.
+        Stopped::Fuel | Stopped::Time | Stopped::Memory(_) | Stopped::Left => {
+            return Ending::TooLarge;
+        }
+        Stopped::Repeated => format!("ERR nothing was changed: {why}"),
+        Stopped::Panicked => BROKEN.to_owned(),
+    };
+    Ending::Done(vec![Answer::Error(text); calls])
+}
+
+/// What has happened is told, however much the program has read.
+fn tell_of_changes(state: &mut State<'_>) -> Checked<()> {
+    frame::grant(TELLING_BYTES);
+    match changed_keys::tell(state) {
+        Err(Failure::Broken(failure)) => Err(failure),
+        // It is refused only if a name is too long, and those of keys are not.
+        _ => Ok(()),
+    }
+}
+
+/// Runs calls that only read, in the caller's frame or in one of their own.
+pub(crate) fn read_all(
+    state: &mut State<'_>,
+    calls: &[Call],
+    beside: &Surroundings<'_>,
+) -> Checked<Ending> {
+    let most = if beside.is_transaction { TRANSACTION_BYTES } else { READ_TOGETHER_BYTES };
+    let has_left = beside.stop.map_or_else(Arc::default, Arc::clone);
+    let ran = Budget::of_read(None, None).until(has_left).run(|| run_all(state, calls, most));
+    ran.unwrap_or_else(|why| Ok(stopped(why, calls.len())))
 }
 
 fn run(state: &mut State<'_>, program: &Program, deletions: &Deletions) -> Checked<Ending> {
@@ -206,7 +242,7 @@ fn has_changed(state: &mut State<'_>, watched: &Watched, deletions: &Deletions) 
 }
 
 /// Runs calls until their answers and changes take too much memory.
-pub(crate) fn run_all(state: &mut State<'_>, calls: &[Call], bytes_max: usize) -> Checked<Ending> {
+fn run_all(state: &mut State<'_>, calls: &[Call], bytes_max: usize) -> Checked<Ending> {
     let (mut answers, mut answered) = (Vec::with_capacity(calls.len()), 0);
     for call in calls {
         let done = call_in(state, call);
@@ -260,10 +296,9 @@ fn stamp_of(state: &mut State<'_>, database: u8, key: &[u8]) -> Checked<u64> {
 /// If a call may change something, see [`Call::only_reads`].
 pub fn read(reader: &Reader, calls: &[Call], beside: &Surroundings<'_>) -> Checked<Ending> {
     assert!(calls.iter().all(Call::only_reads), "others run at the leader");
-    let pending = Pending::default();
-    let mut state = reading(reader, &pending, beside);
-    let most = if beside.is_transaction { TRANSACTION_BYTES } else { READ_TOGETHER_BYTES };
-    let ending = run_all(&mut state, calls, most)?;
+    let (reader, pending) = (reader.beneath_changes(), Pending::default());
+    let mut state = reading(&reader, &pending, beside);
+    let ending = read_all(&mut state, calls, beside)?;
     assert!(state.records.into_changes().is_empty(), "a command that only reads changes nothing");
     Ok(ending)
 }
@@ -280,10 +315,13 @@ pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
             _ => 0,
         });
     }
-    let pending = Pending::default();
-    let mut state = reading(reader, &pending, &Surroundings::default());
-    let selected = state.select(look.index());
-    match selected.and_then(|()| stream_reads::new_entries(&state, &look.arguments)) {
+    let (reader, pending) = (reader.beneath_changes(), Pending::default());
+    let mut state = reading(&reader, &pending, &Surroundings::default());
+    let counted = Budget::of_read(None, None).run(|| {
+        state.select(look.index())?;
+        stream_reads::new_entries(&state, &look.arguments)
+    });
+    match counted.unwrap_or(Err(Failure::TooLarge)) {
         Ok(found) => Ok(found),
         // Their next try tells them why.
         Err(Failure::Refused(_) | Failure::TooLarge) => Ok(usize::MAX),
@@ -293,7 +331,7 @@ pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
 
 fn reading<'a>(reader: &'a Reader, pending: &'a Pending, beside: &Surroundings<'a>) -> State<'a> {
     let progress = reader.progress();
-    let records = Records::new(reader, pending, READ_BYTES_MAX, beside.stop);
+    let records = Records::new(reader, pending);
     State::new(records, (progress.time_ms, beside.wall_ms), progress.number).beside(beside)
 }
 
@@ -320,28 +358,17 @@ pub fn keyspaces(reader: &Reader) -> Checked<Vec<Keyspace>> {
     (0..DATABASES).map(of).collect()
 }
 
-/// The states of keys for WATCH, to compare them in a later program.
+/// The states of keys for WATCH, to compare them in a later program. The caller's frame limits it.
 ///
 /// # Errors
 /// The node must stop.
 pub fn stamps(reader: &Reader, database: u8, keys: &[Bytes]) -> Checked<Vec<Watched>> {
-    let pending = Pending::default();
-    let mut state = reading(reader, &pending, &Surroundings::default());
+    let (reader, pending) = (reader.beneath_changes(), Pending::default());
+    let mut state = reading(&reader, &pending, &Surroundings::default());
     let seen = reader.progress().number;
     let watched = keys.iter().map(|key| {
         let stamp = stamp_of(&mut state, database, key)?;
         Ok(Watched { database, key: key.clone(), stamp, seen })
     });
     watched.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_panic_ends_only_its_own_program() {
-        assert_eq!(guarded::<()>(|| panic!("a mistake")), None);
-        assert_eq!(guarded(|| Ending::Changed), Some(Ending::Changed));
-    }
 }

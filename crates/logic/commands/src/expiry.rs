@@ -13,6 +13,7 @@ use crate::state::{State, deadline_name};
 use bytes::Bytes;
 use store::StoreFailure;
 use store::codec::{get_u32, get_u64};
+use structures::frame;
 
 /// How a client names a moment: as a duration or as a date, in a unit of so many milliseconds.
 #[derive(Clone, Copy)]
@@ -221,7 +222,7 @@ pub(crate) fn delete_expired(
     from_ms: u64,
 ) -> std::result::Result<u64, StoreFailure> {
     let deleted = delete_due(state, from_ms).and_then(|from_ms| {
-        state.records.grant(TELLING_BYTES);
+        frame::grant(TELLING_BYTES);
         events::tell_all(state, "", &[])?;
         Ok(from_ms)
     });

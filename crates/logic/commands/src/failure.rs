@@ -1,6 +1,7 @@
 //! Why a command has no result.
 
 use store::{EngineError, StoreFailure};
+use structures::frame::Stopped;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
@@ -28,6 +29,13 @@ pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T> {
 impl From<StoreFailure> for Failure {
     fn from(failure: StoreFailure) -> Failure {
         Failure::Broken(failure)
+    }
+}
+
+/// The frame knows the reason.
+impl From<Stopped> for Failure {
+    fn from(_: Stopped) -> Failure {
+        Failure::TooLarge
     }
 }
 

@@ -37,6 +37,7 @@ mod geography;
 mod glob;
 mod hash_deadlines;
 mod hashes;
+mod heads;
 mod hyperloglog;
 mod key_places;
 mod keys;
@@ -75,7 +76,9 @@ pub use answer::Answer;
 pub use available::{AvailableProgram, check_available, needs_one_order, read_available};
 pub use available_events::messages_of;
 pub use command_table::{Access, Command, Merging, TRACK, all, find};
-pub use decider::{BROKEN, Keyspace, decider, decider_with_clock, found, keyspaces, read, stamps};
+pub use decider::{
+    BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, read, stamps,
+};
 pub use declarations::{Declared, declared_by};
 pub use events::Notices;
 pub use glob::{fits, fits_within};

@@ -1,4 +1,4 @@
-//! All limits of this crate.
+//! All limits of this crate. Those of a whole program are its frame's (`structures::limits`).
 
 use std::time::Duration;
 
@@ -13,14 +13,17 @@ pub const NAME_BYTES_MAX: usize = 60_000;
 pub const AVAILABLE_VALUE_BYTES_MAX: usize = 2 << 20;
 /// Longest string. A changed string is logged whole.
 pub const STRING_BYTES_MAX: usize = 12 << 20;
-/// Bytes of the records that a program may read at the leader, where all others wait for it …
-pub(crate) const DECIDED_BYTES_MAX: usize = 64 << 20;
-/// … and that commands which only read may read together on any member.
-pub(crate) const READ_BYTES_MAX: usize = 256 << 20;
 /// To compare names with a pattern takes as long as to read a byte for so many steps.
 pub(crate) const STEPS_PER_BYTE: usize = 4;
+/// Pairs of bytes that LCS compares in that time.
+pub(crate) const CELLS_PER_BYTE: usize = 4;
+/// Bytes that are copied out of the interpreter in that time, and the fuel of a value beside them.
+pub(crate) const COPIED_PER_BYTE: usize = 4;
+pub(crate) const COPIED_VALUE_FUEL: usize = 8;
+/// A table counts as a string of so many bytes.
+pub(crate) const COPIED_TABLE_BYTES: usize = 512;
 /// Bytes that reading a record costs beside its own.
-pub(crate) const RECORD_BYTES: usize = 64;
+pub(crate) const RECORD_BYTES: usize = structures::limits::RECORD_FUEL;
 /// What reading a small record costs with its name, about.
 pub(crate) const SMALL_RECORD_BYTES: usize = 128;
 /// To look for a single record takes as long as to read so many in their order.

@@ -1,21 +1,19 @@
 //! Records: what a program reads and changes. It sees the applied state, what was decided since,
-//! and its own changes. What it may read is limited, so that it cannot keep others waiting for
-//! long.
+//! and its own changes. Each record that it reads burns fuel of its frame.
 
 use crate::failure::{Failure, Result};
 use crate::glob::fits_within;
+use crate::heads::Heads;
 use crate::limits::{
     MOVED_BYTES_MAX, NAME_BYTES_MAX, RECORD_BYTES, SMALL_RECORD_BYTES, STEPS_PER_BYTE,
 };
 use bytes::Bytes;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering as Memory};
 use store::{EngineError, Pair, StoreFailure, overlaid};
-use structures::{Change, Pending, Reader};
+use structures::{Change, Pending, Reader, frame};
 
 /// Bytes that a record's name has beside a key or member, at most.
 const PREFIX_BYTES: usize = 64;
@@ -35,7 +33,7 @@ pub(crate) fn movable(found: impl Iterator<Item = Result<Pair>>) -> Result<Optio
     Ok(Some(kept))
 }
 
-/// Where a program finds the records that nothing has changed yet.
+/// Where a program finds the records that nothing has changed yet. It burns no fuel.
 pub(crate) trait Source {
     /// See [`Reader::get`]; the same holds for the other functions.
     fn get(&self, name: &[u8]) -> std::result::Result<Option<Bytes>, EngineError>;
@@ -76,65 +74,32 @@ pub(crate) struct Records<'a> {
     /// What the current call has replaced in `changes`, in order.
     undo: Vec<(Bytes, Option<Option<Bytes>>)>,
     changed_bytes: usize,
-    /// Bytes that may still be read.
-    readable: Cell<usize>,
-    /// Once it is set, nothing more is read: the client has left.
-    pub(crate) stop: Option<&'a Arc<AtomicBool>>,
+    /// Where the last scan in each direction found its first record.
+    heads: RefCell<Heads>,
 }
 
 impl<'a> Records<'a> {
-    pub(crate) fn new(
-        reader: &'a dyn Source,
-        pending: &'a Pending,
-        readable: usize,
-        stop: Option<&'a Arc<AtomicBool>>,
-    ) -> Records<'a> {
-        Records {
-            reader,
-            pending,
-            changes: BTreeMap::new(),
-            undo: Vec::new(),
-            changed_bytes: 0,
-            readable: Cell::new(readable),
-            stop,
-        }
-    }
-
-    /// At least so many bytes may be read from now on.
-    pub(crate) fn grant(&self, bytes: usize) {
-        self.readable.set(self.readable.get().max(bytes));
+    pub(crate) fn new(reader: &'a dyn Source, pending: &'a Pending) -> Records<'a> {
+        let (changes, undo, heads) = (BTreeMap::new(), Vec::new(), RefCell::default());
+        Records { reader, pending, changes, undo, changed_bytes: 0, heads }
     }
 
     /// Whether so many bytes may still be read.
     pub(crate) fn may_read(&self, bytes: usize) -> bool {
-        self.readable.get() >= bytes
-    }
-
-    /// Bytes that may still be read.
-    pub(crate) fn readable(&self) -> usize {
-        self.readable.get()
+        frame::fuel_left() >= bytes
     }
 
     /// About how many more records may be read.
     pub(crate) fn readable_records(&self) -> u64 {
-        (self.readable.get() / SMALL_RECORD_BYTES) as u64
-    }
-
-    fn spend(&self, bytes: usize) -> Result<()> {
-        if self.stop.is_some_and(|stop| stop.load(Memory::Relaxed)) {
-            return Err(Failure::TooLarge);
-        }
-        let left = self.readable.get().checked_sub(RECORD_BYTES + bytes);
-        self.readable.set(left.ok_or(Failure::TooLarge)?);
-        Ok(())
+        (frame::fuel_left() / SMALL_RECORD_BYTES) as u64
     }
 
     /// Whether a name fits a pattern. The work counts like reading.
     pub(crate) fn fits(&self, pattern: &[u8], name: &[u8]) -> Result<bool> {
-        let granted = self.readable.get().saturating_mul(STEPS_PER_BYTE);
+        let granted = frame::fuel_left().saturating_mul(STEPS_PER_BYTE);
         let mut steps = granted;
         let is_so = fits_within(pattern, name, &mut steps).ok_or(Failure::TooLarge)?;
-        self.readable.set(self.readable.get() - (granted - steps) / STEPS_PER_BYTE);
+        frame::burn((granted - steps) / STEPS_PER_BYTE)?;
         Ok(is_so)
     }
 
@@ -148,7 +113,7 @@ impl<'a> Records<'a> {
             Some(changed) => changed.clone(),
             None => self.reader.get(name)?,
         };
-        self.spend(found.as_ref().map_or(0, Bytes::len))?;
+        frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
         Ok(found)
     }
 
@@ -158,10 +123,12 @@ impl<'a> Records<'a> {
         from: &'s [u8],
         to: &'s [u8],
     ) -> impl Iterator<Item = Result<Pair>> + 's {
-        let decided = self.pending.between(from, to);
-        let base = overlaid(self.reader.scan(from, to), decided, Ordering::Less);
-        let found = overlaid(base, self.own_between(from, to), Ordering::Less);
-        found.map(|pair| self.read(pair))
+        let first = self.heads.borrow().first(from);
+        let begin = first.as_deref().unwrap_or(from);
+        let decided = self.pending.between(begin, to).inspect(pass);
+        let base = overlaid(self.reader.scan(begin, to), decided, Ordering::Less);
+        let found = overlaid(base, self.own_between(begin, to), Ordering::Less);
+        self.counted(found, move |heads, name| heads.found_first(from, name))
     }
 
     /// As `scan`, in descending order.
@@ -170,26 +137,40 @@ impl<'a> Records<'a> {
         from: &'s [u8],
         to: &'s [u8],
     ) -> impl Iterator<Item = Result<Pair>> + 's {
-        let decided = self.pending.between(from, to).rev();
-        let base = overlaid(self.reader.scan_back(from, to), decided, Ordering::Greater);
-        let found = overlaid(base, self.own_between(from, to).rev(), Ordering::Greater);
-        found.map(|pair| self.read(pair))
+        let last = self.heads.borrow().behind_last(to);
+        let end = last.as_deref().unwrap_or(to);
+        let decided = self.pending.between(from, end).rev().inspect(pass);
+        let base = overlaid(self.reader.scan_back(from, end), decided, Ordering::Greater);
+        let found = overlaid(base, self.own_between(from, end).rev(), Ordering::Greater);
+        self.counted(found, move |heads, name| heads.found_last(name, to))
     }
 
-    fn read(&self, pair: std::result::Result<Pair, EngineError>) -> Result<Pair> {
-        let pair = pair?;
-        self.spend(pair.0.len() + pair.1.len())?;
-        Ok(pair)
+    /// Burns fuel for each record, and notes the first one if deleted ones may lie before it.
+    fn counted<'s>(
+        &'s self,
+        found: impl Iterator<Item = std::result::Result<Pair, EngineError>> + 's,
+        note: impl FnOnce(&mut Heads, &Bytes) + 's,
+    ) -> impl Iterator<Item = Result<Pair>> + 's {
+        let mut note = (!self.changes.is_empty()).then_some(note);
+        found.map(move |pair| {
+            let (name, value) = pair?;
+            frame::burn_record(name.len() + value.len())?;
+            if let Some(note) = note.take() {
+                note(&mut self.heads.borrow_mut(), &name);
+            }
+            Ok((name, value))
+        })
     }
 
     fn own_between<'s>(
         &'s self,
-        from: &'s [u8],
-        to: &'s [u8],
-    ) -> impl DoubleEndedIterator<Item = Change> + 's {
+        from: &[u8],
+        to: &[u8],
+    ) -> impl DoubleEndedIterator<Item = Change> + use<'s> {
         let bounds = (Bound::Included(from), Bound::Excluded(to));
         let changes = (from < to).then(|| self.changes.range::<[u8], _>(bounds));
-        changes.into_iter().flatten().map(|(name, value)| (name.clone(), value.clone()))
+        let changes = changes.into_iter().flatten();
+        changes.map(|(name, value)| (name.clone(), value.clone())).inspect(pass)
     }
 
     pub(crate) fn put(&mut self, name: Bytes, value: Bytes) {
@@ -202,6 +183,11 @@ impl<'a> Records<'a> {
 
     fn change(&mut self, name: Bytes, value: Option<Bytes>) {
         self.changed_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
+        if value.is_some() {
+            self.heads.get_mut().on_put(&name);
+        }
+        // If this ends the program, its next read fails.
+        let _ = frame::burn(0);
         let replaced = self.changes.insert(name.clone(), value);
         self.undo.push((name, replaced));
     }
@@ -222,6 +208,7 @@ impl<'a> Records<'a> {
     /// Takes back what this call has changed since then.
     pub(crate) fn take_back(&mut self, step: usize) {
         for (name, replaced) in self.undo.drain(step..).rev() {
+            self.heads.get_mut().on_put(&name);
             match replaced {
                 Some(value) => self.changes.insert(name, value),
                 None => self.changes.remove(&name),
@@ -237,4 +224,9 @@ impl<'a> Records<'a> {
     pub(crate) fn into_changes(self) -> Vec<Change> {
         self.changes.into_iter().collect()
     }
+}
+
+/// A scan passes a change, which takes time even if it hides a record.
+fn pass(_: &Change) {
+    let _ = frame::burn(0);
 }

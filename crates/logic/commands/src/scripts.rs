@@ -155,7 +155,7 @@ fn budget(state: &mut State<'_>) -> Result<Budget> {
     if !is_first && allowance.is_used_up() {
         return Err(Failure::TooLarge);
     }
-    Ok(Budget::new((allowance, is_first), state.records.stop.cloned(), chance))
+    Ok(Budget::new((allowance, is_first), chance))
 }
 
 /// A script, or a function of a library.

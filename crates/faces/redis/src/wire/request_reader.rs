@@ -1,12 +1,14 @@
 //! Reads requests: a list of arguments with their lengths, or a line that was typed by hand.
 //!
 //! A request that has not arrived whole keeps the arguments that have. Large ones take a share of
-//! the node's memory for requests as they arrive.
+//! the node's memory for requests as they arrive. While others wait for memory, a request that
+//! stops arriving loses its share, and its connection ends.
 
 use crate::limits::{
-    ARGUMENT_BYTES, ARGUMENTS_MAX, BUDGET_UNIT_BYTES, FREE_BYTES, LINE_BYTES_MAX, READ_AHEAD_UNITS,
-    READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT, SMALL_SHARE_BYTES, STALLED_CLIENT,
-    STRANGER_ARGUMENTS_MAX, STRANGER_BYTES_MAX, budget_units,
+    ARGUMENT_BYTES, ARGUMENTS_MAX, ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES, FREE_BYTES,
+    LINE_BYTES_MAX, READ_AHEAD_UNITS, READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT,
+    SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
+    STRANGER_BYTES_MAX, budget_units,
 };
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
@@ -41,6 +43,20 @@ fn malformed<T>(why: impl Into<String>) -> Result<T, ReadError> {
     Err(ReadError::Malformed(format!("ERR Protocol error: {}", why.into())))
 }
 
+/// The node's memory for requests, in units. Clones share it.
+#[derive(Clone)]
+pub(crate) struct RequestBudget {
+    small: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+}
+
+impl RequestBudget {
+    pub(crate) fn new(large_units: usize) -> RequestBudget {
+        let part = |units| Arc::new(Semaphore::new(units));
+        RequestBudget { small: part(SMALL_BUDGET_UNITS), large: part(large_units) }
+    }
+}
+
 /// A request that has begun.
 #[derive(Default)]
 struct Partial {
@@ -52,12 +68,14 @@ struct Partial {
     next: Option<usize>,
     /// By then it must have arrived.
     deadline: Option<Instant>,
+    /// While it has a share: when its arrival is looked at next, and its bytes at the last look.
+    check: Option<(Instant, usize)>,
 }
 
 pub(crate) struct RequestReader {
     received: BytesMut,
     partial: Option<Partial>,
-    budget: Arc<Semaphore>,
+    budget: RequestBudget,
     memory: Option<OwnedSemaphorePermit>,
     /// What comes behind `received`, with its share of the memory.
     ahead: VecDeque<(BytesMut, OwnedSemaphorePermit)>,
@@ -66,7 +84,7 @@ pub(crate) struct RequestReader {
 }
 
 impl RequestReader {
-    pub(crate) fn new(budget: Arc<Semaphore>) -> RequestReader {
+    pub(crate) fn new(budget: RequestBudget) -> RequestReader {
         let (received, partial, memory) = (BytesMut::new(), None, None);
         let ahead = VecDeque::new();
         RequestReader { received, partial, budget, memory, ahead, is_stranger: false }
@@ -88,13 +106,17 @@ impl RequestReader {
                 continue;
             }
             self.received.reserve(self.awaited().clamp(READ_BYTES, PART_BYTES));
+            let check = self.check_arrival()?;
             let deadline = self.deadline();
             let read = stream.read_buf(&mut self.received);
             let read = match deadline {
-                Some(deadline) => match timeout_at(deadline, read).await {
-                    Ok(read) => read?,
-                    Err(_) => return malformed(TOO_SLOW),
-                },
+                Some(deadline) => {
+                    match timeout_at(check.unwrap_or(deadline).min(deadline), read).await {
+                        Ok(read) => read?,
+                        Err(_) if Instant::now() < deadline => continue,
+                        Err(_) => return malformed(TOO_SLOW),
+                    }
+                }
                 None => read.await?,
             };
             if read == 0 {
@@ -110,11 +132,13 @@ impl RequestReader {
         stream: &mut (impl AsyncRead + Unpin),
     ) -> io::Result<bool> {
         if self.ahead.back().is_none_or(|(bytes, _)| bytes.len() == bytes.capacity()) {
-            let is_scarce = self.budget.available_permits() <= budget_units() / 2;
+            let is_scarce = self.budget.large.available_permits() <= budget_units() / 2;
             if self.is_stranger || is_scarce || self.ahead.len() >= READ_AHEAD_UNITS {
                 return Ok(false);
             }
-            let Ok(share) = Arc::clone(&self.budget).try_acquire_owned() else { return Ok(false) };
+            let Ok(share) = Arc::clone(&self.budget.large).try_acquire_owned() else {
+                return Ok(false);
+            };
             self.ahead.push_back((BytesMut::with_capacity(BUDGET_UNIT_BYTES), share));
         }
         let (bytes, _) = self.ahead.back_mut().expect("there is one with room");
@@ -127,24 +151,44 @@ impl RequestReader {
         Some(*partial.deadline.get_or_insert_with(|| Instant::now() + patience()))
     }
 
+    /// Ends a request that holds memory and has stopped arriving, while others wait for memory.
+    /// Returns when to look again.
+    fn check_arrival(&mut self) -> Result<Option<Instant>, ReadError> {
+        let (Some(partial), Some(memory)) = (&mut self.partial, &self.memory) else {
+            return Ok(None);
+        };
+        let (now, arrived) = (Instant::now(), partial.bytes + self.received.len());
+        match partial.check {
+            Some((at, _)) if now < at => {}
+            // Requests that wait take all units that become free.
+            Some((_, before))
+                if arrived < before + ARRIVAL_BYTES
+                    && memory.semaphore().available_permits() == 0 =>
+            {
+                return malformed("the request stopped arriving while others waited");
+            }
+            _ => partial.check = Some((now + ARRIVAL_CHECK, arrived)),
+        }
+        Ok(partial.check.map(|(at, _)| at))
+    }
+
     /// Bytes that the next argument still lacks.
     fn awaited(&self) -> usize {
         let next = self.partial.as_ref().and_then(|partial| partial.next);
         next.map_or(0, |next| (next + 2).saturating_sub(self.received.len()))
     }
 
-    /// Waits for a share of the memory if the request is large. It gives a smaller one back first,
-    /// so that requests do not wait for each other.
+    /// Waits for a share of the memory if much of the request has arrived. It gives a smaller one
+    /// back first, so that requests do not wait for each other.
     async fn take_memory(&mut self) -> Result<(), ReadError> {
-        let announced = self.partial.as_ref().map_or(0, |partial| {
-            partial.bytes + partial.next.unwrap_or(0).max(self.received.len())
-        });
-        let wanted = if announced <= FREE_BYTES {
-            0
-        } else if announced <= SMALL_SHARE_BYTES {
-            SMALL_SHARE_BYTES
+        let arrived =
+            self.partial.as_ref().map_or(0, |partial| partial.bytes + self.received.len());
+        let (wanted, part) = if arrived <= FREE_BYTES {
+            return Ok(());
+        } else if arrived + self.awaited() <= SMALL_SHARE_BYTES {
+            (SMALL_SHARE_BYTES, Arc::clone(&self.budget.small))
         } else {
-            REQUEST_BYTES_MAX
+            (REQUEST_BYTES_MAX, Arc::clone(&self.budget.large))
         };
         let units = wanted / BUDGET_UNIT_BYTES;
         if units <= self.memory.as_ref().map_or(0, OwnedSemaphorePermit::num_permits) {
@@ -153,8 +197,10 @@ impl RequestReader {
         self.memory = None;
         let deadline = self.deadline().expect("a large request has begun");
         let units = u32::try_from(units).expect("a request has a limit");
-        let memory = Arc::clone(&self.budget).acquire_many_owned(units);
-        match timeout_at(deadline, memory).await {
+        if let Some(partial) = &mut self.partial {
+            partial.check = None;
+        }
+        match timeout_at(deadline, part.acquire_many_owned(units)).await {
             Ok(memory) => self.memory = Some(memory.expect("it is never closed")),
             Err(_) => return malformed("too many large requests arrive"),
         }
@@ -300,9 +346,10 @@ fn number(text: &[u8]) -> Option<i64> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use tokio::io::AsyncWriteExt;
 
     fn reader() -> RequestReader {
-        RequestReader::new(Arc::new(Semaphore::new(1 << 20)))
+        RequestReader::new(RequestBudget::new(1 << 20))
     }
 
     fn read(reader: &mut RequestReader, bytes: &[u8]) -> Vec<Vec<Bytes>> {
@@ -350,18 +397,39 @@ mod tests {
     /// Requests that wait for each other's memory would all end with their patience.
     #[tokio::test]
     async fn large_requests_take_turns() {
-        let budget = Arc::new(Semaphore::new(REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES + 1));
+        let budget = RequestBudget::new(REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES + 1);
         let value = vec![b'x'; 3 << 20];
         let sent = [&b"*2\r\n$3\r\nGET\r\n$3145728\r\n"[..], &value, b"\r\n"].concat();
-        let read = |budget: Arc<Semaphore>, sent: Vec<u8>| async move {
+        let read = |budget: RequestBudget, sent: Vec<u8>| async move {
             let request = RequestReader::new(budget).next(&mut &sent[..]).await;
             request.expect("it is right").expect("it has arrived").arguments[1].len()
         };
-        let three = [(); 3].map(|()| tokio::spawn(read(Arc::clone(&budget), sent.clone())));
+        let three = [(); 3].map(|()| tokio::spawn(read(budget.clone(), sent.clone())));
         for length in three {
             assert_eq!(length.await.expect("no panic"), 3 << 20);
         }
-        assert_eq!(budget.available_permits(), REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES + 1);
+        assert_eq!(budget.large.available_permits(), REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES + 1);
+    }
+
+    #[tokio::test]
+    async fn requests_that_are_announced_or_stop_arriving_hold_up_no_others() {
+        let budget = RequestBudget::new(REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES);
+        let head = b"*2\r\n$3\r\nGET\r\n$3145728\r\n";
+        let begin = async |arrived: usize| {
+            let (mut client, mut stream) = tokio::io::duplex(4 << 20);
+            let sent = [&head[..], &vec![b'x'; arrived]].concat();
+            client.write_all(&sent).await.expect("there is room");
+            let mut reader = RequestReader::new(budget.clone());
+            (client, tokio::spawn(async move { reader.next(&mut stream).await.is_ok() }))
+        };
+        let (_announcing, announced) = begin(0).await;
+        let (_stalling, stalled) = begin(2 << 20).await;
+        while budget.large.available_permits() > 0 {
+            tokio::task::yield_now().await;
+        }
+        let (_sending, whole) = begin((3 << 20) + 2).await;
+        assert!(whole.await.expect("no panic") && !stalled.await.expect("no panic"));
+        assert!(!announced.is_finished(), "it holds nothing");
     }
 
     proptest! {

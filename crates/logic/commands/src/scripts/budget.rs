@@ -1,10 +1,14 @@
 //! Budget: what a script may still do. Its interpreter asks now and then.
 
-use crate::limits::{SCRIPT_INSTRUCTIONS, SCRIPT_STEP, SCRIPT_TIME};
+use crate::limits::{
+    COPIED_PER_BYTE, COPIED_TABLE_BYTES, COPIED_VALUE_FUEL, SCRIPT_INSTRUCTIONS, SCRIPT_STEP,
+    SCRIPT_TIME,
+};
 use clocks::Monotonic;
-use mlua::{Error, HookTriggers, Lua, Table, Variadic, VmState};
+use mlua::{Error, HookTriggers, Lua, Table, Value, Variadic, VmState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use structures::frame;
 
 /// The time, as the host has it. Simulations have one that stands still.
 pub type Clock = fn() -> Monotonic;
@@ -33,7 +37,6 @@ pub(crate) struct Budget {
     allowance: Allowance,
     /// No other script of the program has run before.
     is_first: bool,
-    stop: Option<Arc<AtomicBool>>,
     /// For `math.random`.
     chance: u64,
     pub(crate) ended: Option<Ended>,
@@ -52,12 +55,8 @@ pub(crate) enum Ended {
 }
 
 impl Budget {
-    pub(crate) fn new(
-        (allowance, is_first): (Allowance, bool),
-        stop: Option<Arc<AtomicBool>>,
-        chance: u64,
-    ) -> Budget {
-        Budget { allowance, is_first, stop, chance, ended: None }
+    pub(crate) fn new((allowance, is_first): (Allowance, bool), chance: u64) -> Budget {
+        Budget { allowance, is_first, chance, ended: None }
     }
 
     /// Has the interpreter spend from the budget as it runs.
@@ -75,8 +74,7 @@ impl Budget {
             let left = budget.allowance.instructions.load(Ordering::Relaxed);
             let left = left.saturating_sub(instructions);
             budget.allowance.instructions.store(left, Ordering::Relaxed);
-            let has_left = budget.stop.as_ref().is_some_and(|stop| stop.load(Ordering::Relaxed));
-            if budget.allowance.is_used_up() || has_left {
+            if budget.allowance.is_used_up() {
                 let why = match budget.is_first {
                     true => Ended::OutOfBudget,
                     false => Ended::TooMuchTogether,
@@ -97,10 +95,29 @@ impl Budget {
 
     /// An error if the script has to end. No script can go on after it.
     pub(crate) fn check(lua: &Lua) -> mlua::Result<()> {
+        if frame::burn(0).is_err() {
+            return Budget::end(lua, Ended::TooLarge);
+        }
         match lua.app_data_ref::<Budget>() {
             Some(budget) if budget.ended.is_some() => Err(Error::runtime(ENDED)),
             _ => Ok(()),
         }
+    }
+
+    /// Must come before a value with so many bytes is copied out of the interpreter, where its
+    /// limit of memory ends. A table can name one string or table any number of times.
+    pub(crate) fn copy(bytes: usize) -> mlua::Result<()> {
+        let fuel = COPIED_VALUE_FUEL + bytes / COPIED_PER_BYTE;
+        frame::burn(fuel).map_err(|_| Error::runtime(ENDED))
+    }
+
+    /// As [`Budget::copy`], without what a table holds.
+    pub(crate) fn copy_value(value: &Value) -> mlua::Result<()> {
+        Budget::copy(match value {
+            Value::String(text) => text.as_bytes().len(),
+            Value::Table(_) => COPIED_TABLE_BYTES,
+            _ => 0,
+        })
     }
 
     /// Adds `random` and `randomseed` to the library of mathematics.

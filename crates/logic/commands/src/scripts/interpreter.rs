@@ -155,7 +155,11 @@ impl Interpreter {
             let mut functions = Vec::new();
             found.for_each(|name: String, function: Table| {
                 let description = function.get::<Option<String>>("description")?;
-                let flags = function.get::<Vec<String>>("flags")?;
+                Budget::copy(name.len() + description.as_ref().map_or(0, String::len))?;
+                let mut flags = Vec::new();
+                for flag in function.get::<Table>("flags")?.sequence_values::<String>() {
+                    flags.push(flag.and_then(|flag| Budget::copy(flag.len()).map(|()| flag))?);
+                }
                 functions.push(Registered { name, description, flags });
                 Ok(())
             })?;
@@ -195,6 +199,7 @@ impl Interpreter {
         let call = &RefCell::new(call);
         self.lua.scope(|scope| {
             let run = |lua: &Lua, given: &MultiValue| {
+                given.iter().try_for_each(Budget::copy_value)?;
                 let answer = match values::arguments(given) {
                     Ok(arguments) => (call.borrow_mut())(arguments),
                     Err(why) => Some(Answer::Error(why.to_owned())),

@@ -69,6 +69,7 @@ fn wrong<T>(why: impl Into<String>) -> Result<T, Wrong> {
 }
 
 fn put(out: &mut Vec<u8>, value: &Value, depth: usize) -> Result<(), Wrong> {
+    Budget::copy_value(value)?;
     match value {
         Value::Nil => out.extend(b"null"),
         value if *value == Value::NULL => out.extend(b"null"),
@@ -150,6 +151,7 @@ fn put_table(out: &mut Vec<u8>, table: &Table, depth: usize) -> Result<(), Wrong
             out.push(b',');
         }
         is_first = false;
+        Budget::copy_value(&key)?;
         match &key {
             Value::String(text) => put_text(out, &text.as_bytes()),
             Value::Integer(_) | Value::Number(_) => {

@@ -73,6 +73,7 @@ fn read(
 }
 
 fn put(out: &mut Vec<u8>, value: &Value, depth: usize) -> mlua::Result<()> {
+    Budget::copy_value(value)?;
     match value {
         Value::Boolean(is_true) => out.push(0xc2 + u8::from(*is_true)),
         Value::Integer(number) => put_integer(out, *number),

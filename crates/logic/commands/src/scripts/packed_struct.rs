@@ -1,5 +1,6 @@
 //! The library `struct` for scripts: numbers and texts in binary formats.
 
+use super::budget::Budget;
 use super::interpreter::fail;
 use super::values::number_of;
 use mlua::{Lua, LuaString, MultiValue, Table, Value, Variadic};
@@ -188,6 +189,7 @@ fn pack(lua: &Lua, (format, given): (LuaString, Variadic<Value>)) -> mlua::Resul
                     let why = format!("bad argument #{place} to 'pack' (string too short)");
                     return fail(lua, why);
                 }
+                Budget::copy(length)?;
                 out.extend(&text[..length]);
                 out.extend(matches!(part, Part::Ended).then_some(0));
             }

@@ -469,6 +469,7 @@ fn put_replacement(
 
 fn put_value(out: &mut Vec<u8>, lua: &Lua, value: Value) -> mlua::Result<()> {
     let kind = value.type_name();
+    Budget::copy_value(&value)?;
     match value {
         Value::String(_) | Value::Integer(_) | Value::Number(_) => {
             out.extend(lua.coerce_string(value)?.iter().flat_map(|text| text.as_bytes().to_vec()));
@@ -485,13 +486,17 @@ fn put_template(
     template: &[u8],
     whole: (usize, usize),
 ) -> mlua::Result<()> {
+    Budget::copy(template.len())?;
     let mut signs = template.iter();
     while let Some(sign) = signs.next() {
         match (sign, signs.as_slice().first()) {
             (b'%', next) => {
                 signs.next();
                 match next {
-                    Some(b'0') => out.extend(&matcher.text[whole.0..whole.1]),
+                    Some(b'0') => {
+                        Budget::copy(whole.1 - whole.0)?;
+                        out.extend(&matcher.text[whole.0..whole.1]);
+                    }
                     Some(digit @ b'1'..=b'9') => {
                         let capture = matcher.capture(usize::from(digit - b'1'), whole)?;
                         put_value(out, matcher.lua, capture)?;

@@ -1,6 +1,7 @@
 //! Values: answers as scripts see them, and what scripts return as answers. Also the library
 //! `redis` but for its commands.
 
+use super::budget::Budget;
 use super::digest::hexadecimal_digest;
 use super::interpreter::fail;
 use crate::answer::Answer;
@@ -98,6 +99,7 @@ pub(super) fn from_lua(value: &Value) -> mlua::Result<Answer> {
 }
 
 fn nested(value: &Value, depth: usize) -> mlua::Result<Answer> {
+    Budget::copy_value(value)?;
     Ok(match value {
         Value::String(text) => Answer::Text(copy(text)),
         Value::Integer(number) => Answer::Integer(*number),
@@ -118,9 +120,11 @@ fn copy(text: &LuaString) -> Bytes {
 
 fn of_table(table: &Table, depth: usize) -> mlua::Result<Answer> {
     if let Value::String(error) = table.raw_get("err")? {
+        Budget::copy(error.as_bytes().len())?;
         return Ok(Answer::Error(error.to_string_lossy()));
     }
     if let Value::String(status) = table.raw_get("ok")? {
+        Budget::copy(status.as_bytes().len())?;
         return Ok(Answer::Status(copy(&status)));
     }
     if let number @ (Value::Integer(_) | Value::Number(_)) = table.raw_get("double")? {
@@ -195,7 +199,10 @@ pub(super) fn library(lua: &Lua) -> mlua::Result<Table> {
     library.set("error_reply", reply("err")?)?;
     library.set("status_reply", reply("ok")?)?;
     let digest = lua.create_function(|lua, given: Variadic<Value>| match &given[..] {
-        [Value::String(text)] => lua.create_string(hexadecimal_digest(&text.as_bytes())),
+        [Value::String(text)] => {
+            Budget::spend(lua, text.as_bytes().len() as u64 / 8)?;
+            lua.create_string(hexadecimal_digest(&text.as_bytes()))
+        }
         [Value::Integer(number)] => {
             lua.create_string(hexadecimal_digest(number.to_string().as_bytes()))
         }

@@ -2,7 +2,7 @@
 
 use super::{Answer, Bytes, Call, Ending, GROUP, Program, Server, text};
 use clocks::Monotonic;
-use commands::Surroundings;
+use commands::{Clocks, Surroundings};
 use std::sync::atomic::{AtomicU64, Ordering};
 use structures::Reader;
 
@@ -23,7 +23,8 @@ fn fast() -> Monotonic {
 /// Each of them would stop all writes for long, or take the memory of the node.
 #[test]
 fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
-    let mut server = Server::with(|| commands::decider_with_clock(fast));
+    const CLOCKS: Clocks = Clocks { monotonic: fast, processor: || Monotonic(0) };
+    let mut server = Server::with(|| commands::decider_with_clocks(CLOCKS));
     for endless in [
         "while true do end",
         "while true do pcall(function() while true do end end) end",
@@ -63,6 +64,54 @@ fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
         assert!(matches!(refused, Answer::Error(_)), "{greedy}: {refused:?}");
     }
     assert_eq!(answer(&mut server, eval("return 'fine'")), Answer::Text("fine".into()));
+}
+
+/// The interpreter holds one string or table, and a copy has it as often as it is named.
+#[test]
+fn values_that_leave_the_interpreter_count_as_often_as_they_are_named() {
+    let mut server = Server::new();
+    let many = "local s, t = string.rep('x', 1e6), {} for i = 1, 7000 do t[i] = s end";
+    let wide = "local t = {1} for i = 1, 12 do t = {t, t, t, t, t, t, t, t} end";
+    for (values, copy) in [
+        (many, "return t"),
+        (many, "for i = 1, #t do t[i] = {err = s} end return t"),
+        (many, "for i = 1, #t do t[i] = {ok = s} end return t"),
+        (many, "redis.pcall('exists', unpack(t))"),
+        (many, "pcall(cjson.encode, t)"),
+        (many, "for i = 1, #t do t[i] = {[s] = 1} end cjson.encode(t)"),
+        (many, "cmsgpack.pack(t)"),
+        (many, "struct.pack(string.rep('s', #t), unpack(t))"),
+        (many, "string.gsub(string.rep('a', #t), 'a', s)"),
+        (many, "string.gsub(s, '.+', string.rep('%0', #t))"),
+        (many, "string.gsub(string.rep('a', #t), 'a', {a = s})"),
+        (wide, "return t"),
+        (wide, "cjson.encode(t)"),
+        (wide, "cmsgpack.pack(t)"),
+    ] {
+        let calls = vec![eval(&format!("redis.call('set', 'a', 1) {values} {copy}"))];
+        let ending = server.run(&Program { wall_ms: 0, watched: vec![], calls });
+        assert!(ending == Ending::TooLarge, "{copy}");
+        server.expect(&[("exists a", "0")]);
+    }
+}
+
+#[test]
+fn comparisons_of_texts_burn_the_fuel_of_their_program() {
+    let mut server = Server::new();
+    server.expect(&[(&format!("mset a {} b {}", "ab".repeat(2000), "ba".repeat(2000)), "OK")]);
+    let mut calls = vec![super::call("lcs a b len"); 1000];
+    calls[0] = super::call("set c 1");
+    assert_eq!(server.run(&Program { wall_ms: 0, watched: vec![], calls }), Ending::TooLarge);
+    server.expect(&[("exists c", "0"), ("lcs a b len", "3999")]);
+}
+
+#[test]
+fn processor_time_ends_a_program_that_burns_little_fuel() {
+    const CLOCKS: Clocks = Clocks { monotonic: || Monotonic(0), processor: fast };
+    let mut server = Server::with(|| commands::decider_with_clocks(CLOCKS));
+    let calls = vec![eval("redis.call('set', 'a', 1) for i = 1, 9e7 do end")];
+    assert_eq!(server.run(&Program { wall_ms: 0, watched: vec![], calls }), Ending::TooLarge);
+    server.expect(&[("exists a", "0")]);
 }
 
 #[test]
