@@ -77,6 +77,8 @@ pub(crate) struct Run {
     /// Functions of users write, perhaps to tables that the statement reads. So it reads them
     /// before it calls the functions.
     pub(crate) collects_first: bool,
+    /// The statement can come to a row a second time, so it remembers those that it writes.
+    pub(crate) notes_written: bool,
 }
 
 pub(crate) struct Context {
@@ -433,7 +435,7 @@ impl Context {
         Ok(rows)
     }
 
-    /// Writes a row of a table. If there was one, [`Context::take_pieces`] comes before.
+    /// Writes a row of a table. If there was one, its pieces were deleted before.
     pub(crate) fn put_row(&mut self, key: Bytes, row: &[Datum]) -> Result<()> {
         self.work.reserve_for(row, 1)?;
         let (is_old, row) = (is_old(row), encode_row(row));
@@ -443,14 +445,6 @@ impl Context {
             transaction.put(catalog::storage_prefix(LEVEL_4_STORAGE).into(), Bytes::new());
         }
         transaction.put_row(key, row, limits::PIECE_BYTES, name);
-        Ok(())
-    }
-
-    /// Relies on a row that is about to be deleted or written again, and deletes its pieces.
-    pub(crate) fn take_pieces(&mut self, key: &Bytes) -> Result<()> {
-        if let Some(stored) = self.get(key, Check::AtCommit)? {
-            self.transaction()?.delete_pieces(key, &stored);
-        }
         Ok(())
     }
 
@@ -606,12 +600,12 @@ impl Context {
     }
 
     pub(crate) fn note_written(&mut self, key: &Bytes) {
-        if self.written.len() < crate::limits::LOCKED_ROWS {
+        if self.run.notes_written {
             self.written.insert(key.clone());
         }
     }
 
-    /// Whether the running statement has written this row.
+    /// Whether the running statement has written or deleted this row: see [`Run::notes_written`].
     pub(crate) fn is_written_now(&self, key: &Bytes) -> bool {
         self.written.contains(key)
     }

@@ -147,8 +147,9 @@ pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cu
             Box::new(Filter { input: open(input, context)?, node: node.clone() })
         }
         Node::Project { input, .. } => {
+            let collects = context.run.collects_first && reads_as_it_goes(input);
             let mut input = open(input, context)?;
-            if context.run.collects_first {
+            if collects {
                 input = Box::new(Ready(collect(input.as_mut(), context)?.into()));
             }
             Box::new(Project { input, node: node.clone() })
@@ -172,7 +173,7 @@ pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cu
         Node::With { tables, body } => {
             if tables.iter().any(|table| matches!(table.plan, CommonTablePlan::Write(_))) {
                 context.transaction()?.keep_earlier();
-                context.run.sees_earlier = true;
+                (context.run.sees_earlier, context.run.notes_written) = (true, true);
             }
             for (place, table) in tables.iter().enumerate() {
                 if place + 1 == tables.len() && recursion::put_off(table, body, context) {
@@ -185,6 +186,21 @@ pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cu
         }
         Node::Lock { .. } => lock::open(node, None, context)?,
     })
+}
+
+/// Whether a node may still read tables once it is open, in a statement that
+/// [collects first](crate::context::Run::collects_first). Others give their rows one by one, so
+/// that functions run when their row is wanted.
+fn reads_as_it_goes(node: &Node) -> bool {
+    match node {
+        Node::Values(_) | Node::Project { .. } => false,
+        Node::With { body: input, .. }
+        | Node::Filter { input, .. }
+        | Node::Limit { input, .. }
+        | Node::ProjectSet { input, .. } => reads_as_it_goes(input),
+        Node::Combine { left, right, .. } => reads_as_it_goes(left) || reads_as_it_goes(right),
+        _ => true,
+    }
 }
 
 struct Values {

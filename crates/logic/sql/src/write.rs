@@ -33,7 +33,7 @@ use crate::partitions::{Layout, ancestors};
 use crate::plan::Expr;
 use crate::value::data_type::{DataType, oid};
 use crate::value::datum::{Datum, Row};
-use crate::value::row_encoding::encode_row;
+use crate::value::row_encoding::encode;
 use crate::value::text_form::to_text;
 
 use self::entries::IndexWriter;
@@ -101,6 +101,27 @@ pub(crate) fn named_columns(table: &Relation) -> Vec<(String, DataType)> {
         (name, column.data_type)
     };
     table.columns.iter().map(named).collect()
+}
+
+/// Writes rows one after the other, so that functions see what became of the rows before. Rows can
+/// exchange unique values, though not in that way: then all are written at once.
+pub(crate) fn in_turn<Given, Written>(
+    rows: &[Given],
+    context: &mut Context,
+    mut write: impl FnMut(&[Given], &mut Context) -> Result<Vec<Written>>,
+) -> Result<Vec<Written>> {
+    let before = context.mark();
+    let mut written = Vec::with_capacity(rows.len());
+    for row in rows.chunks(1) {
+        match write(row, context) {
+            Err(Fail::Error(error)) if error.code == state::UNIQUE_VIOLATION && rows.len() > 1 => {
+                context.go_back_to(&before);
+                return write(rows, context);
+            }
+            one => written.extend(one?),
+        }
+    }
+    Ok(written)
 }
 
 impl TableWriter {
@@ -315,28 +336,9 @@ impl TableWriter {
             return self.update_at_once(changes, set, context);
         }
         // The triggers of a row see what became of the rows before it.
-        let before = context.mark();
-        match self.update_in_turn(&changes, set, context) {
-            // Rows can exchange unique values, though not one after the other.
-            Err(Fail::Error(error)) if error.code == state::UNIQUE_VIOLATION => {
-                context.go_back_to(&before);
-                self.update_at_once(changes, set, context)
-            }
-            written => written,
-        }
-    }
-
-    fn update_in_turn(
-        &self,
-        changes: &[Change],
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Vec<Option<Change>>> {
-        let mut written = Vec::with_capacity(changes.len());
-        for change in changes {
-            written.extend(self.update_at_once(vec![change.clone()], set, context)?);
-        }
-        Ok(written)
+        in_turn(&changes, context, |changes, context| {
+            self.update_at_once(changes.to_vec(), set, context)
+        })
     }
 
     fn update_at_once(
@@ -376,31 +378,27 @@ impl TableWriter {
         let Some(new) = triggers.before_row(event, old, Some(change.new), set, context)? else {
             return Ok(None);
         };
-        self.refuse_if_changed("updated", &change.key, &change.old, context)?;
         change.new = new;
         Ok(Some(change))
     }
 
-    /// Refuses to overwrite what triggers have done to the row meanwhile.
-    fn refuse_if_changed(
-        &self,
-        done: &str,
-        key: &Bytes,
-        old: &[Datum],
-        context: &mut Context,
-    ) -> Result<()> {
-        // Other parts of the statement may have written the row, unseen.
-        if self.is_view() || context.run.sees_earlier {
-            return Ok(());
-        }
-        let stored = |row: &[Datum]| {
-            let columns = self.table.live_columns();
-            encode_row(&columns.map(|(place, _)| row[place].clone()).collect::<Row>())
+    /// Relies on a row that is about to be deleted or written again, and deletes its pieces.
+    ///
+    /// Index entries are removed by the values of `old`. So the row is refused if a function or
+    /// trigger has changed it since the statement read it.
+    fn take_row(&self, done: &str, key: &Bytes, old: &[Datum], context: &mut Context) -> Result<()> {
+        let live = |row: &[Datum]| {
+            let mut encoded = Vec::new();
+            self.table.live_columns().for_each(|(place, _)| encode(&row[place], &mut encoded));
+            encoded
         };
-        let now = context.get(key, Check::AtCommit)?;
-        let now = now.map(|value| stored_row(&self.table, key, &value, context)).transpose()?;
-        if now.is_some_and(|now| stored(&now) == stored(old)) {
-            return Ok(());
+        if let Some(stored) = context.get(key, Check::AtCommit)? {
+            let read = live(old);
+            if read == stored || read == live(&stored_row(&self.table, key, &stored, context)?) {
+                context.transaction()?.delete_pieces(key, &stored);
+                context.note_written(key);
+                return Ok(());
+            }
         }
         let message = format!(
             "tuple to be {done} was already modified by an operation triggered by the current \
@@ -421,65 +419,52 @@ impl TableWriter {
         if let Some(parts) = &self.parts {
             return parts.write_changes(changes, set, context);
         }
-        let mut completed = Vec::with_capacity(changes.len());
-        for change in changes {
-            let Some(change) = change else {
-                completed.push(None);
-                continue;
-            };
-            let new = self.completed(change.new, context)?;
-            if self.is_view() {
-                completed.push(Some((Change { new, ..change }, false)));
-                continue;
-            }
-            // Nothing was read of the row but through a scan: it has to be what it was.
-            context.take_pieces(&change.key)?;
-            let moves = self.moves(&change.old, &new);
-            if moves {
-                context.transaction()?.delete(change.key.clone());
-                self.remove_witness(&change.key, context)?;
-            }
-            self.remove_entries(&change.key, &change.old, Some(&new), moves, context)?;
-            completed.push(Some((Change { new, ..change }, moves)));
+        // Checks and conditions can call functions that write: none runs while a row lacks entries.
+        let mut changes = changes;
+        for change in changes.iter_mut().flatten() {
+            change.new = self.completed(std::mem::take(&mut change.new), context)?;
         }
-        let mut written = Vec::with_capacity(completed.len());
-        for one in completed {
-            written.push(match one {
-                Some((change, _)) if self.is_view() => {
-                    self.check_views(&change.new, context)?;
-                    Some(change)
-                }
-                Some((change, moves)) => Some(self.write_change(change, moves, set, context)?),
-                None => None,
-            });
+        if !self.is_view() {
+            for change in changes.iter().flatten() {
+                self.clear_old(change, context)?;
+            }
+            for change in changes.iter_mut().flatten() {
+                self.write_new(change, context)?;
+            }
         }
-        Ok(written)
+        for change in changes.iter().flatten() {
+            if let Some(triggers) = self.triggers.as_ref().filter(|_| !self.is_view()) {
+                let (old, new) = (Some(&change.old), Some(&change.new));
+                triggers.after_row(TriggerEvent::Update, old, new, set, context)?;
+            }
+            self.check_views(&change.new, context)?;
+        }
+        Ok(changes)
+    }
+
+    /// Removes what a changed row no longer has: entries, and its place if its key changes.
+    fn clear_old(&self, change: &Change, context: &mut Context) -> Result<()> {
+        self.take_row("updated", &change.key, &change.old, context)?;
+        let moves = self.moves(&change.old, &change.new);
+        if moves {
+            context.transaction()?.delete(change.key.clone());
+            self.remove_witness(&change.key, context)?;
+        }
+        self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)
     }
 
     /// Writes a changed row whose old entries are gone.
-    fn write_change(
-        &self,
-        mut change: Change,
-        moves: bool,
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Change> {
+    fn write_new(&self, change: &mut Change, context: &mut Context) -> Result<()> {
         let old_key = change.key.clone();
-        if moves {
+        if self.moves(&change.old, &change.new) {
             change.key = self.new_key(&change.new, context)?;
             self.write_witness(&change.key, context)?;
+            context.note_written(&change.key);
         }
-        self.write_changed_entries(&old_key, &change, context)?;
+        self.write_changed_entries(&old_key, change, context)?;
         context.put_row(change.key.clone(), &change.new)?;
-        context.note_written(&change.key);
         self.queue_references(&change.new, Some(&change.old), context)?;
-        self.queue_referring(&change.old, Some(&change.new), context)?;
-        if let Some(triggers) = &self.triggers {
-            let (old, new) = (Some(&change.old), Some(&change.new));
-            triggers.after_row(TriggerEvent::Update, old, new, set, context)?;
-        }
-        self.check_views(&change.new, context)?;
-        Ok(change)
+        self.queue_referring(&change.old, Some(&change.new), context)
     }
 
     /// Returns whether the row is deleted, and not kept by a trigger.
@@ -502,16 +487,14 @@ impl TableWriter {
         let old = self.triggers.as_ref().map(|_| row.to_vec());
         if let Some(triggers) = &self.triggers
             && triggers.precede(event)
+            && triggers.before_row(event, old.as_ref(), None, &[], context)?.is_none()
         {
-            if triggers.before_row(event, old.as_ref(), None, &[], context)?.is_none() {
-                return Ok(false);
-            }
-            self.refuse_if_changed("deleted", key, row, context)?;
+            return Ok(false);
         }
         if self.is_view() {
             return Ok(true);
         }
-        context.take_pieces(key)?;
+        self.take_row("deleted", key, row, context)?;
         self.remove_entries(key, row, None, true, context)?;
         context.transaction()?.delete(key.clone());
         self.remove_witness(key, context)?;

@@ -1,17 +1,18 @@
 //! INSERT, UPDATE and DELETE.
 //!
 //! All rows are found before the first one is written, so that a statement never meets its own.
+//! Volatile functions of users do see them: their statement computes and writes row by row.
 
 use bytes::Bytes;
 
-use super::{Row, collect, evaluate, evaluate_all, is_true, merge, open as open_node};
+use super::{Ready, Row, collect, evaluate, evaluate_all, is_true, merge, open as open_node};
 use crate::catalog::TriggerEvent;
 use crate::context::Context;
 use crate::error::state;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Delete, Expr, Insert, Node, OnConflict, PlanKind, Update};
 use crate::value::datum::Datum;
-use crate::write::{Change, TableWriter};
+use crate::write::{Change, TableWriter, in_turn};
 
 pub(crate) struct Written {
     /// What RETURNING asks for.
@@ -32,6 +33,10 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         context.share_table(table.oid)?;
     }
     fire_for_statement(plan, true, context)?;
+    if context.run.collects_first {
+        context.keep_earlier();
+        context.run.sees_earlier = true;
+    }
     let written = match plan {
         PlanKind::Insert(insert) => run_insert(insert, context),
         PlanKind::Update(update) => run_update(update, context),
@@ -82,9 +87,12 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
         context.sequences.expect_rows(rows.len());
     }
     let mut source = open_node(&insert.source, context)?;
+    if !context.run.collects_first {
+        source = Box::new(Ready(collect(source.as_mut(), context)?.into()));
+    }
+    context.run.notes_written |= insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
     let (mut count, mut returned) = (0_u64, Vec::new());
-    let rows = collect(source.as_mut(), context)?;
-    for row in rows {
+    while let Some(row) = source.next(context)? {
         context.burn(4)?;
         let written = match &insert.conflict {
             Some(conflict) => upsert(&insert.writer, conflict, row, context)?,
@@ -166,7 +174,8 @@ fn targets(
             targets.push((key, row));
             continue;
         }
-        if seen.insert(key.clone()) {
+        // Of several parts of a statement, the first one writes a row.
+        if !context.is_written_now(&key) && seen.insert(key.clone()) {
             targets.push((key, row));
         }
     }
@@ -180,27 +189,36 @@ fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("UPDATE")?;
     let width = update.table.columns.len();
     let targets = targets(&update.source, width, context)?;
+    let written = match context.run.collects_first {
+        true => in_turn(&targets, context, |rows, context| update_rows(update, rows, context))?,
+        false => update_rows(update, &targets, context)?,
+    };
+    let tag = format!("UPDATE {}", written.len());
+    Ok(Written { rows: if update.returning.is_empty() { Vec::new() } else { written }, tag })
+}
+
+/// Returns what RETURNING asks for, for each row that no trigger left out.
+fn update_rows(
+    update: &Update,
+    targets: &[(Bytes, Row)],
+    context: &mut Context,
+) -> Result<Vec<Row>> {
+    let width = update.table.columns.len();
     let mut changes = Vec::with_capacity(targets.len());
-    let mut joined = Vec::new();
     for (key, row) in targets {
         context.burn(4)?;
         let mut new = row[..width].to_vec();
-        assign(&update.assignments, &row, &mut new, context)?;
-        changes.push(Change { key, old: row[..width].to_vec(), new });
-        if !update.returning.is_empty() {
-            joined.push(row);
-        }
+        assign(&update.assignments, row, &mut new, context)?;
+        changes.push(Change { key: key.clone(), old: row[..width].to_vec(), new });
     }
-    let set = set_columns(&update.assignments);
-    let written = update.writer.update(changes, &set, context)?;
-    let tag = format!("UPDATE {}", written.iter().flatten().count());
-    let mut rows = Vec::new();
-    for (change, mut row) in written.into_iter().zip(joined) {
-        let Some(change) = change else { continue };
-        row.splice(..width, change.new);
-        rows.push(evaluate_all(&update.returning, &row, context)?);
+    let written = update.writer.update(changes, &set_columns(&update.assignments), context)?;
+    let mut returned = Vec::with_capacity(written.len());
+    for (change, (_, row)) in written.into_iter().zip(targets) {
+        let Some(Change { mut new, .. }) = change else { continue };
+        new.extend_from_slice(if update.returning.is_empty() { &[] } else { &row[width..] });
+        returned.push(evaluate_all(&update.returning, &new, context)?);
     }
-    Ok(Written { rows, tag })
+    Ok(returned)
 }
 
 fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {

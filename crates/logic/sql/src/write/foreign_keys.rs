@@ -341,11 +341,13 @@ fn act(checks: &[&DeferredCheck], context: &mut Context) -> Result<()> {
     }
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
     context.rely_on(table)?;
-    let mut found = Vec::new();
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for &check in checks {
         for mut row in read_rows(table, columns, &check.values, context)? {
             let Some(Datum::Bytes(key)) = row.pop() else { continue };
-            found.push((Bytes::copy_from_slice(&key), row, check));
+            if seen.insert(key.clone()) {
+                found.push((Bytes::copy_from_slice(&key), row, check));
+            }
         }
     }
     if found.is_empty() {

@@ -212,3 +212,12 @@ fn a_program_that_waits_sees_what_others_commit() {
     assert_eq!(first.query(wait, ""), "DO\n");
     assert_eq!(other.join().unwrap(), "INSERT 0 1\n");
 }
+
+#[test]
+fn a_conflict_changes_no_row_twice_however_many_rows_lie_between() {
+    let mut client = MemoryHost::default().connect();
+    setup(&mut client, &["create table t (id int primary key, n int)"]);
+    let twice = "insert into t select least(id, 10050), 0 from generate_series(1, 10051) id \
+                 on conflict (id) do update set n = 1";
+    assert!(client.query(twice, "").starts_with("ERROR:  21000"));
+}
