@@ -17,7 +17,8 @@ use node::{
 };
 use sql::state;
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock};
 use tasks::SharedHost;
 use tasks::tables::{SpreadLimits, Tables, leader_tasks};
 
@@ -45,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) costs: StatementCosts,
     pub(crate) calls: Arc<CallMeters>,
     written: OnceLock<Arc<Pool>>,
+    /// Indexes that the log has named as unused, with their databases.
+    pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
     /// In microseconds since 1970.
     pub(crate) started_at: i64,
 }
@@ -75,6 +78,7 @@ impl PostgresFace {
     pub fn with_threads(spread: Option<SpreadLimits>, threads: usize) -> PostgresFace {
         let shared = Shared {
             tables: Arc::default(),
+            unused_indexes: Mutex::default(),
             spread,
             locks: Arc::default(),
             sessions: Arc::default(),

@@ -11,7 +11,7 @@ use node::{Access, NodeHandle};
 use rows::Timestamp;
 use sql::{Activity, Error, StatementCost, WorkflowStart, state};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use store::{Caller, StoreFailure};
 use workflows::sql_starts::{self, SqlStart};
 
@@ -22,6 +22,9 @@ const BATCH_OVERHEAD: usize = 100;
 
 /// Longest value that a transaction writes to the keyspace.
 const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// Unused indexes that the log names once. With more of them, it names them again.
+const NAMED_INDEXES_MAX: usize = 10_000;
 
 /// Answers for one user.
 pub(crate) struct OutsideTables {
@@ -192,6 +195,21 @@ impl sql::Outside for OutsideTables {
 
     fn listen(&self, database: u32, channels: &BTreeMap<String, Timestamp>) {
         self.shared.notifications.listen(self.session, (database, channels), &self.inbox);
+    }
+
+    fn unused_index(&self, database: &str, index: &str) {
+        let mut named = self.shared.unused_indexes.lock().unwrap_or_else(PoisonError::into_inner);
+        if named.len() == NAMED_INDEXES_MAX {
+            named.clear();
+        }
+        if named.insert((database.to_owned(), index.to_owned())) {
+            tracing::warn!(
+                database,
+                index,
+                "queries do not use this index, since its expression depends on the session or the \
+                 clock: replace it"
+            );
+        }
     }
 
     fn activity(&self) -> Vec<Activity> {

@@ -4,6 +4,7 @@
 
 mod column_parts;
 mod data_types;
+mod dependence;
 mod expression;
 mod from;
 mod function_call;
@@ -31,8 +32,9 @@ use std::sync::Arc;
 use sqlparser::ast::{self, Spanned, Statement};
 use sqlparser::tokenizer::{Location, Span};
 
+pub(crate) use self::dependence::{Dependence, holds_times};
 pub(crate) use self::function_call::fields;
-pub(crate) use self::indexed::typed_over;
+pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;
 pub(crate) use self::partitioned::partition_rows;
 use self::place::Place;

@@ -13,6 +13,7 @@ mod drops;
 mod expression_text;
 mod extensions;
 mod identity;
+mod immutable;
 mod inheritance;
 mod inverted;
 mod materialized;
@@ -37,16 +38,14 @@ pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
 
 use crate::bind::{Binder, missing_relation};
-use crate::catalog::routine::{Language, Volatility};
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
 use crate::context::Context;
-use crate::error::{Error, SqlState, state};
+use crate::error::{Error, state};
 use crate::execute::evaluate::evaluate_all;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::parser::routine::{Commented, Program, RoutineKind};
 use crate::parser::{Command, ObjectChange, Utility};
-use crate::plan::Expr;
 use crate::temporary;
 use crate::value::datum::Row;
 
@@ -473,17 +472,6 @@ fn kind_name(kind: &ObjectType) -> &'static str {
         ObjectType::Type => "type",
         _ => "table",
     }
-}
-
-/// Refuses functions whose results may change where these must not.
-fn refuse_changing(mut expr: Expr, message: &str) -> Result<()> {
-    let mut changes = false;
-    expr.visit(0, &mut |expr, _| {
-        changes |= matches!(expr, Expr::Program(call)
-            if call.routine.volatility != Volatility::Immutable
-                && call.routine.language == Language::PlPgSql);
-    });
-    if changes { refuse(SqlState("42P17"), message) } else { Ok(()) }
 }
 
 /// An option that is read as a whole number.

@@ -52,6 +52,9 @@ pub trait Outside: Send + Sync {
     /// committed after this timestamp.
     fn listen(&self, _database: u32, _channels: &BTreeMap<String, Timestamp>) {}
 
+    /// A query has passed an index by, since its expression depends on the session.
+    fn unused_index(&self, _database: &str, _index: &str) {}
+
     /// Whether the user may know what this other one does. An empty name stands for all.
     fn sees(&self, _user: &str) -> bool {
         true

@@ -154,6 +154,19 @@ impl Function {
         self.volatility == Volatility::Volatile
     }
 
+    /// Whether it takes values of any type and returns their text, perhaps within a document.
+    pub(crate) fn writes_any_type(&self) -> bool {
+        let is_open = |kind| matches!(kind, oid::ANY | oid::ANYELEMENT | oid::ANYARRAY | oid::RECORD);
+        matches!(self.result, oid::TEXT | oid::JSON | oid::JSONB | oid::HSTORE)
+            && self.arguments.iter().copied().any(is_open)
+            && !self.is_volatile()
+    }
+
+    /// Whether it takes the language from `default_text_search_config`.
+    pub(crate) fn reads_search_language(&self) -> bool {
+        !self.is_immutable() && search::FUNCTIONS.iter().any(|one| std::ptr::eq(one, self))
+    }
+
     /// Whether names are looked up.
     pub(crate) fn needs_catalog(&self) -> bool {
         information::FUNCTIONS.iter().any(|function| std::ptr::eq(function, self))

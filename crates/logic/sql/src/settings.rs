@@ -18,6 +18,8 @@ pub const SERVER_VERSION: &str = "15.18";
 /// Name, default and kind. Kinds: `b`ool, `i`nteger or duration, `s`tring, `r`ead-only.
 const KNOWN: &str = include_str!("settings_known.txt");
 
+const SEARCH_LANGUAGE: &str = "default_text_search_config";
+
 /// Changes that clients are told about without asking.
 const REPORTED: [&str; 11] = [
     "server_version",
@@ -57,6 +59,8 @@ pub(crate) struct Settings {
     initial: Arc<BTreeMap<String, String>>,
     pub(crate) style: Arc<Style>,
     pub(crate) search_path: Arc<[String]>,
+    /// `default_text_search_config` has its default.
+    pub(crate) searches_english: bool,
 }
 
 impl Settings {
@@ -67,8 +71,13 @@ impl Settings {
         ]);
         let initial = Arc::new(initial);
         let style = Arc::new(Style::default());
-        let mut settings =
-            Self { changed: initial.clone(), initial, style, search_path: Arc::from([]) };
+        let mut settings = Self {
+            changed: initial.clone(),
+            initial,
+            style,
+            search_path: Arc::from([]),
+            searches_english: true,
+        };
         settings.refresh();
         settings
     }
@@ -155,6 +164,13 @@ impl Settings {
         self.refresh();
     }
 
+    /// The same settings, for what is stored in the default language.
+    pub(crate) fn in_english(&self) -> Self {
+        let mut settings = self.clone();
+        Arc::make_mut(&mut settings.changed).remove(SEARCH_LANGUAGE);
+        Self { searches_english: true, ..settings }
+    }
+
     /// Milliseconds; 0 for none.
     pub(crate) fn duration_millis(&self, name: &str) -> u64 {
         self.get(name).and_then(read_duration).unwrap_or(0)
@@ -189,6 +205,7 @@ impl Settings {
         let user = value("session_authorization");
         let path = path.map(|part| if part == "$user" { user } else { part });
         let path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
+        self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
         self.style = Arc::new(style);
         self.search_path = path;
     }
@@ -249,7 +266,7 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
         "DateStyle" => {
             return date_style(value, before).ok_or_else(|| invalid(name, value));
         }
-        "default_text_search_config" => {
+        SEARCH_LANGUAGE => {
             let found = crate::search::configuration_named(value);
             let found = found.map_err(|_| invalid(name, value))?;
             return Ok(format!("pg_catalog.{}", found.name()));

@@ -20,7 +20,7 @@ pub(crate) use deferred::{Deferred, DeferredMark};
 pub(crate) use foreign_keys::{DeferredCheck, check_deferred, check_immediate, end_statement};
 pub(crate) use triggers::fire_for_truncate;
 
-use crate::bind;
+use crate::bind::{self, Dependence};
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
 use crate::context::Context;
 use crate::error::{Error, state};
@@ -103,6 +103,19 @@ pub(crate) fn named_columns(table: &Relation) -> Vec<(String, DataType)> {
     table.columns.iter().map(named).collect()
 }
 
+/// Computes the expression of an index or generated column: in English, whatever language the
+/// session searches in.
+fn evaluate_stored(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Datum> {
+    if context.settings.searches_english {
+        return evaluate(expr, row, context);
+    }
+    let english = context.settings.in_english();
+    let own = std::mem::replace(&mut context.settings, english);
+    let value = evaluate(expr, row, context);
+    context.settings = own;
+    value
+}
+
 /// Writes rows one after the other, so that functions see what became of the rows before. Rows can
 /// exchange unique values, though not in that way: then all are written at once.
 pub(crate) fn in_turn<Given, Written>(
@@ -163,7 +176,11 @@ impl TableWriter {
             }
             let predicate = index.predicate.as_ref();
             let predicate = predicate.map(|text| bind(text, DataType::BOOL)).transpose()?;
-            indexes.push(IndexWriter { index: index.clone(), keys, predicate });
+            indexes.push(IndexWriter { index: index.clone(), keys, predicate, varies: false });
+        }
+        for writer in indexes.iter_mut().filter(|writer| !writer.index.is_plain()) {
+            let exprs = writer.keys.iter().map(|(key, _, _)| key).chain(&writer.predicate);
+            writer.varies = Dependence::of(context, exprs)? == Dependence::Session;
         }
         let referring = Referring::all(context, table)?;
         let parts = Parts::of(context, table)?;
@@ -189,7 +206,7 @@ impl TableWriter {
     /// Fills in generated columns, and checks what a row alone can violate.
     pub(crate) fn completed(&self, mut row: Row, context: &mut Context) -> Result<Row> {
         for (column, value) in &self.generated {
-            row[*column] = evaluate(value, &row, context)?;
+            row[*column] = evaluate_stored(value, &row, context)?;
         }
         for (position, rules) in &self.domains {
             rules.check(&row[*position], context)?;

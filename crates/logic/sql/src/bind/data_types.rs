@@ -16,7 +16,9 @@ use crate::value::data_type::{
 };
 use crate::value::datum::Datum;
 use crate::value::interval_text::Range;
-use crate::value::text_form;
+use crate::value::date_time::MICROS_PER_DAY;
+use crate::value::text_form::{self, Forms, Style};
+use crate::value::time_zone::Zone;
 
 fn length_modifier(length: Option<&CharacterLength>, otherwise: i32) -> i32 {
     match length {
@@ -263,12 +265,21 @@ impl Binder<'_> {
             _ => to,
         };
         let value = text_form::input(text, plain, &self.context.forms())?;
-        let value = crate::value::cast::fit(value, to, how)?;
-        if matches!(to.oid, oid::TIMESTAMPTZ) {
+        if to.oid == oid::TIMESTAMPTZ && !self.is_same_in_all_zones(text, plain, &value) {
             let value = Box::new(Expr::Constant(Datum::Text(text.clone())));
             return Ok(Expr::Cast { value, from: DataType::TEXT, to, how });
         }
-        Ok(Expr::Constant(value))
+        Ok(Expr::Constant(crate::value::cast::fit(value, to, how)?))
+    }
+
+    /// Whether a time names its zone, and is not given as `now` or `today`.
+    fn is_same_in_all_zones(&self, text: &str, kind: DataType, value: &Datum) -> bool {
+        let forms = self.context.forms();
+        let offset = forms.style.zone.offset_at(value.as_int().unwrap_or(0));
+        let Some(zone) = Zone::fixed(if offset > 0 { -7200 } else { 7200 }) else { return false };
+        let style = Style { zone, ..forms.style.clone() };
+        let elsewhere = Forms { style: &style, now: forms.now - 2 * MICROS_PER_DAY, ..forms };
+        text_form::input(text, kind, &elsewhere).is_ok_and(|other| other == *value)
     }
 
     /// The type that CASE, UNION, VALUES and the like give to all their expressions.

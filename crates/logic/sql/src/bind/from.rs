@@ -350,14 +350,14 @@ impl Binder<'_> {
                     self.partitioned_source(&relation, &table)?
                 }
                 RelationKind::Table => {
-                    self.bind_indexes(&relation)?;
+                    super::bind_indexes(self.context, &relation)?;
                     self.table_source(&relation, &table)
                 }
                 RelationKind::MaterializedView if relation.is_unpopulated => {
                     return Err(unpopulated(&relation).into());
                 }
                 RelationKind::MaterializedView => {
-                    self.bind_indexes(&relation)?;
+                    super::bind_indexes(self.context, &relation)?;
                     self.table_source(&relation, &table)
                 }
                 RelationKind::View => {
@@ -422,6 +422,7 @@ impl Binder<'_> {
     }
 
     fn table_source(&mut self, relation: &Arc<Relation>, table: &str) -> Source {
+        super::indexed::report_unused(self.context, relation);
         let with_key = self.calls.with_keys || self.reads_keys;
         let columns = table_columns(relation, table, with_key);
         let table = relation.clone();

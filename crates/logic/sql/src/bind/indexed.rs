@@ -1,7 +1,7 @@
 //! What indexes are over, for queries that could use them.
 
 use super::scope::Scope;
-use super::{Binder, Typed};
+use super::{Binder, Dependence, Typed};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
@@ -23,21 +23,25 @@ pub(crate) fn typed_over(
     binder.expression(expr)
 }
 
-impl Binder<'_> {
-    /// Binds the expressions and predicates of a table's indexes, once for each version of it.
-    pub(super) fn bind_indexes(&mut self, table: &Relation) -> Result<()> {
-        for index in table.indexes.iter().filter(|index| !index.is_plain()) {
-            if index.bound.is_set() {
-                continue;
-            }
-            let indexed = match indexed(self.context, table, index) {
-                Ok(indexed) => Some(indexed),
-                Err(Fail::Error(_)) => None,
-                Err(pause) => return Err(pause),
-            };
-            index.bound.set(indexed);
+/// Binds the expressions and predicates of a table's indexes, once for each version of it.
+pub(crate) fn bind_indexes(context: &mut Context, table: &Relation) -> Result<()> {
+    for index in table.indexes.iter().filter(|index| !index.is_plain() && !index.bound.is_set()) {
+        let indexed = match indexed(context, table, index) {
+            Ok(indexed) => Some(indexed),
+            Err(Fail::Error(_)) => None,
+            Err(pause) => return Err(pause),
+        };
+        index.bound.set(indexed);
+    }
+    Ok(())
+}
+
+/// Names the indexes of a table that queries pass by, so that an operator can replace them.
+pub(super) fn report_unused(context: &Context, table: &Relation) {
+    for index in &table.indexes {
+        if index.bound.get().is_some_and(|known| known.dependence == Dependence::Session) {
+            context.outside.unused_index(&context.database, &index.name);
         }
-        Ok(())
     }
 }
 
@@ -61,5 +65,6 @@ fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Ind
         let ast = parse_expression(text)?;
         super::bind_over(context, &ast, &columns, DataType::BOOL)?.conjuncts(&mut predicate);
     }
-    Ok(Indexed { keys, predicate })
+    let dependence = Dependence::of(context, keys.iter().map(|(key, _)| key).chain(&predicate))?;
+    Ok(Indexed { keys, predicate, dependence })
 }

@@ -44,6 +44,8 @@ pub(crate) fn partition_rows(
                 (partition_rows(context, part, with_key)?, number)
             }
             None => {
+                super::bind_indexes(context, part)?;
+                super::indexed::report_unused(context, part);
                 let (table, access) = (part.clone(), Access::All);
                 let scan = Scan { table, access, condition: None, with_key };
                 (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(part.oid))))

@@ -247,12 +247,15 @@ impl Binder<'_> {
         condition: Option<&Ast>,
     ) -> Result<Vec<u32>> {
         let table = &target.table;
-        self.bind_indexes(table)?;
+        super::bind_indexes(self.context, table)?;
         let mut conditions = Vec::new();
         if let Some(condition) = condition {
             let columns = named_columns(table);
-            let condition = bind_over(self.context, condition, &columns, DataType::BOOL)?;
-            condition.conjuncts(&mut conditions);
+            // An index has its times as they were written, or with their zone.
+            let stored = parser::parse_expression(&stored_expression(self.context, table, condition));
+            for one in std::iter::once(condition).chain(&stored) {
+                bind_over(self.context, one, &columns, DataType::BOOL)?.conjuncts(&mut conditions);
+            }
         }
         let mut wanted = Vec::new();
         for name in columns {
@@ -269,6 +272,10 @@ impl Binder<'_> {
         let matches = |index: &&crate::catalog::Index| {
             let keys = index.keys.iter().map(|key| (key.column, key.expression.clone()));
             let mut keys: Vec<_> = keys.collect();
+            for key in keys.iter_mut().filter(|key| !wanted.contains(key)) {
+                let value = key.1.as_deref().and_then(|text| parser::parse_expression(text).ok());
+                key.1 = value.map(|value| stored_expression(self.context, table, &value));
+            }
             keys.sort_unstable();
             let has_all = || index.predicate.is_none() || index.has_all(table, &conditions);
             index.unique && !index.excludes && keys == wanted && has_all()

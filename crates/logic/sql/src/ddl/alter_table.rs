@@ -451,7 +451,9 @@ pub(super) fn alter_column(
         AlterColumnOperation::SetDataType { data_type: kind, using, .. } => {
             let (kind, domain) = Binder::new(context, Vec::new()).type_with_domain(kind)?;
             create_table::refuse_unstorable(&relation.columns[position].name, kind)?;
+            let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
+            super::immutable::keep_indexes(context, &before, &table.relation)?;
             table.relation.columns[position].domain = domain;
         }
         AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {

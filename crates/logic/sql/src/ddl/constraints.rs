@@ -6,7 +6,7 @@ use sqlparser::ast::{self, CreateIndex, Ident, IndexColumn, TableConstraint};
 
 use super::expression_text::Writer;
 use super::rebuild::{self, Work};
-use super::{find_in, partitions, refuse_changing, skipping};
+use super::{find_in, immutable, partitions, skipping};
 use crate::bind::{bind_over, column_of};
 use crate::catalog::{
     Catalog, Check, Column, Constraint, ConstraintKind, ForeignKey, Index, IndexKey,
@@ -199,10 +199,8 @@ fn new_index(
 
 /// Decides which rows an index has.
 fn condition(context: &mut Context, table: &Relation, wanted: &ast::Expr) -> Result<String> {
-    let columns = named_columns(table);
-    let bound = bind_over(context, wanted, &columns, DataType::BOOL)?;
-    refuse_changing(bound, "functions in index predicate must be marked IMMUTABLE")?;
-    Ok(Writer::new(context, &columns).condition(wanted))
+    let refusal = "functions in index predicate must be marked IMMUTABLE";
+    immutable::stored(context, table, wanted, DataType::BOOL, refusal)
 }
 
 /// The name that an index gets if it is given none.
@@ -239,10 +237,8 @@ fn index_key(context: &mut Context, table: &Relation, key: &IndexColumn) -> Resu
     match &key.column.expr {
         ast::Expr::Identifier(name) => column = Some(column_of(table, &folded(name))?),
         value => {
-            let columns = named_columns(table);
-            let bound = bind_over(context, value, &columns, DataType::plain(oid::ANY))?;
-            refuse_changing(bound, "functions in index expression must be marked IMMUTABLE")?;
-            expression = Some(Writer::new(context, &columns).condition(value));
+            let any = DataType::plain(oid::ANY);
+            expression = Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?);
         }
     }
     Ok(IndexKey { column, expression, descending, nulls_first, operator_class })

@@ -268,8 +268,8 @@ fn column_option(
                     let kind = relation.columns[position].data_type;
                     let mut bound = bind::bind_over(context, value, &columns, kind)?;
                     refuse_generated(relation, &bound.columns())?;
-                    super::refuse_changing(bound, "generation expression is not immutable")?;
-                    let text = Writer::new(context, &columns).condition(value);
+                    let refusal = "generation expression is not immutable";
+                    let text = super::immutable::stored(context, relation, value, kind, refusal)?;
                     relation.columns[position].default = Some(text);
                     relation.columns[position].generated = true;
                 }

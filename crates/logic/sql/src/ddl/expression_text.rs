@@ -11,6 +11,7 @@ use sqlparser::ast::{
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::tokenizer::{Token, Tokenizer};
 
+use crate::bind::holds_times;
 use crate::catalog::Catalog;
 use crate::catalog::system::quoted;
 use crate::context::Context;
@@ -20,6 +21,8 @@ use crate::names::{folded, parts};
 use crate::plan::Signature;
 use crate::value::bits;
 use crate::value::data_type::{DataType, builtin, builtin_by_name, oid};
+use crate::value::date_style::DateStyle;
+use crate::value::text_form::{Forms, Style, input, to_text};
 
 /// For a literal whose type is not plain to see: it stays as it was written.
 const BARE: Option<DataType> = Some(DataType::UNKNOWN);
@@ -27,19 +30,24 @@ const BARE: Option<DataType> = Some(DataType::UNKNOWN);
 /// An expression's text, and its type if that is plain to see.
 type Shown = (String, Option<DataType>);
 
+#[derive(Clone)]
 pub(super) struct Writer<'a> {
     columns: &'a [(String, DataType)],
     catalog: Arc<Catalog>,
     search_path: Arc<[String]>,
     /// Columns belong to several rows, and are shown with the row's name.
     names_rows: bool,
+    /// How the session reads times. They are stored as it has meant them; `None` keeps their text.
+    style: Option<Arc<Style>>,
+    now: i64,
 }
 
 impl<'a> Writer<'a> {
     pub(super) fn new(context: &Context, columns: &'a [(String, DataType)]) -> Self {
         let (catalog, search_path) =
             (context.known_catalog.clone(), context.settings.search_path.clone());
-        Self { columns, catalog, search_path, names_rows: false }
+        let (style, now) = (Some(context.settings.style.clone()), context.transaction_start);
+        Self { columns, catalog, search_path, names_rows: false, style, now }
     }
 
     /// For WHEN, over `old` and `new`.
@@ -57,7 +65,22 @@ impl<'a> Writer<'a> {
 
     /// A default, whose literals have the column's type.
     pub(super) fn default(&self, ast: &Ast, data_type: DataType) -> String {
-        self.shown(ast, Some(DataType::plain(data_type.oid))).0
+        Self { style: None, ..self.clone() }.shown(ast, Some(DataType::plain(data_type.oid))).0
+    }
+
+    /// A text in quotes. A time gets a form that all sessions read alike.
+    fn quoted_text(&self, text: &str, kind: Option<DataType>) -> String {
+        let Some((kind, style)) = kind.filter(|kind| holds_times(kind.oid)).zip(self.style.as_ref())
+        else {
+            return quoted_literal(text);
+        };
+        let style = Style { date_style: DateStyle::Iso, ..Style::clone(style) };
+        let (catalog, search_path) = (&*self.catalog, &*self.search_path);
+        let forms = Forms { style: &style, catalog, search_path, now: self.now };
+        match input(text, kind, &forms) {
+            Ok(value) => quoted_literal(&to_text(&value, kind, &forms)),
+            Err(_) => quoted_literal(text),
+        }
     }
 
     /// A condition without its outermost parentheses.
@@ -138,6 +161,13 @@ impl<'a> Writer<'a> {
                 let known = builtin_by_name(&kind).map(DataType::plain);
                 (self.cast(expr, data_type), known.filter(|kind| kind.oid != oid::VARCHAR))
             }
+            Ast::TypedString(typed) if self.style.is_some() => {
+                let kind = builtin_by_name(&self.written_type(&typed.data_type));
+                match kind.filter(|kind| holds_times(*kind)) {
+                    Some(kind) => self.literal(&typed.value.value, Some(DataType::plain(kind))),
+                    None => (ast.to_string(), None),
+                }
+            }
             Ast::Function(function) => self.call(function),
             other => (other.to_string(), None),
         }
@@ -160,7 +190,9 @@ impl<'a> Writer<'a> {
         let kind = self.written_type(data_type);
         let text = match ast {
             Ast::Value(value) => match &value.value {
-                Value::SingleQuotedString(text) => quoted_literal(text),
+                Value::SingleQuotedString(text) => {
+                    self.quoted_text(text, builtin_by_name(&kind).map(DataType::plain))
+                }
                 other => format!("({other})"),
             },
             other => format!("({})", self.shown(other, None).0),
@@ -259,7 +291,8 @@ impl<'a> Writer<'a> {
                     return (quoted_literal(text), None);
                 }
                 let kind = wanted.map_or(DataType::TEXT, |kind| DataType::plain(kind.oid));
-                (format!("{}::{}", quoted_literal(text), self.type_name(kind)), Some(kind))
+                let text = self.quoted_text(text, Some(kind));
+                (format!("{text}::{}", self.type_name(kind)), Some(kind))
             }
             Value::SingleQuotedByteStringLiteral(digits) => self.bits(digits),
             Value::HexStringLiteral(digits) => self.bits(&format!("x{digits}")),

@@ -8,10 +8,9 @@ use std::sync::Arc;
 use sqlparser::ast::{self, ForValues, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::constraints::Table;
-use super::expression_text::Writer;
 use super::inheritance::{Checks, settle};
 use super::rebuild::{self, Work};
-use super::{find_in, refuse_changing};
+use super::{find_in, immutable};
 use crate::bind::{Typed, bind_over, column_of, typed_over};
 use crate::catalog::definition::shown_edge;
 use crate::catalog::{
@@ -75,9 +74,9 @@ fn partition_key(context: &mut Context, table: &Relation, key: &ast::Expr) -> Re
         return Ok(PartitionKey { column: Some(column), expression: None, data_type });
     }
     let columns = named_columns(table);
-    let Typed { expr: bound, data_type, .. } = typed_over(context, key, &columns)?;
-    refuse_changing(bound, "functions in partition key expression must be marked IMMUTABLE")?;
-    let expression = Some(Writer::new(context, &columns).condition(key));
+    let Typed { data_type, .. } = typed_over(context, key, &columns)?;
+    let refusal = "functions in partition key expression must be marked IMMUTABLE";
+    let expression = Some(immutable::stored(context, table, key, data_type, refusal)?);
     Ok(PartitionKey { column: None, expression, data_type })
 }
 

@@ -8,7 +8,7 @@ use rows::Span;
 use transactions::{Check, Direction, Pieces};
 
 use super::{Cursor, evaluate, is_true};
-use crate::bind::partition_rows;
+use crate::bind::{Dependence, bind_indexes, partition_rows};
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
 use crate::inverted::{Elements, Range, entry_prefix};
@@ -98,8 +98,17 @@ fn compares_with_null(condition: Option<&Expr>, context: &mut Context) -> Result
 /// Where the wanted rows lie, and whether that is in an index.
 fn spans(scan: &Scan, context: &mut Context) -> Result<(VecDeque<Span>, bool)> {
     let all = || (VecDeque::from([Span::prefix(&storage_prefix(scan.table.storage))]), false);
+    let is_english = |index: usize| {
+        let known = scan.table.indexes[index].bound.get();
+        known.is_some_and(|known| known.dependence == Dependence::SearchLanguage)
+    };
     let (index, values, any, bounds) = match &scan.access {
         Access::All | Access::Guarded { .. } => return Ok(all()),
+        Access::Inverted { index, .. } | Access::Index { index, .. }
+            if !context.settings.searches_english && is_english(*index) =>
+        {
+            return Ok(all());
+        }
         Access::Inverted { index, key, operator, value } => {
             let value = evaluate(value, &[], context)?;
             let found = element_spans(&scan.table, (*index, *key), operator, value, context)?;
@@ -423,6 +432,7 @@ pub(crate) fn read_rows(
         rows.iter_mut().for_each(|row| row.truncate(table.columns.len() + 1));
         return Ok(rows);
     }
+    bind_indexes(context, table)?;
     let scan = Scan {
         table: table.clone(),
         access: Access::All,

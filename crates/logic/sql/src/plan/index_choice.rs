@@ -7,6 +7,7 @@
 use std::sync::{Arc, OnceLock};
 
 use super::{Access, Comparison, Expr, Guard, Quantifier, Scan};
+use crate::bind::Dependence;
 use crate::catalog::{Index, Relation};
 use crate::inverted::Elements;
 use crate::value::data_type::oid;
@@ -19,6 +20,8 @@ pub(crate) struct Indexed {
     pub(crate) keys: Vec<(Expr, u32)>,
     /// Conditions that all its rows meet.
     pub(crate) predicate: Vec<Expr>,
+    /// Of keys and predicate. An index that depends on the session may lack rows or have them twice.
+    pub(crate) dependence: Dependence,
 }
 
 /// Keeps what an index is over, once a query has asked for it. Changing the index forgets it.
@@ -63,16 +66,14 @@ impl Index {
 
     /// What it is over; `None` if that is not known.
     pub(crate) fn indexed(&self, table: &Relation) -> Option<Arc<Indexed>> {
-        if let Some(known) = self.bound.get() {
-            return Some(known);
+        if !self.is_plain() {
+            return self.bound.get();
         }
-        // Columns before the first expression are known without a binder.
         let data_type =
             |column: usize| table.columns.get(column).map_or(0, |one| one.data_type.oid);
         let key = |column: usize| (Expr::Column(column), data_type(column));
         let keys = self.keys.iter().map_while(|one| one.column.map(key)).collect();
-        let indexed = || Arc::new(Indexed { keys, predicate: Vec::new() });
-        self.predicate.is_none().then(indexed)
+        Some(Arc::new(Indexed { keys, predicate: Vec::new(), dependence: Dependence::Nothing }))
     }
 }
 
@@ -89,7 +90,7 @@ pub(super) fn choose_access(scan: &Scan, conditions: &mut [Expr]) -> Access {
         let Some(indexed) = index.indexed(&scan.table) else { continue };
         let mut guards = Vec::new();
         let is_met = |one: &Expr| is_implied(one, conditions, &mut guards);
-        if !indexed.predicate.iter().all(is_met) {
+        if indexed.dependence == Dependence::Session || !indexed.predicate.iter().all(is_met) {
             continue;
         }
         let found = match index.is_inverted() {

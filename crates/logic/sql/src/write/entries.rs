@@ -7,12 +7,11 @@
 use bytes::Bytes;
 use transactions::Check;
 
-use super::{Change, TableWriter};
+use super::{Change, TableWriter, evaluate_stored};
 use crate::catalog::definition::{Form, index_key};
 use crate::catalog::{Index, storage_prefix};
 use crate::context::Context;
 use crate::error::{Error, state};
-use crate::execute::evaluate::{evaluate, is_true};
 use crate::execute::{row_key, stored_row};
 use crate::inverted;
 use crate::locks::Strength;
@@ -29,6 +28,9 @@ pub(super) struct IndexWriter {
     /// Value, whether it descends, and whether NULL comes first.
     pub(super) keys: Vec<(Expr, bool, bool)>,
     pub(super) predicate: Option<Expr>,
+    /// Its expressions depend on the session, which older versions allowed. So entries can stay
+    /// behind their rows.
+    pub(super) varies: bool,
 }
 
 /// Bytes of a row's key that name its storage.
@@ -43,13 +45,13 @@ struct Entry {
 
 impl IndexWriter {
     fn values(&self, row: &[Datum], context: &mut Context) -> Result<Vec<Datum>> {
-        self.keys.iter().map(|(expr, _, _)| evaluate(expr, row, context)).collect()
+        self.keys.iter().map(|(expr, _, _)| evaluate_stored(expr, row, context)).collect()
     }
 
     /// Whether a partial index leaves the row out.
     fn leaves_out(&self, row: &[Datum], context: &mut Context) -> Result<bool> {
         let Some(predicate) = &self.predicate else { return Ok(false) };
-        Ok(!is_true(predicate, row, context)?)
+        Ok(!evaluate_stored(predicate, row, context)?.is_true())
     }
 
     fn entries(&self, row: &[Datum], place: &[u8], context: &mut Context) -> Result<Vec<Entry>> {
@@ -82,7 +84,7 @@ impl IndexWriter {
         for (expr, descending, nulls_first) in &self.keys {
             let value = match expr {
                 Expr::Column(column) => row[*column].clone(),
-                expr => evaluate(expr, row, context)?,
+                expr => evaluate_stored(expr, row, context)?,
             };
             has_null |= value.is_null();
             key_encoding::encode(&value, *descending, *nulls_first, &mut key);
@@ -119,6 +121,23 @@ impl TableWriter {
         Ok(key)
     }
 
+    /// The key of the row that has a unique entry.
+    fn holder(
+        &self,
+        writer: &IndexWriter,
+        entry: &Bytes,
+        context: &mut Context,
+    ) -> Result<Option<Bytes>> {
+        let Some(place) = context.get(entry, Check::AtCommit)? else { return Ok(None) };
+        let key = if writer.index.primary { entry.clone() } else { row_key(&self.table, &place) };
+        if !writer.varies {
+            return Ok(Some(key));
+        }
+        let Some(stored) = context.get(&key, Check::AtCommit)? else { return Ok(None) };
+        let row = stored_row(&self.table, &key, &stored, context)?;
+        Ok(writer.entry(&row, &place, context)?.filter(|now| now.key == entry).map(|_| key))
+    }
+
     /// Makes sure that no other row has a unique key, and that none gets it before we commit.
     fn claim(
         &self,
@@ -130,7 +149,7 @@ impl TableWriter {
         if context.locks_single_rows() {
             context.lock(key, Strength::Exclusive, true)?;
         }
-        if context.get(key, Check::AtCommit)?.is_none() {
+        if self.holder(writer, key, context)?.is_none() {
             return Ok(());
         }
         let index = &writer.index;
@@ -214,6 +233,9 @@ impl TableWriter {
                 continue;
             }
             for entry in writer.entries(old, &place, context)? {
+                if writer.varies && context.get(&entry.key, Check::AtCommit)? != Some(place.clone()) {
+                    continue;
+                }
                 context.transaction()?.delete(entry.key);
             }
         }
@@ -260,8 +282,7 @@ impl TableWriter {
             let Some(entry) = writer.entry(row, &[], context)?.filter(|entry| entry.unique) else {
                 continue;
             };
-            let Some(found) = context.get(&entry.key, Check::AtCommit)? else { continue };
-            let key = if writer.index.primary { entry.key } else { row_key(&self.table, &found) };
+            let Some(key) = self.holder(writer, &entry.key, context)? else { continue };
             if let Some(value) = context.get(&key, Check::AtCommit)? {
                 let row = stored_row(&self.table, &key, &value, context)?;
                 return Ok(Some((key, row)));

@@ -12,5 +12,6 @@ mod programs;
 mod scripts;
 mod shared_locks;
 mod storages;
+mod stored_expressions;
 mod temporary;
 mod transactions;
