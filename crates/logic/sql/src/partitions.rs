@@ -20,7 +20,7 @@ use crate::outcome::Result;
 use crate::parser::parse_expression;
 use crate::plan::{Comparison, Expr};
 use crate::value::datum::Datum;
-use crate::value::key_encoding::encode;
+use crate::value::key_encoding::{encode, sorts_as_value};
 use crate::write::named_columns;
 
 /// Finds the partition of a row.
@@ -197,6 +197,9 @@ impl Router {
             }
             if values.iter().any(|value| matches!(value, Datum::Numeric(_) | Datum::Float(_))) {
                 // The key is an integer, and the bounds have other forms. Rows are compared later.
+                continue;
+            }
+            if !values.iter().all(sorts_as_value) {
                 continue;
             }
             match restriction.comparison {

@@ -121,12 +121,13 @@ fn spans(scan: &Scan, context: &mut Context) -> Result<(VecDeque<Span>, bool)> {
     let mut prefix = storage_prefix(index.storage);
     for (position, value) in values.iter().enumerate() {
         let value = evaluate(value, &[], context)?;
-        match key_value(value, &scan.table, index, position, context)? {
+        let is_whole = match key_value(value, &scan.table, index, position, context)? {
             KeyValue::Fits(value) => put_key(&value, index, position, &mut prefix),
             KeyValue::Never => return Ok((VecDeque::new(), through_index)),
-            KeyValue::Unknown => {
-                return Ok((VecDeque::from([Span::prefix(&prefix)]), through_index));
-            }
+            KeyValue::Unknown => false,
+        };
+        if !is_whole {
+            return Ok((VecDeque::from([Span::prefix(&prefix)]), through_index));
         }
     }
     let next = values.len();
@@ -149,29 +150,45 @@ fn spans(scan: &Scan, context: &mut Context) -> Result<(VecDeque<Span>, bool)> {
             }
         }
         keys.sort();
-        keys.dedup();
+        keys.dedup_by(|later, earlier| later.starts_with(earlier));
         return Ok((keys.iter().map(|key| Span::prefix(key)).collect(), through_index));
     }
-    let mut span = Span::prefix(&prefix);
+    let span = within_bounds(&scan.table, (index, next), &prefix, bounds, context)?;
+    Ok((span.into_iter().collect(), through_index))
+}
+
+/// The entries behind a prefix whose next key meets the bounds; `None` if none can.
+fn within_bounds(
+    table: &Relation,
+    (index, position): (&Index, usize),
+    prefix: &[u8],
+    bounds: &[(Comparison, Expr)],
+    context: &mut Context,
+) -> Result<Option<Span>> {
+    let mut span = Span::prefix(prefix);
     for (comparison, value) in bounds {
         let value = evaluate(value, &[], context)?;
-        let value = match key_value(value, &scan.table, index, next, context)? {
-            KeyValue::Fits(value) => value,
-            KeyValue::Never => return Ok((VecDeque::new(), through_index)),
-            KeyValue::Unknown => continue,
+        let value = match key_value(value, table, index, position, context)? {
+            KeyValue::Fits(value) if key_encoding::sorts_as_value(&value) => value,
+            KeyValue::Never => return Ok(None),
+            KeyValue::Fits(_) | KeyValue::Unknown => continue,
         };
-        let mut key = prefix.clone();
-        put_key(&value, index, next, &mut key);
+        let mut key = prefix.to_vec();
+        put_key(&value, index, position, &mut key);
         let equal = Span::prefix(&key);
+        // Arrays with the same elements share a key, whatever their dimensions.
+        let excludes = !matches!(value, Datum::Array(_));
         match comparison {
-            Comparison::Greater => span.start = span.start.max(equal.end),
-            Comparison::GreaterOrEqual => span.start = span.start.max(equal.start),
-            Comparison::Less => span.end = span.end.min(equal.start),
-            Comparison::LessOrEqual => span.end = span.end.min(equal.end),
+            Comparison::Greater if excludes => span.start = span.start.max(equal.end),
+            Comparison::Less if excludes => span.end = span.end.min(equal.start),
+            Comparison::Greater | Comparison::GreaterOrEqual => {
+                span.start = span.start.max(equal.start);
+            }
+            Comparison::Less | Comparison::LessOrEqual => span.end = span.end.min(equal.end),
             Comparison::Equal | Comparison::NotEqual => {}
         }
     }
-    Ok((VecDeque::from([span]), through_index))
+    Ok(Some(span))
 }
 
 /// How many entries of an element are counted, and of how many elements.
@@ -247,9 +264,10 @@ fn key_type(table: &Relation, index: &Index, position: usize) -> Option<u32> {
     }
 }
 
-fn put_key(value: &Datum, index: &Index, position: usize, key: &mut Vec<u8>) {
+/// See [`key_encoding::encode_equal`].
+fn put_key(value: &Datum, index: &Index, position: usize, key: &mut Vec<u8>) -> bool {
     let part = &index.keys[position];
-    key_encoding::encode(value, part.descending, part.nulls_first, key);
+    key_encoding::encode_equal(value, part.descending, part.nulls_first, key)
 }
 
 /// A value that an index is searched for.

@@ -1,9 +1,11 @@
 //! Key encoding: values as bytes that sort as the values do.
 //!
 //! Invariant: no encoded value is the beginning of another one, so that values can follow each
-//! other. Not here: reading keys; rows hold all their values.
+//! other. Documents are the exception to the order: see [`sorts_as_value`]. Not here: reading keys;
+//! rows hold all their values.
 
 use super::datum::Datum;
+use super::json::Json;
 
 const VALUE: u8 = 1;
 /// Sorts last, as in PostgreSQL.
@@ -22,6 +24,69 @@ pub(crate) fn encode(value: &Datum, descending: bool, nulls_first: bool, out: &m
         out[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
     out.insert(start, VALUE);
+}
+
+/// Whether the keys of smaller values come before this one's, and those of greater ones behind it.
+/// A document's key is its text, in which 10 comes before 9.
+pub(crate) fn sorts_as_value(value: &Datum) -> bool {
+    match value {
+        Datum::Json(_) => false,
+        Datum::Array(array) => array.values.iter().all(sorts_as_value),
+        Datum::Record(record) => record.values.iter().all(sorts_as_value),
+        _ => true,
+    }
+}
+
+/// Whether two values have the same key. Equal documents need not: they keep 1 and 1.0 apart.
+pub(crate) fn is_same(one: &Datum, other: &Datum) -> bool {
+    let key = |value| {
+        let mut key = Vec::new();
+        encode_value(value, &mut key);
+        key
+    };
+    one == other && (sorts_as_value(one) || key(one) == key(other))
+}
+
+/// Appends what the keys of all values that equal this one begin with, and returns whether that is
+/// a whole key. With a document that holds numbers, it ends in the first of them.
+pub(crate) fn encode_equal(
+    value: &Datum,
+    descending: bool,
+    nulls_first: bool,
+    out: &mut Vec<u8>,
+) -> bool {
+    let start = out.len();
+    encode(value, descending, nulls_first, out);
+    let beginning = match value {
+        Datum::Json(json) => before_zeros(json),
+        _ if sorts_as_value(value) => None,
+        _ => {
+            out.truncate(start);
+            return false;
+        }
+    };
+    let Some(length) = beginning else { return true };
+    // The mark of a value comes first, and the text of a document holds no zero byte.
+    out.truncate(start + 1 + length);
+    false
+}
+
+/// How much of a document's text lies before the zeros that its first number may end with. `None`
+/// if it has no number.
+fn before_zeros(json: &Json) -> Option<usize> {
+    let text = json.to_string();
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let start = text.bytes().position(|byte| {
+        is_quoted ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        !is_quoted && byte.is_ascii_digit()
+    })?;
+    let number = text[start..].split(|letter: char| !letter.is_ascii_digit() && letter != '.').next()?;
+    let digits = match number.contains('.') {
+        true => number.trim_end_matches('0').trim_end_matches('.'),
+        false => number,
+    };
+    Some(start + digits.len())
 }
 
 fn encode_value(value: &Datum, out: &mut Vec<u8>) {

@@ -19,7 +19,7 @@ use crate::outcome::Result;
 use crate::plan::Expr;
 use crate::value::data_type::DataType;
 use crate::value::datum::{Datum, Row};
-use crate::value::key_encoding;
+use crate::value::key_encoding::{self, is_same};
 use crate::value::text_form::to_text;
 
 #[derive(Debug)]
@@ -212,7 +212,7 @@ impl TableWriter {
             .index
             .keys
             .iter()
-            .any(|key| key.column.is_none_or(|column| old[column] != new[column]))
+            .any(|key| key.column.is_none_or(|column| !is_same(&old[column], &new[column])))
     }
 
     /// Removes the entries of a row, but for those that `new` has as well.
@@ -317,7 +317,7 @@ impl IndexWriter {
         let plain = self.predicate.is_none();
         plain
             && self.keys.iter().all(|(expr, _, _)| match expr {
-                Expr::Column(column) => old[*column] == new[*column],
+                Expr::Column(column) => is_same(&old[*column], &new[*column]),
                 _ => false,
             })
     }
