@@ -61,6 +61,8 @@ pub(crate) struct Settings {
     pub(crate) search_path: Arc<[String]>,
     /// `default_text_search_config` has its default.
     pub(crate) searches_english: bool,
+    /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
+    pub(crate) is_replica: bool,
 }
 
 impl Settings {
@@ -77,6 +79,7 @@ impl Settings {
             style,
             search_path: Arc::from([]),
             searches_english: true,
+            is_replica: false,
         };
         settings.refresh();
         settings
@@ -205,7 +208,9 @@ impl Settings {
         let user = value("session_authorization");
         let path = path.map(|part| if part == "$user" { user } else { part });
         let path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
+        let is_replica = value("session_replication_role") == "replica";
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
+        self.is_replica = is_replica;
         self.style = Arc::new(style);
         self.search_path = path;
     }
@@ -274,6 +279,7 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
         "IntervalStyle" => {
             ["postgres", "postgres_verbose", "sql_standard", "iso_8601"].contains(&lower.as_str())
         }
+        "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
         "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
         "default_transaction_isolation" | "transaction_isolation" => {
             ["read committed", "read uncommitted", "repeatable read", "serializable"]

@@ -75,6 +75,9 @@ impl TableWriter {
         old: Option<&[Datum]>,
         context: &mut Context,
     ) -> Result<()> {
+        if context.settings.is_replica {
+            return Ok(());
+        }
         for constraint in &self.references {
             let key = foreign_key(constraint);
             let values = chosen(new, &key.columns);
@@ -145,6 +148,9 @@ impl TableWriter {
         new: Option<&[Datum]>,
         context: &mut Context,
     ) -> Result<()> {
+        if context.settings.is_replica {
+            return Ok(());
+        }
         for Referring { table, constraint, columns } in &self.referring {
             let values = chosen(old, columns);
             let new = new.map(|new| chosen(new, columns));

@@ -131,13 +131,17 @@ impl Triggers {
         events.contains(&event) && (event != TriggerEvent::Update || is_set())
     }
 
-    fn condition_holds(
+    /// Whether a trigger fires in this session, and for this row.
+    fn fires(
         &self,
         bound: &BoundTrigger,
         old: Option<&Row>,
         new: Option<&Row>,
         context: &mut Context,
     ) -> Result<bool> {
+        if context.settings.is_replica {
+            return Ok(false);
+        }
         let Some(condition) = &bound.condition else { return Ok(true) };
         let width = self.table.columns.len();
         let mut both = Row::with_capacity(2 * width);
@@ -188,7 +192,7 @@ impl Triggers {
         for bound in self.all.iter().filter(|bound| {
             bound.trigger.is_before && bound.trigger.per_row && self.fits(bound, event, set)
         }) {
-            if !self.condition_holds(bound, old, new.as_ref(), context)? {
+            if !self.fires(bound, old, new.as_ref(), context)? {
                 continue;
             }
             match self.fire(bound, event, old, new.as_ref(), Vec::new(), context)? {
@@ -235,7 +239,7 @@ impl Triggers {
             let is_one = !bound.trigger.is_before && bound.trigger.per_row;
             if is_one
                 && self.fits(bound, event, set)
-                && self.condition_holds(bound, old, new, context)?
+                && self.fires(bound, old, new, context)?
             {
                 let (old, new) = (old.cloned(), new.cloned());
                 let triggers = self.clone();
@@ -258,7 +262,7 @@ impl Triggers {
             if !is_one || !self.fits(bound, event, set) {
                 continue;
             }
-            if !self.condition_holds(bound, None, None, context)? {
+            if !self.fires(bound, None, None, context)? {
                 continue;
             }
             if is_before {
