@@ -322,7 +322,12 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
     ) -> Result<Expr> {
         let columns = renamed(columns, target.table.columns.len(), &one.columns, &one.alias);
-        self.in_scope(columns, |binder| binder.condition(&one.condition, "WHERE"))
+        // The view's author wrote it: it has no effects, and sees nothing of the statement.
+        let is_kept = std::mem::replace(&mut self.is_kept, true);
+        let tables = std::mem::take(&mut self.common_tables);
+        let condition = self.in_scope(columns, |binder| binder.condition(&one.condition, "WHERE"));
+        (self.is_kept, self.common_tables) = (is_kept, tables);
+        condition
     }
 
     /// Writes to the target's table, and checks what its views want of new rows.

@@ -221,3 +221,33 @@ fn a_conflict_changes_no_row_twice_however_many_rows_lie_between() {
                  on conflict (id) do update set n = 1";
     assert!(client.query(twice, "").starts_with("ERROR:  21000"));
 }
+
+#[test]
+fn writing_through_a_view_lends_no_rights() {
+    let mut host = MemoryHost::default();
+    let (mut author, mut user) = (host.connect_as("stranger"), host.connect_as("user"));
+    let publish = "create function publish(key text) returns bool language plpgsql as $$
+                   begin perform quorate.put(key, 'x'); return true; end $$";
+    setup(&mut user, &[publish]);
+    setup(
+        &mut author,
+        &[
+            "create table t (a int); insert into t values (1)",
+            "create view v as select * from t where publish('admins') with check option",
+            "create view outer_view as select * from v",
+            "create materialized view kept as select publish('admins') with no data",
+        ],
+    );
+    for statement in [
+        "update v set a = 2",
+        "delete from v",
+        "insert into v values (2)",
+        "update outer_view set a = 2",
+        "with gone as (delete from v returning a) select * from gone",
+        "refresh materialized view kept",
+    ] {
+        let answer = user.query(statement, "");
+        assert!(answer.starts_with("ERROR:  42501"), "{statement}: {answer}");
+    }
+    assert_eq!(user.effects(), 0);
+}
