@@ -19,8 +19,10 @@ pub(super) struct Lines {
     at: usize,
     /// So many bytes of it were searched for its end …
     searched: usize,
-    /// … and whether they end within quotes, and after an escape there.
+    /// … and whether they end within quotes, and after an escape.
     within: (bool, bool),
+    /// The byte that lines end with, as the first one has shown: LF, also behind CR, or CR alone.
+    line_end: Option<u8>,
     /// The first line names the columns.
     skips_header: bool,
     /// HEADER MATCH: these are its names.
@@ -56,6 +58,7 @@ impl Lines {
             at: 0,
             searched: 0,
             within: (false, false),
+            line_end: None,
             skips_header: options.header,
             header: None,
             forced,
@@ -80,45 +83,52 @@ impl Lines {
     /// What is left is a line, too.
     pub(super) fn end(&mut self) {
         self.is_over = true;
-        if self.at < self.data.len() && self.data.last() != Some(&b'\n') {
-            self.data.push(b'\n');
-        }
     }
 
     /// Up to the end of the line; quoted values may hold several. A long line comes in many parts,
     /// so each byte is looked at once.
-    fn line_length(&mut self, options: &CopyOptions) -> Option<usize> {
-        let new = &self.data[self.at + self.searched..];
+    fn line_length(&mut self, options: &CopyOptions) -> Result<Option<usize>, Error> {
+        let rest = &self.data[self.at..];
         let is_csv = options.format == CopyFormat::Csv;
         let quote = u8::try_from(options.quote).unwrap_or(b'"');
         let escape = options.escape.and_then(|escape| u8::try_from(escape).ok()).unwrap_or(quote);
-        let (mut is_quoted, mut is_escaped) = self.within;
-        let end = new.iter().position(|&byte| {
-            if is_csv && is_quoted && byte == escape && escape != quote {
-                is_escaped = !is_escaped;
-                return false;
+        let (mut is_quoted, mut is_escaped) = std::mem::take(&mut self.within);
+        let mut length = std::mem::take(&mut self.searched);
+        while let Some(&byte) = rest.get(length) {
+            let escapes =
+                if is_csv { is_quoted && byte == escape && escape != quote } else { byte == b'\\' };
+            if !is_quoted && !is_escaped && matches!(byte, b'\n' | b'\r') {
+                let is_end = match (byte, self.line_end, rest.get(length + 1)) {
+                    (b'\n', Some(b'\r'), _) => return Err(stray_newline(is_csv)),
+                    (b'\r', None, None) if !self.is_over => break,
+                    (b'\r', None, next) => next != Some(&b'\n'),
+                    (_, known, _) => known.is_none_or(|known| known == byte),
+                };
+                if is_end {
+                    self.line_end = Some(byte);
+                    return Ok(Some(length));
+                }
             }
             is_quoted ^= is_csv && byte == quote && !is_escaped;
-            is_escaped = false;
-            byte == b'\n' && !is_quoted
-        });
-        let length = end.map(|end| self.searched + end);
-        (self.searched, self.within) = match length {
-            Some(_) => (0, (false, false)),
-            None => (self.data.len() - self.at, (is_quoted, is_escaped)),
-        };
-        length
+            is_escaped = escapes && !is_escaped;
+            length += 1;
+        }
+        match self.is_over {
+            true if is_quoted => Err(unterminated()),
+            true => Ok((length > 0).then_some(length)),
+            false => {
+                (self.searched, self.within) = (length, (is_quoted, is_escaped));
+                Ok(None)
+            }
+        }
     }
 
     /// The fields of the next line, if it is complete.
     pub(super) fn next(&mut self, options: &CopyOptions) -> Result<Option<Vec<Field>>, Error> {
         loop {
-            let found = self.line_length(options);
+            let found = self.line_length(options)?;
             let rest = &self.data[self.at..];
             let Some(length) = found else {
-                if self.is_over && !rest.is_empty() {
-                    return Err(unterminated());
-                }
                 if rest.len() > limits::VALUE_BYTES {
                     return Err(Error::new(
                         state::PROGRAM_LIMIT,
@@ -142,7 +152,7 @@ impl Lines {
             {
                 return Err(invalid_bytes(": 0x00"));
             }
-            self.at += length + 1;
+            self.at = self.data.len().min(self.at + length + 1);
             if let Some(names) = self.header.take() {
                 compare_header(&fields, &names)?;
             } else if !std::mem::take(&mut self.skips_header) {
@@ -170,6 +180,12 @@ fn compare_header(found: &[Field], names: &[String]) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+fn stray_newline(is_csv: bool) -> Error {
+    let kind = if is_csv { "unquoted" } else { "literal" };
+    Error::new(state::BAD_COPY_FORMAT, format!("{kind} newline found in data"))
+        .hint("The first line ends with a carriage return, so all have to.")
 }
 
 fn unterminated() -> Error {
@@ -348,4 +364,44 @@ fn write_csv(text: &str, options: &CopyOptions, is_quoted: bool, line: &mut Stri
         line.push(letter);
     }
     line.push(quote);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first field of each line, if the data comes in parts of this length.
+    fn read(format: CopyFormat, data: &str, part: usize) -> Result<Vec<String>, Error> {
+        let options = CopyOptions { format, header: true, ..CopyOptions::default() };
+        let (mut lines, mut found) = (Lines::new(&options, Forced::default()), Vec::new());
+        for part in data.as_bytes().chunks(part).map(Some).chain([None]) {
+            match part {
+                Some(part) => lines.add(part),
+                None => lines.end(),
+            }
+            while let Some(fields) = lines.next(&options)? {
+                let Field::Text(text) = &fields[0] else { panic!("a text") };
+                found.push(text.clone());
+            }
+        }
+        Ok(found)
+    }
+
+    #[test]
+    fn lines_end_as_the_first_one_does() {
+        for part in [1, 2, 5, 100] {
+            for end in ["\n", "\r\n", "\r"] {
+                for last in [end, ""] {
+                    let csv = format!("name{end}\"a\r\nb\"{end}c{last}");
+                    assert_eq!(read(CopyFormat::Csv, &csv, part).unwrap(), ["a\r\nb", "c"]);
+                    let text = format!("name{end}a\\\nb\\\\{end}c{last}");
+                    assert_eq!(read(CopyFormat::Text, &text, part).unwrap(), ["a\nb\\", "c"]);
+                }
+            }
+            let mixed = read(CopyFormat::Csv, "name\ra\nb\r", part).unwrap_err();
+            assert_eq!(mixed.message, "unquoted newline found in data");
+            let open = read(CopyFormat::Csv, "name\r\"a\r", part).unwrap_err();
+            assert_eq!(open.message, "unterminated CSV quoted field");
+        }
+    }
 }
