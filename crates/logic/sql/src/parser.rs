@@ -152,7 +152,7 @@ fn parse_one(
     if let Some(tag) = spelling::owner_change(&tokens) {
         return Ok(Command::Utility(Utility::Maintenance { tag, tables: Vec::new() }));
     }
-    if let Some((tag, name)) = leftovers::without_effect(&tokens) {
+    if let Some((tag, name)) = leftovers::without_effect(&mut tokens) {
         let tables = vec![leftovers::object_name(&tokens, name)];
         return Ok(Command::Utility(Utility::Maintenance { tag, tables }));
     }

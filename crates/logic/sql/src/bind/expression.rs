@@ -498,8 +498,10 @@ impl Binder<'_> {
 
     /// `array[1]`, `array[1:2]` and `(record).field`.
     fn access(&mut self, root: &Ast, chain: &[AccessExpr]) -> Result<Typed> {
-        let mut value = self.expression(root)?;
-        let mut chain = chain;
+        let (mut value, mut chain) = match self.qualified_column(root, chain)? {
+            Some((column, rest)) => (column, rest),
+            None => (self.expression(root)?, chain),
+        };
         while let [access, rest @ ..] = chain {
             // All subscripts of an array belong together.
             let subscripts =
@@ -523,6 +525,26 @@ impl Binder<'_> {
             };
         }
         Ok(value)
+    }
+
+    /// In `t.a[1]`, the first name is a table's, also if a column has the same one.
+    fn qualified_column<'a>(
+        &mut self,
+        root: &Ast,
+        chain: &'a [AccessExpr],
+    ) -> Result<Option<(Typed, &'a [AccessExpr])>> {
+        let Ast::Identifier(first) = root else { return Ok(None) };
+        let further = chain.iter().map_while(|access| match access {
+            AccessExpr::Dot(Ast::Identifier(name)) => Some(name),
+            _ => None,
+        });
+        let names: Vec<ast::Ident> = std::iter::once(first).chain(further).cloned().collect();
+        match self.identifier(&names) {
+            Ok(column) => Ok(Some((column, &chain[names.len() - 1..]))),
+            // The field of a record.
+            Err(Fail::Error(_)) => Ok(None),
+            Err(pause) => Err(pause),
+        }
     }
 
     /// Larger numbers fit, unless they are too large.

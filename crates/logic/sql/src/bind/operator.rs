@@ -1,5 +1,7 @@
 //! Operators: comparisons, and functions that are written between their arguments.
 
+use std::sync::Arc;
+
 use sqlparser::ast::{self, BinaryOperator, Expr as Ast};
 
 use super::expression::negate;
@@ -8,7 +10,7 @@ use crate::error::{Error, state};
 use crate::functions;
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Comparison, Expr, Quantifier, SubqueryKind};
+use crate::plan::{Comparison, Expr, Node, Quantifier, SubqueryKind};
 use crate::value::cast::Strictness;
 use crate::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
@@ -165,11 +167,50 @@ impl Binder<'_> {
         left: &Ast,
         right: &Ast,
     ) -> Result<Typed> {
-        if let (Some(left), Some(right)) = (written_row(left), written_row(right)) {
-            return self.compare_tuples(comparison, &left, &right);
+        if let Some(left) = written_row(left) {
+            let right = match (written_row(right), right) {
+                (Some(values), _) => Some(self.values_of_row(&values)?),
+                (None, Ast::Subquery(query)) => self.row_of_query(query, left.len())?,
+                (None, _) => None,
+            };
+            if let Some(right) = right {
+                let left = self.values_of_row(&left)?;
+                return self.compare_tuples(comparison, left, right);
+            }
         }
         let (left, right) = (self.expression(left)?, self.expression(right)?);
         self.compare_typed(comparison, left, right)
+    }
+
+    fn values_of_row(&mut self, values: &[&Ast]) -> Result<Vec<Typed>> {
+        values.iter().map(|value| self.expression(value)).collect()
+    }
+
+    /// The columns of a query's only row; `None` if its only column is a whole row.
+    fn row_of_query(&mut self, query: &ast::Query, wanted: usize) -> Result<Option<Vec<Typed>>> {
+        let mut types = Vec::new();
+        let (mut row, _) = self.subquery(query, |found| {
+            types = found.to_vec();
+            Ok(SubqueryKind::Exists)
+        })?;
+        if matches!(types[..], [only] if matches!(category(only.oid), 'P' | 'C')) {
+            return Ok(None);
+        }
+        if types.len() != wanted {
+            let how = if types.len() > wanted { "many" } else { "few" };
+            return refuse(state::SYNTAX_ERROR, format!("subquery has too {how} columns"));
+        }
+        if let Expr::Subquery(subquery) = &mut row {
+            let fields = types.iter().map(|kind| (String::new(), *kind)).collect();
+            let record = Expr::Record { fields, values: (0..wanted).map(Expr::Column).collect() };
+            let input = subquery.plan.clone();
+            subquery.plan = Arc::new(Node::Project { input, values: vec![record] });
+            subquery.kind = SubqueryKind::Scalar;
+        }
+        let field = |(place, data_type)| {
+            Typed { expr: Expr::Field(Box::new(row.clone()), place), data_type }
+        };
+        Ok(Some(types.into_iter().enumerate().map(field).collect()))
     }
 
     pub(super) fn compare_typed(
@@ -208,16 +249,15 @@ impl Binder<'_> {
     fn compare_tuples(
         &mut self,
         comparison: Comparison,
-        left: &[&Ast],
-        right: &[&Ast],
+        left: Vec<Typed>,
+        right: Vec<Typed>,
     ) -> Result<Typed> {
         if left.len() != right.len() {
             return refuse(state::SYNTAX_ERROR, "unequal number of entries in row expressions");
         }
         let mut pairs = Vec::new();
-        for (left, right) in left.iter().zip(right) {
-            let sides = [self.expression(left)?, self.expression(right)?];
-            pairs.push(self.comparable(sides)?);
+        for (left, right) in left.into_iter().zip(right) {
+            pairs.push(self.comparable([left, right])?);
         }
         let compare = |comparison, (left, right): &(Expr, Expr)| Expr::Compare {
             comparison,

@@ -76,8 +76,11 @@ fn change(
         found => found?,
     };
     let mut table = Table { relation: (*before).clone(), work: Work::default() };
+    // As in PostgreSQL, old constraints go first, wherever the statement names them.
+    let (first, rest): (Vec<_>, Vec<_>) =
+        operations.iter().partition(|operation| drops_constraint_of(&before, operation));
     context.change_catalog(|context, catalog| {
-        for operation in operations {
+        for operation in first.into_iter().chain(rest) {
             operate(context, catalog, &mut table, operation)?;
         }
         if table.work.rewrite {
@@ -91,6 +94,12 @@ fn change(
     })?;
     rebuild::finish(context, &before, &table.work)?;
     Ok(Some(before))
+}
+
+fn drops_constraint_of(table: &Relation, operation: &AlterTableOperation) -> bool {
+    let AlterTableOperation::DropConstraint { name, .. } = operation else { return false };
+    let constraints = table.constraints.iter().map(|constraint| &constraint.name);
+    constraints.chain(table.indexes.iter().map(|index| &index.name)).any(|one| *one == folded(name))
 }
 
 fn has_other_names(before: &Relation, after: &Relation) -> bool {

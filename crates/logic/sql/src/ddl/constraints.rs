@@ -167,10 +167,7 @@ fn new_index(
         Some(name) => folded(name),
         None => free_index_name(catalog, table, &keys, &included, label),
     };
-    let taken = |name: &str| {
-        catalog.is_taken(table.schema, name) || table.indexes.iter().any(|index| index.name == name)
-    };
-    if taken(&name) {
+    if is_taken(catalog, table, &name) {
         return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
     }
     let oid = catalog.take_oid_in(table.schema);
@@ -222,10 +219,14 @@ pub(super) fn free_index_name(
     let parts = parts.chain(included.iter().map(|&column| table.columns[column].name.as_str()));
     let parts = parts.collect::<Vec<_>>().join("_");
     let parts = if label == "pkey" { "" } else { &parts };
-    let taken = |name: &str| {
-        catalog.is_taken(table.schema, name) || table.indexes.iter().any(|index| index.name == name)
-    };
-    crate::names::made(&table.name, parts, label, taken)
+    crate::names::made(&table.name, parts, label, |name| is_taken(catalog, table, name))
+}
+
+/// Whether an index cannot have this name. The catalog has the table as it was before the statement.
+fn is_taken(catalog: &Catalog, table: &Relation, name: &str) -> bool {
+    catalog.relation_in(table.schema, name).is_some()
+        || catalog.index_in(table.schema, name).is_some_and(|(owner, _)| owner.oid != table.oid)
+        || table.indexes.iter().any(|index| index.name == name)
 }
 
 fn index_key(context: &mut Context, table: &Relation, key: &IndexColumn) -> Result<IndexKey> {

@@ -109,8 +109,9 @@ fn rest(parser: &mut Parser<'_>) -> String {
     }
 }
 
-/// `ALTER TABLE t ALTER c SET STORAGE plain` and others about files and statistics change nothing.
-pub(super) fn without_effect(tokens: &[TokenWithSpan]) -> Option<(&'static str, usize)> {
+/// Leaves out the actions of ALTER TABLE that change nothing: `ALTER c SET STORAGE plain` and others
+/// about files and statistics. If none is left, returns the tag and where the table's name is.
+pub(super) fn without_effect(tokens: &mut Vec<TokenWithSpan>) -> Option<(&'static str, usize)> {
     let (tag, mut at) = match () {
         () if words_at(tokens, 0, &["alter", "table"]) => ("ALTER TABLE", 2),
         () if words_at(tokens, 0, &["alter", "index"]) => ("ALTER INDEX", 2),
@@ -132,26 +133,40 @@ pub(super) fn without_effect(tokens: &[TokenWithSpan]) -> Option<(&'static str, 
     if tokens.get(at).is_some_and(|token| token.token == Token::Mul) {
         at += 1;
     }
-    // Nothing else is said in the same statement.
-    if tokens[at..].iter().any(|token| token.token == Token::Comma) {
-        return None;
+    let mut depth = 0_usize;
+    let actions = tokens.get(at..)?.split(|token| {
+        depth += usize::from(matches!(token.token, Token::LParen | Token::LBracket));
+        depth = depth.saturating_sub(matches!(token.token, Token::RParen | Token::RBracket).into());
+        depth == 0 && token.token == Token::Comma
+    });
+    let (idle, kept): (Vec<_>, Vec<_>) = actions.partition(|action| changes_nothing(action));
+    if kept.is_empty() {
+        return Some((tag, name));
     }
-    const WHOLE: [&[&str]; 4] = [
+    if !idle.is_empty() {
+        let kept = kept.join(&TokenWithSpan::wrap(Token::Comma));
+        tokens.splice(at.., kept);
+    }
+    None
+}
+
+fn changes_nothing(action: &[TokenWithSpan]) -> bool {
+    const WHOLE: [&[&str]; 5] = [
         &["cluster", "on"],
         &["set", "without", "cluster"],
         &["set", "without", "oids"],
         &["set", "tablespace"],
+        &["set", "unlogged"],
     ];
-    if WHOLE.iter().any(|words| words_at(tokens, at, words)) {
-        return Some((tag, name));
+    if !words_at(action, 0, &["alter"]) {
+        return WHOLE.iter().any(|words| words_at(action, 0, words));
     }
-    if !words_at(tokens, at, &["alter"]) {
-        return None;
-    }
-    at += if words_at(tokens, at + 1, &["column"]) { 3 } else { 2 };
+    let at = if words_at(action, 1, &["column"]) { 3 } else { 2 };
     let settings: [&[&str]; 3] =
         [&["set", "storage"], &["set", "statistics"], &["set", "compression"]];
-    settings.iter().any(|words| words_at(tokens, at, words)).then_some((tag, name))
+    let has_options = action.get(at + 1).is_some_and(|token| token.token == Token::LParen);
+    settings.iter().any(|words| words_at(action, at, words))
+        || (has_options && ["set", "reset"].iter().any(|word| words_at(action, at, &[word])))
 }
 
 /// The name that begins at a token.

@@ -12,7 +12,7 @@ use crate::limits;
 struct Level {
     /// Operators of a chain, those written as words included: each nests the tree by one.
     operators: usize,
-    /// AND and OR, whose chains are read without recursion.
+    /// AND, OR and the parts of CASE, whose chains are read without recursion.
     connectives: usize,
     /// BETWEENs whose AND has not come yet.
     ranges: usize,
@@ -102,7 +102,7 @@ fn count_word(word: &str, before: Before, levels: &mut Vec<Level>) -> Before {
     let level = levels.last_mut().expect("the outermost level stays");
     match word {
         "and" if before == Before::Value && level.ranges > 0 => level.ranges -= 1,
-        "and" | "or" if before == Before::Value => {
+        "and" | "or" | "when" | "then" | "else" if before == Before::Value => {
             level.connectives += 1;
             // They bind less than all other operators, whose chains end here.
             if !level.names_operators {
@@ -135,7 +135,7 @@ fn count_word(word: &str, before: Before, levels: &mut Vec<Level>) -> Before {
         "not" | "is" | "in" | "like" | "ilike" | "similar" | "at" | "overlaps" | "xor" | "div"
         | "regexp" | "rlike" | "match" | "glob" | "member" | "global" => level.operators += 1,
         // They belong to an operator such as AT TIME ZONE, and a value follows.
-        "zone" | "from" | "to" | "of" | "any" | "all" | "escape" | "symmetric" => {}
+        "zone" | "from" | "to" | "of" | "any" | "all" | "escape" | "symmetric" | "interval" => {}
         "as" => return Before::Qualifier,
         _ => return Before::Value,
     }

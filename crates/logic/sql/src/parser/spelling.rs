@@ -63,6 +63,7 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
         kept.drain(at..end);
     }
     super::rewrites::rewrite(&mut kept);
+    requote_texts(&mut kept);
     name_all_fields(&mut kept);
     name_conflicts(&mut kept);
     spell_out_is_null(&mut kept);
@@ -79,6 +80,19 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
         kept.splice(0..1, select);
     }
     kept
+}
+
+/// `$$text$$` is `'text'` in statements whose texts are no expressions.
+fn requote_texts(tokens: &mut [TokenWithSpan]) {
+    let starts = [&["comment"][..], &["notify"], &["create", "type"], &["alter", "type"], &["copy"]];
+    if !starts.iter().any(|words| words_at(tokens, 0, words)) {
+        return;
+    }
+    for token in tokens {
+        if let Token::DollarQuotedString(text) = &mut token.token {
+            token.token = Token::SingleQuotedString(std::mem::take(&mut text.value));
+        }
+    }
 }
 
 /// The field that stands for all of a record: `(f()).*` is read as `(f())."*"`.

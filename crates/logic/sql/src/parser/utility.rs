@@ -431,6 +431,19 @@ fn parse_columns(parser: &mut Parser<'_>) -> Parsing<Vec<Ident>> {
     Ok(columns)
 }
 
+/// Takes the value of an option, which clients write bare or in either kind of quotes.
+fn take_value(parser: &mut Parser<'_>, value: &str) -> bool {
+    let is_next = match &parser.peek_token_ref().token {
+        Token::Word(word) => word.value.eq_ignore_ascii_case(value),
+        Token::SingleQuotedString(text) | Token::Number(text, _) => text.eq_ignore_ascii_case(value),
+        _ => false,
+    };
+    if is_next {
+        parser.next_token();
+    }
+    is_next
+}
+
 fn parse_copy_option(parser: &mut Parser<'_>, options: &mut CopyOptions) -> Parsing<()> {
     let text = |parser: &mut Parser<'_>| {
         take_words(parser, &["as"]);
@@ -448,27 +461,15 @@ fn parse_copy_option(parser: &mut Parser<'_>, options: &mut CopyOptions) -> Pars
         }
     };
     let switch = |parser: &mut Parser<'_>| {
-        let off = ["off", "false"].iter().any(|word| take_words(parser, &[word]));
-        let _ = ["on", "true", "match"].iter().any(|word| take_words(parser, &[word]));
+        let off = ["off", "false", "0"].iter().any(|word| take_value(parser, word));
+        let _ = ["on", "true", "1", "match"].iter().any(|word| take_value(parser, word));
         !off
     };
-    take_words(parser, &["format"]);
-    // Some clients put the format's name into quotes.
-    let quoted = match parser.peek_token_ref().token.clone() {
-        Token::SingleQuotedString(name) => name,
-        _ => String::new(),
-    };
+    take_value(parser, "format");
     let formats =
         [("text", CopyFormat::Text), ("csv", CopyFormat::Csv), ("binary", CopyFormat::Binary)];
-    if let Some((_, format)) = formats.iter().find(|(name, _)| *name == quoted) {
-        parser.next_token();
+    if let Some((_, format)) = formats.iter().find(|(name, _)| take_value(parser, name)) {
         options.format = *format;
-    } else if take_words(parser, &["text"]) {
-        options.format = CopyFormat::Text;
-    } else if take_words(parser, &["csv"]) {
-        options.format = CopyFormat::Csv;
-    } else if take_words(parser, &["binary"]) {
-        options.format = CopyFormat::Binary;
     } else if take_words(parser, &["freeze"]) {
         switch(parser);
     } else if take_words(parser, &["delimiter"]) {
@@ -476,7 +477,7 @@ fn parse_copy_option(parser: &mut Parser<'_>, options: &mut CopyOptions) -> Pars
     } else if take_words(parser, &["null"]) {
         options.null = Some(text(parser)?);
     } else if take_words(parser, &["header"]) {
-        options.header_matches = take_words(parser, &["match"]);
+        options.header_matches = take_value(parser, "match");
         options.header = options.header_matches || switch(parser);
     } else if take_words(parser, &["quote"]) {
         options.quote = letter(parser)?;

@@ -1,0 +1,37 @@
+-- Statements of Synapse, dbt, DuckDB and migration tools.
+create table t (id int, a int[]);
+insert into t values (1, '{7,8}');
+comment on table t is $note$it's a table$note$;
+comment on column t.id is $$a ''number''$$;
+select obj_description('t'::regclass), col_description('t'::regclass, 1);
+create type kind as enum ($$it's$$, $a$b$a$);
+alter type kind add value $$c$$;
+select enum_range(null::kind);
+alter table t alter column id set (n_distinct = -0.02, n_distinct_inherited = 1);
+alter table t alter id reset (n_distinct);
+alter table t set unlogged;
+alter table t alter id set statistics 100, add n int[] default array[1, 2], set logged, alter a set storage plain;
+select * from t;
+
+select a.a[1] from t a;
+select public.t.a[2] from public.t;
+select id.a[k.i] from t id, generate_series(1, 2) k (i);
+select a.a[1], count(*) from t a group by a.a[1];
+select count(*) from t where (id, id) = (select 1, 1);
+select (1, 2) < (select id, a[1] from t), (1, 2) <> (select 1, null::int), (1, 2) = (select 1, 2 where false);
+select (id, 7) = (select u.id, u.a[1] from t u where u.id = t.id), row(id) = (select 1) from t;
+select (1, 2) = (select 1, 2 from generate_series(1, 2));
+select (1, 2) = (select 1, 2, 3);
+select case when id = 250 then 250 when id = 249 then 249 when id = 248 then 248 when id = 247 then 247 when id = 246 then 246 when id = 245 then 245 when id = 244 then 244 when id = 243 then 243 when id = 242 then 242 when id = 241 then 241 when id = 240 then 240 when id = 239 then 239 when id = 238 then 238 when id = 237 then 237 when id = 236 then 236 when id = 235 then 235 when id = 234 then 234 when id = 233 then 233 when id = 232 then 232 when id = 231 then 231 when id = 230 then 230 when id = 229 then 229 when id = 228 then 228 when id = 227 then 227 when id = 226 then 226 when id = 225 then 225 when id = 224 then 224 when id = 223 then 223 when id = 222 then 222 when id = 221 then 221 when id = 220 then 220 when id = 219 then 219 when id = 218 then 218 when id = 217 then 217 when id = 216 then 216 when id = 215 then 215 when id = 214 then 214 when id = 213 then 213 when id = 212 then 212 when id = 211 then 211 when id = 210 then 210 when id = 209 then 209 when id = 208 then 208 when id = 207 then 207 when id = 206 then 206 when id = 205 then 205 when id = 204 then 204 when id = 203 then 203 when id = 202 then 202 when id = 201 then 201 when id = 200 then 200 when id = 199 then 199 when id = 198 then 198 when id = 197 then 197 when id = 196 then 196 when id = 195 then 195 when id = 194 then 194 when id = 193 then 193 when id = 192 then 192 when id = 191 then 191 when id = 190 then 190 when id = 189 then 189 when id = 188 then 188 when id = 187 then 187 when id = 186 then 186 when id = 185 then 185 when id = 184 then 184 when id = 183 then 183 when id = 182 then 182 when id = 181 then 181 when id = 180 then 180 when id = 179 then 179 when id = 178 then 178 when id = 177 then 177 when id = 176 then 176 when id = 175 then 175 when id = 174 then 174 when id = 173 then 173 when id = 172 then 172 when id = 171 then 171 when id = 170 then 170 when id = 169 then 169 when id = 168 then 168 when id = 167 then 167 when id = 166 then 166 when id = 165 then 165 when id = 164 then 164 when id = 163 then 163 when id = 162 then 162 when id = 161 then 161 when id = 160 then 160 when id = 159 then 159 when id = 158 then 158 when id = 157 then 157 when id = 156 then 156 when id = 155 then 155 when id = 154 then 154 when id = 153 then 153 when id = 152 then 152 when id = 151 then 151 when id = 150 then 150 when id = 149 then 149 when id = 148 then 148 when id = 147 then 147 when id = 146 then 146 when id = 145 then 145 when id = 144 then 144 when id = 143 then 143 when id = 142 then 142 when id = 141 then 141 when id = 140 then 140 when id = 139 then 139 when id = 138 then 138 when id = 137 then 137 when id = 136 then 136 when id = 135 then 135 when id = 134 then 134 when id = 133 then 133 when id = 132 then 132 when id = 131 then 131 when id = 130 then 130 when id = 129 then 129 when id = 128 then 128 when id = 127 then 127 when id = 126 then 126 when id = 125 then 125 when id = 124 then 124 when id = 123 then 123 when id = 122 then 122 when id = 121 then 121 when id = 120 then 120 when id = 119 then 119 when id = 118 then 118 when id = 117 then 117 when id = 116 then 116 when id = 115 then 115 when id = 114 then 114 when id = 113 then 113 when id = 112 then 112 when id = 111 then 111 when id = 110 then 110 when id = 109 then 109 when id = 108 then 108 when id = 107 then 107 when id = 106 then 106 when id = 105 then 105 when id = 104 then 104 when id = 103 then 103 when id = 102 then 102 when id = 101 then 101 when id = 100 then 100 when id = 99 then 99 when id = 98 then 98 when id = 97 then 97 when id = 96 then 96 when id = 95 then 95 when id = 94 then 94 when id = 93 then 93 when id = 92 then 92 when id = 91 then 91 when id = 90 then 90 when id = 89 then 89 when id = 88 then 88 when id = 87 then 87 when id = 86 then 86 when id = 85 then 85 when id = 84 then 84 when id = 83 then 83 when id = 82 then 82 when id = 81 then 81 when id = 80 then 80 when id = 79 then 79 when id = 78 then 78 when id = 77 then 77 when id = 76 then 76 when id = 75 then 75 when id = 74 then 74 when id = 73 then 73 when id = 72 then 72 when id = 71 then 71 when id = 70 then 70 when id = 69 then 69 when id = 68 then 68 when id = 67 then 67 when id = 66 then 66 when id = 65 then 65 when id = 64 then 64 when id = 63 then 63 when id = 62 then 62 when id = 61 then 61 when id = 60 then 60 when id = 59 then 59 when id = 58 then 58 when id = 57 then 57 when id = 56 then 56 when id = 55 then 55 when id = 54 then 54 when id = 53 then 53 when id = 52 then 52 when id = 51 then 51 when id = 50 then 50 when id = 49 then 49 when id = 48 then 48 when id = 47 then 47 when id = 46 then 46 when id = 45 then 45 when id = 44 then 44 when id = 43 then 43 when id = 42 then 42 when id = 41 then 41 when id = 40 then 40 when id = 39 then 39 when id = 38 then 38 when id = 37 then 37 when id = 36 then 36 when id = 35 then 35 when id = 34 then 34 when id = 33 then 33 when id = 32 then 32 when id = 31 then 31 when id = 30 then 30 when id = 29 then 29 when id = 28 then 28 when id = 27 then 27 when id = 26 then 26 when id = 25 then 25 when id = 24 then 24 when id = 23 then 23 when id = 22 then 22 when id = 21 then 21 when id = 20 then 20 when id = 19 then 19 when id = 18 then 18 when id = 17 then 17 when id = 16 then 16 when id = 15 then 15 when id = 14 then 14 when id = 13 then 13 when id = 12 then 12 when id = 11 then 11 when id = 10 then 10 when id = 9 then 9 when id = 8 then 8 when id = 7 then 7 when id = 6 then 6 when id = 5 then 5 when id = 4 then 4 when id = 3 then 3 when id = 2 then 2 when id = 1 then 1 end from t;
+
+copy (select id from t) to stdout (format "csv", header 1);
+copy (select id, a from t) to stdout (format 'csv', header 'false', delimiter $$|$$);
+
+create table lines (id int, position int not null, constraint lines_key primary key (id), unique (position));
+insert into lines values (1, 1);
+alter table lines drop constraint lines_key, add constraint lines_key primary key (id, position);
+alter table lines add unique (position) include (id), drop constraint lines_position_key;
+insert into lines values (1, 2);
+insert into lines values (1, 2);
+alter table lines add primary key (position), drop constraint lines_key;
+select indexname from pg_indexes where tablename = 'lines' order by 1;
