@@ -16,8 +16,8 @@ use node::{
     Serving,
 };
 use sql::state;
-use std::io;
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use tasks::SharedHost;
 use tasks::tables::{SpreadLimits, Tables, leader_tasks};

@@ -156,7 +156,8 @@ impl Function {
 
     /// Whether it takes values of any type and returns their text, perhaps within a document.
     pub(crate) fn writes_any_type(&self) -> bool {
-        let is_open = |kind| matches!(kind, oid::ANY | oid::ANYELEMENT | oid::ANYARRAY | oid::RECORD);
+        let is_open =
+            |kind| matches!(kind, oid::ANY | oid::ANYELEMENT | oid::ANYARRAY | oid::RECORD);
         matches!(self.result, oid::TEXT | oid::JSON | oid::JSONB | oid::HSTORE)
             && self.arguments.iter().copied().any(is_open)
             && !self.is_volatile()

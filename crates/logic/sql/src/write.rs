@@ -403,7 +403,13 @@ impl TableWriter {
     ///
     /// Index entries are removed by the values of `old`. So the row is refused if a function or
     /// trigger has changed it since the statement read it.
-    fn take_row(&self, done: &str, key: &Bytes, old: &[Datum], context: &mut Context) -> Result<()> {
+    fn take_row(
+        &self,
+        done: &str,
+        key: &Bytes,
+        old: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
         let live = |row: &[Datum]| {
             let mut encoded = Vec::new();
             self.table.live_columns().for_each(|(place, _)| encode(&row[place], &mut encoded));

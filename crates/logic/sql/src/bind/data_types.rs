@@ -14,9 +14,9 @@ use crate::value::cast::{Strictness, strictness};
 use crate::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_textual, oid,
 };
+use crate::value::date_time::MICROS_PER_DAY;
 use crate::value::datum::Datum;
 use crate::value::interval_text::Range;
-use crate::value::date_time::MICROS_PER_DAY;
 use crate::value::text_form::{self, Forms, Style};
 use crate::value::time_zone::Zone;
 

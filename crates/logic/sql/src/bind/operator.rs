@@ -207,8 +207,9 @@ impl Binder<'_> {
             subquery.plan = Arc::new(Node::Project { input, values: vec![record] });
             subquery.kind = SubqueryKind::Scalar;
         }
-        let field = |(place, data_type)| {
-            Typed { expr: Expr::Field(Box::new(row.clone()), place), data_type }
+        let field = |(place, data_type)| Typed {
+            expr: Expr::Field(Box::new(row.clone()), place),
+            data_type,
         };
         Ok(Some(types.into_iter().enumerate().map(field).collect()))
     }

@@ -252,7 +252,8 @@ impl Binder<'_> {
         if let Some(condition) = condition {
             let columns = named_columns(table);
             // An index has its times as they were written, or with their zone.
-            let stored = parser::parse_expression(&stored_expression(self.context, table, condition));
+            let stored =
+                parser::parse_expression(&stored_expression(self.context, table, condition));
             for one in std::iter::once(condition).chain(&stored) {
                 bind_over(self.context, one, &columns, DataType::BOOL)?.conjuncts(&mut conditions);
             }

@@ -70,7 +70,8 @@ impl<'a> Writer<'a> {
 
     /// A text in quotes. A time gets a form that all sessions read alike.
     fn quoted_text(&self, text: &str, kind: Option<DataType>) -> String {
-        let Some((kind, style)) = kind.filter(|kind| holds_times(kind.oid)).zip(self.style.as_ref())
+        let Some((kind, style)) =
+            kind.filter(|kind| holds_times(kind.oid)).zip(self.style.as_ref())
         else {
             return quoted_literal(text);
         };

@@ -84,7 +84,8 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
 
 /// `$$text$$` is `'text'` in statements whose texts are no expressions.
 fn requote_texts(tokens: &mut [TokenWithSpan]) {
-    let starts = [&["comment"][..], &["notify"], &["create", "type"], &["alter", "type"], &["copy"]];
+    let starts =
+        [&["comment"][..], &["notify"], &["create", "type"], &["alter", "type"], &["copy"]];
     if !starts.iter().any(|words| words_at(tokens, 0, words)) {
         return;
     }

@@ -435,7 +435,9 @@ fn parse_columns(parser: &mut Parser<'_>) -> Parsing<Vec<Ident>> {
 fn take_value(parser: &mut Parser<'_>, value: &str) -> bool {
     let is_next = match &parser.peek_token_ref().token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(value),
-        Token::SingleQuotedString(text) | Token::Number(text, _) => text.eq_ignore_ascii_case(value),
+        Token::SingleQuotedString(text) | Token::Number(text, _) => {
+            text.eq_ignore_ascii_case(value)
+        }
         _ => false,
     };
     if is_next {

@@ -81,7 +81,8 @@ fn before_zeros(json: &Json) -> Option<usize> {
         is_escaped = byte == b'\\' && !is_escaped;
         !is_quoted && byte.is_ascii_digit()
     })?;
-    let number = text[start..].split(|letter: char| !letter.is_ascii_digit() && letter != '.').next()?;
+    let number =
+        text[start..].split(|letter: char| !letter.is_ascii_digit() && letter != '.').next()?;
     let digits = match number.contains('.') {
         true => number.trim_end_matches('0').trim_end_matches('.'),
         false => number,

@@ -233,7 +233,8 @@ impl TableWriter {
                 continue;
             }
             for entry in writer.entries(old, &place, context)? {
-                if writer.varies && context.get(&entry.key, Check::AtCommit)? != Some(place.clone()) {
+                if writer.varies && context.get(&entry.key, Check::AtCommit)? != Some(place.clone())
+                {
                     continue;
                 }
                 context.transaction()?.delete(entry.key);

@@ -237,10 +237,7 @@ impl Triggers {
         }
         for (position, bound) in self.all.iter().enumerate() {
             let is_one = !bound.trigger.is_before && bound.trigger.per_row;
-            if is_one
-                && self.fits(bound, event, set)
-                && self.fires(bound, old, new, context)?
-            {
+            if is_one && self.fits(bound, event, set) && self.fires(bound, old, new, context)? {
                 let (old, new) = (old.cloned(), new.cloned());
                 let triggers = self.clone();
                 context.after.queue.push(QueuedTrigger { triggers, position, event, old, new });

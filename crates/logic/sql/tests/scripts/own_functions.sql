@@ -25,9 +25,9 @@ insert into t values (3, 11, 0);
 insert into t values (3, 10, 0);
 
 -- Of several parts of a statement, one writes a row, and the index agrees with it.
-with first as (update t set code = code + 100 returning id) update t set n = 9 where id in (table first);
+with first as (update t set code = code + 100 returning id) update t set n = 9 where id in (select id from first);
 select * from t where code > 0 order by id;
-with first as (delete from t where id = 3 returning id) update t set n = 9 where id in (table first);
+with first as (delete from t where id = 3 returning id) update t set n = 9 where id in (select id from first);
 select * from t order by id;
 
 -- Volatile functions see the rows that the statement has written; its subqueries do not.

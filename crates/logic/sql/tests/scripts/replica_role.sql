@@ -21,7 +21,7 @@ copy t from stdin;
 delete from parents;
 insert into t values (3, 1, 'twice');
 insert into t values (4, 1, '');
-alter table t add foreign key (id) references parents;
+alter table t add foreign key (id) references parents not valid;
 select * from t order by id;
 truncate t;
 select * from log;
