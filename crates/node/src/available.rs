@@ -34,7 +34,7 @@ use clocks::{GroupId, NodeId};
 use cluster::AvailableDatabases;
 use commands::{Answer, AvailableProgram, Call, Declared, Ending, Surroundings, ViewProgram};
 use gossip::Urgent;
-use leaderless::{Dot, Question, ReadUpTo, Scope};
+use leaderless::{Question, ReadUpTo, Scope, Vector};
 use reach::Reach;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -84,15 +84,16 @@ pub(crate) struct Available {
 /// What came of calls.
 pub(crate) struct Ran {
     answers: Vec<Answer>,
-    /// The last change, if there is any.
-    last: Option<Dot>,
+    /// The changes that the answers rest on: see [`Written`].
+    rests_on: Option<Vector>,
 }
 
 pub(crate) type Done = oneshot::Sender<Result<Ran, String>>;
 
-/// A change that a client has made. Other members get it in time.
-#[derive(Clone, Copy, Debug)]
-pub struct Written(Dot);
+/// What a client has written: its last change, which other members get after all earlier ones. A
+/// write without effect rests on everything that this member had seen.
+#[derive(Clone, Debug)]
+pub struct Written(Vector);
 
 /// What the keeper is asked to do.
 pub(crate) enum Input {
@@ -115,7 +116,7 @@ pub(crate) enum Input {
     },
     /// Tells how many other members have a change, once it is as many as wanted.
     Copies {
-        dot: Dot,
+        changes: Vector,
         wanted: usize,
         done: oneshot::Sender<usize>,
     },
@@ -265,8 +266,8 @@ impl NodeHandle {
     ) -> Result<(Ending, Option<Written>), String> {
         let sent = self.shared.available.inputs.try_send(input);
         sent.map_err(|_| "ERR this node is overloaded or stopping")?;
-        let Ran { answers, last } = ran.await.map_err(|_| "ERR this node is stopping")??;
-        Ok((Ending::Done(answers), last.map(Written)))
+        let Ran { answers, rests_on } = ran.await.map_err(|_| "ERR this node is stopping")??;
+        Ok((Ending::Done(answers), rests_on.map(Written)))
     }
 
     /// Runs calls through a quorum view. They see what a quorum has, and a quorum has what they
@@ -292,13 +293,13 @@ impl NodeHandle {
     /// over. `None` stands for ever.
     pub async fn copies_of(
         &self,
-        written: Written,
+        written: &Written,
         wanted: usize,
         within: Option<Duration>,
     ) -> usize {
         let ask = async |wanted| {
             let (done, copies) = oneshot::channel();
-            let input = Input::Copies { dot: written.0, wanted, done };
+            let input = Input::Copies { changes: written.0.clone(), wanted, done };
             self.shared.available.inputs.send(input).await.ok()?;
             copies.await.ok()
         };

@@ -26,14 +26,14 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// Serves both sides, until the connections to other members end.
 pub(crate) async fn run(node: NodeHandle, network: PeerNetwork, asked: UnboundedReceiver<Asked>) {
     let (come, mut readers) = unbounded_channel();
-    network.serve_readers(Box::new(move |stream, received| {
+    network.serve_readers(Box::new(move |member, stream, received| {
         // The node is ending if nobody takes it.
-        let _ = come.send((stream, received));
+        let _ = come.send((member, stream, received));
     }));
     let mut disconnecting = node.shared.disconnecting.subscribe();
     let serving = async {
-        while let Some((stream, received)) = readers.recv().await {
-            tokio::spawn(server::serve(node.clone(), stream, received));
+        while let Some((member, stream, received)) = readers.recv().await {
+            tokio::spawn(server::serve(node.clone(), member, stream, received));
         }
     };
     tokio::select! {

@@ -114,7 +114,7 @@ struct Network {
 }
 
 /// Takes a connection, and the bytes that were read from it after the handshake.
-pub(crate) type OnReader = Box<dyn Fn(SecureStream, BytesMut) + Send + Sync>;
+pub(crate) type OnReader = Box<dyn Fn(NodeId, SecureStream, BytesMut) + Send + Sync>;
 
 /// Why other members refuse this one. The node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -295,9 +295,9 @@ impl Network {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn serve_reader(&self, stream: SecureStream, received: BytesMut) {
+    fn serve_reader(&self, member: NodeId, stream: SecureStream, received: BytesMut) {
         if let Some(on_reader) = self.on_reader.get() {
-            on_reader(stream, received);
+            on_reader(member, stream, received);
         }
     }
 

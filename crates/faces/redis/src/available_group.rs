@@ -50,12 +50,12 @@ impl Connection {
                 self.check(view, find(&call.arguments[0])?, &call.arguments)?;
             }
             let (ending, written) = self.node.call_view(view, calls.to_vec()).await?;
-            self.session.written = written.or(self.session.written);
+            self.session.written = written.or(self.session.written.take());
             return Ok(ending);
         }
         if !only_reads {
             let (ending, written) = self.node.change_available(calls.to_vec()).await?;
-            self.session.written = written.or(self.session.written);
+            self.session.written = written.or(self.session.written.take());
             return Ok(ending);
         }
         self.node.opens_available().await?;
@@ -70,7 +70,7 @@ impl Connection {
     /// Waits until so many other nodes have what this connection has written last in an available
     /// database. Tells how many have it. The time is in milliseconds, and 0 stands for ever.
     pub(crate) async fn wait_for_copies(&self, wanted: i64, millis: i64) -> Answer {
-        let Some(written) = self.session.written else { return Answer::Integer(0) };
+        let Some(written) = &self.session.written else { return Answer::Integer(0) };
         let within = u64::try_from(millis).ok().filter(|millis| *millis > 0);
         let wanted = usize::try_from(wanted).unwrap_or(0);
         let copies = self.node.copies_of(written, wanted, within.map(Duration::from_millis));

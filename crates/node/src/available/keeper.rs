@@ -13,8 +13,8 @@ use crate::member_list::MemberList;
 use crate::{monotonic_now, wall_now};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
-use commands::AvailableProgram;
-use leaderless::{Dot, Exchange, Origin, Question, Step};
+use commands::{Answer, AvailableProgram};
+use leaderless::{Dot, Exchange, Origin, Question, Step, Vector};
 use merging::{Merger, Start, replay};
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -63,7 +63,7 @@ pub(crate) struct Keeper {
     /// Answers that other members' copies are missing for.
     waiting: Vec<Waiting>,
     /// Clients that want to know how many other members have a change.
-    counting: Vec<(Dot, usize, oneshot::Sender<usize>)>,
+    counting: Vec<(Vector, usize, oneshot::Sender<usize>)>,
     /// Members that wait for their next question.
     asking: Vec<(NodeId, oneshot::Sender<Question>)>,
     /// The same, for members whose last answer was of no use. They wait for the next tick.
@@ -75,7 +75,6 @@ pub(crate) struct Keeper {
 }
 
 struct Waiting {
-    dot: Dot,
     copies: usize,
     until: Monotonic,
     ran: Ran,
@@ -200,7 +199,7 @@ impl Keeper {
                 false => self.begin_view(program, scope, done),
             },
             Input::Told { member, round, answer } => self.told(member, round, answer)?,
-            Input::Copies { dot, wanted, done } => self.counting.push((dot, wanted, done)),
+            Input::Copies { changes, wanted, done } => self.counting.push((changes, wanted, done)),
             Input::Leave { leaves, done } => self.leave(leaves, done),
             Input::Tick => {
                 self.asking.append(&mut self.held_back);
@@ -297,7 +296,7 @@ impl Keeper {
             }
             bytes += program.weight();
             match program.go_on(&mut self.merger, wall_now())? {
-                Some((answers, last)) => done.push((Ran { answers, last }, copies, sender)),
+                Some((answers, last)) => done.push((self.ran(answers, last), copies, sender)),
                 None => {
                     // It has removed a part of many elements.
                     bytes += TOGETHER_BYTES / 4;
@@ -320,9 +319,9 @@ impl Keeper {
         }
         let until = monotonic_now().after(COPIED_WITHIN);
         for (ran, copies, done) in done {
-            match ran.last.filter(|_| copies > 1) {
-                Some(dot) => self.waiting.push(Waiting { dot, copies, until, ran, done }),
-                None => drop(done.send(Ok(ran))),
+            match ran.rests_on.is_some() && copies > 1 {
+                true => self.waiting.push(Waiting { copies, until, ran, done }),
+                false => drop(done.send(Ok(ran))),
             }
         }
         self.answer_copied();
@@ -339,23 +338,34 @@ impl Keeper {
         Ok(())
     }
 
+    /// A `DEL` that finds nothing may be the repetition of one that no other member has yet.
+    fn ran(&self, answers: Vec<Answer>, last: Option<Dot>) -> Ran {
+        let is_refused = answers.iter().all(|answer| matches!(answer, Answer::Error(_)));
+        let rests_on = match last {
+            Some(dot) => Some([dot].into_iter().collect()),
+            None => (!is_refused).then(|| self.merger.seen().clone()),
+        };
+        Ran { answers, rests_on }
+    }
+
     fn answer_copied(&mut self) {
         let now = monotonic_now();
-        for Waiting { dot, copies, until, ran, done } in std::mem::take(&mut self.waiting) {
-            if 1 + self.exchange.copies(dot) >= copies {
-                let _ = done.send(Ok(ran));
-            } else if until <= now {
-                let _ = done.send(Err(NO_COPIES.to_owned()));
+        for waiting in std::mem::take(&mut self.waiting) {
+            let others = waiting.ran.rests_on.as_ref().map(|all| self.exchange.copies_of_all(all));
+            if others.is_none_or(|others| 1 + others >= waiting.copies) {
+                let _ = waiting.done.send(Ok(waiting.ran));
+            } else if waiting.until <= now {
+                let _ = waiting.done.send(Err(NO_COPIES.to_owned()));
             } else {
-                self.waiting.push(Waiting { dot, copies, until, ran, done });
+                self.waiting.push(waiting);
             }
         }
-        for (dot, wanted, done) in std::mem::take(&mut self.counting) {
-            let copies = self.exchange.copies(dot);
+        for (changes, wanted, done) in std::mem::take(&mut self.counting) {
+            let copies = self.exchange.copies_of_all(&changes);
             if copies >= wanted {
                 let _ = done.send(copies);
             } else if !done.is_closed() {
-                self.counting.push((dot, wanted, done));
+                self.counting.push((changes, wanted, done));
             }
         }
     }

@@ -42,7 +42,7 @@ impl Keeper {
         if !self.merger.is_ready() {
             return drop(done.send(Err(NO_COPY.to_owned())));
         }
-        let ran = Ran { answers: Vec::new(), last: None };
+        let ran = Ran { answers: Vec::new(), rests_on: None };
         let until = monotonic_now().after(QUORUM_WITHIN);
         let program = Box::new(program);
         self.views.calls.begin(Work::Run { program, ran, done }, scope, until);
@@ -101,7 +101,7 @@ impl Keeper {
                     }
                     let Viewed { answers, result, last } =
                         program.run(&mut self.merger, wall_now())?;
-                    *ran = Ran { answers, last };
+                    *ran = Ran { answers, rests_on: last.map(|dot| [dot].into_iter().collect()) };
                     result
                 }
             };

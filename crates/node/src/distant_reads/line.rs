@@ -132,7 +132,7 @@ async fn run(
             let waiting = Waiting::default();
             tokio::select! {
                 end = send(writing, asked, &waiting) => end,
-                end = receive(reading, received, &waiting) => end,
+                end = receive(member, reading, received, &waiting) => end,
             }
         }
         Err(why) => why,
@@ -168,6 +168,7 @@ async fn send(
 }
 
 async fn receive(
+    member: NodeId,
     mut stream: ReadHalf<SecureStream>,
     mut received: BytesMut,
     waiting: &Waiting,
@@ -184,7 +185,9 @@ async fn receive(
                 Err(error) => return error,
             };
             let asker = waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
-            if let Some(asker) = asker {
+            let drops =
+                injected().is_some_and(|faults| faults.drops_from(member, real_monotonic_now()));
+            if let Some(asker) = asker.filter(|_| !drops) {
                 asker(found);
             }
         }

@@ -2,9 +2,11 @@
 
 use super::OPENED_WITHIN;
 use crate::NodeHandle;
+use crate::boot_clock::real_monotonic_now;
+use crate::injected_faults::injected;
 use crate::tls::SecureStream;
 use bytes::{Bytes, BytesMut};
-use clocks::{GroupId, LogIndex};
+use clocks::{GroupId, LogIndex, NodeId};
 use peer::limits::PAIRS_MAX;
 use peer::{Found, Read, ReadAnswer, ReadRequest, decode_frame};
 use std::collections::BTreeMap;
@@ -26,25 +28,41 @@ const ANSWER_BYTES: usize = 256 << 10;
 type Views = Arc<Mutex<BTreeMap<u64, Option<StateView>>>>;
 
 /// Runs until the connection ends. Its views end with it.
-pub(super) async fn serve(node: NodeHandle, stream: SecureStream, received: BytesMut) {
+pub(super) async fn serve(
+    node: NodeHandle,
+    member: NodeId,
+    stream: SecureStream,
+    received: BytesMut,
+) {
     let (reading, writing) = tokio::io::split(stream);
     let (answers, answered) = channel(ANSWERS_WAITING);
     let end = tokio::select! {
-        end = receive(&node, reading, received, answers) => end,
-        end = send(writing, answered) => end,
+        end = receive(&node, member, reading, received, answers) => end,
+        end = send(member, writing, answered) => end,
     };
     tracing::debug!("a member has stopped reading from this one: {end}");
 }
 
-async fn send(mut stream: WriteHalf<SecureStream>, mut answers: Receiver<ReadAnswer>) -> String {
+/// What an injected cut leaves of an answer: the asker need not wait for it.
+fn cut_off(id: u64) -> ReadAnswer {
+    ReadAnswer { id, found: Found::Refused("an injected fault drops the message".to_owned()) }
+}
+
+async fn send(
+    member: NodeId,
+    mut stream: WriteHalf<SecureStream>,
+    mut answers: Receiver<ReadAnswer>,
+) -> String {
     while let Some(answer) = answers.recv().await {
+        let drops = injected().is_some_and(|faults| faults.drops_to(member, real_monotonic_now()));
+        let passed = |answer: ReadAnswer| if drops { cut_off(answer.id) } else { answer };
         let mut bytes = BytesMut::new();
-        answer.encode(&mut bytes);
+        passed(answer).encode(&mut bytes);
         // Small answers that are ready leave together.
         while bytes.len() < ANSWER_BYTES
             && let Ok(answer) = answers.try_recv()
         {
-            answer.encode(&mut bytes);
+            passed(answer).encode(&mut bytes);
         }
         let written = async {
             stream.write_all(&bytes).await?;
@@ -59,6 +77,7 @@ async fn send(mut stream: WriteHalf<SecureStream>, mut answers: Receiver<ReadAns
 
 async fn receive(
     node: &NodeHandle,
+    member: NodeId,
     mut stream: ReadHalf<SecureStream>,
     mut received: BytesMut,
     answers: Sender<ReadAnswer>,
@@ -71,7 +90,13 @@ async fn receive(
                 Ok(None) => break,
                 Err(error) => Err(error.to_string()),
             };
+            let drops =
+                injected().is_some_and(|faults| faults.drops_from(member, real_monotonic_now()));
             match request {
+                Ok(request) if drops && !matches!(request.read, Read::Close) => {
+                    // If the connection has ended, the next read tells.
+                    let _ = answers.send(cut_off(request.id)).await;
+                }
                 Ok(request) => answer(node, &views, request, &answers).await,
                 Err(error) => return error,
             }

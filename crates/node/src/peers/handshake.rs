@@ -141,17 +141,16 @@ pub(super) async fn receive(
         };
         hello(network, peer.id).encode(&mut words);
         talk.say(words).await?;
-        if is_to_read {
-            return Ok(None);
+        if !is_to_read {
+            let frame = talk.hear().await?;
+            decode_welcome(frame).map_err(failed)?.map_err(refused_by_other)?;
         }
-        let frame = talk.hear().await?;
-        decode_welcome(frame).map_err(failed)?.map_err(refused_by_other)?;
-        Ok(Some(peer))
+        Ok((peer, is_to_read))
     };
     match in_time(exchange).await {
-        Ok(Some(peer)) => Ok(Some((peer, Connection::new(talk.stream, talk.received)))),
-        Ok(None) => {
-            network.serve_reader(talk.stream, talk.received);
+        Ok((peer, false)) => Ok(Some((peer, Connection::new(talk.stream, talk.received)))),
+        Ok((peer, true)) => {
+            network.serve_reader(peer.id, talk.stream, talk.received);
             Ok(None)
         }
         Err(error) => Err((caller, error)),

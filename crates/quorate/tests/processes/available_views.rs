@@ -80,8 +80,15 @@ impl World {
     }
 
     /// A node sends nothing to another one any more, and hears nothing from it.
-    fn cut(&self, node: u16, other: &str) {
-        let faults = format!("{{\"drop_to\":[\"{other}\"],\"drop_from\":[\"{other}\"]}}");
+    fn cut(&self, node: u16, others: &[&str]) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let members = runtime.expect("a runtime").block_on(async {
+            let client = MemberClient::connect(&self.port(0, 0), PATIENCE).await;
+            client.expect("it listens").members_now().await.expect("members")
+        });
+        let others = members.iter().filter(|member| others.contains(&&*member.name));
+        let others: Vec<String> = others.map(|member| format!("{:x}", member.id)).collect();
+        let faults = format!("{{\"drop_to\":{others:?},\"drop_from\":{others:?}}}");
         let mut stream = TcpStream::connect(self.port(node, 2)).expect("it listens");
         let head = "POST /faults HTTP/1.1\r\nHost: n\r\nConnection: close\r\n\
                     Content-Type: application/json";
@@ -134,15 +141,8 @@ fn nodes_that_reach_each_other_only_through_a_third_are_up() {
     let world = World::new("available-detour", 26_500);
     let _nodes = world.found();
     world.until_state("n1", "up");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let members = runtime.expect("a runtime").block_on(async {
-        let client = MemberClient::connect(&world.port(0, 0), PATIENCE).await.expect("it listens");
-        client.members_now().await.expect("members")
-    });
-    for (node, other) in [(0, "n1"), (1, "n0")] {
-        let other = members.iter().find(|member| member.name == other).expect("it is listed");
-        world.cut(node, &format!("{:x}", other.id));
-    }
+    world.cut(0, &["n1"]);
+    world.cut(1, &["n0"]);
     let until = Instant::now() + Duration::from_secs(3);
     while Instant::now() < until {
         assert_eq!(world.state(0, "n1"), "up");
@@ -152,6 +152,29 @@ fn nodes_that_reach_each_other_only_through_a_third_are_up() {
     world.until(1, (8, "get way"), "through-n2");
     assert_eq!(world.ask(1, (9, "set way back")).expect("it answers"), "OK");
     assert_eq!(world.ask(0, (9, "get way")).expect("it answers"), "back");
+}
+
+#[test]
+fn a_node_that_is_cut_off_counts_no_copy_of_its_deletion() {
+    let world = World::new("available-cut", 26_540);
+    let _nodes = world.found();
+    let say = |node: u16, command: &str| world.ask(node, (8, command)).expect("it answers");
+    assert_eq!(say(2, "set token valid"), "OK");
+    world.until(0, (8, "get token"), "valid");
+    world.until(0, (0, "config set database-8 \"available w=2\""), "OK");
+    world.until(2, (0, "set declared yes"), "OK");
+    world.cut(2, &["n0", "n1"]);
+    // One of the two finds nothing left to delete.
+    std::thread::scope(|scope| {
+        let tries = [0, 1].map(|_| scope.spawn(|| say(2, "del token")));
+        for said in tries.map(|one| one.join().expect("it answers")) {
+            assert!(said.starts_with("NOREPLICAS"), "{said}");
+        }
+    });
+    assert_eq!(say(0, "get token"), "valid", "the cut lets nothing out");
+    world.cut(2, &[]);
+    assert_eq!(say(2, "del token"), "0");
+    assert!([0, 1].iter().any(|node| say(*node, "exists token") == "0"));
 }
 
 /// Counts through one node until it is told to stop. Returns what was acknowledged.
