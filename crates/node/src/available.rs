@@ -322,6 +322,13 @@ impl NodeHandle {
         if is_open { Ok(()) } else { Err(NOT_OPEN.to_owned()) }
     }
 
+    /// Whether this member has a whole copy of the available databases, or there are none.
+    pub(crate) fn has_available_copy(&self) -> bool {
+        let declared = self.cluster().and_then(|core| core.available_databases());
+        let copy = || merging::Reader::open(&self.shared.state, monotonic_now());
+        declared.is_ok_and(|all| all.is_empty() || copy().is_ok_and(|copy| copy.is_ready))
+    }
+
     /// Runs calls on available databases that only read. Sees what is synced here.
     ///
     /// # Errors

@@ -65,14 +65,15 @@ pub(crate) async fn tell(handle: NodeHandle) {
     tell_when_voting(&handle).await;
 }
 
-/// A new member copies the data before it votes. Until it votes wherever it is needed, the cluster
-/// may not survive the loss of another member, though this one serves clients already.
+/// A new member copies the data before it votes. Until it votes wherever it is needed and has the
+/// available databases, the cluster may not survive the loss of another member, though this one
+/// serves clients already.
 async fn tell_when_voting(handle: &NodeHandle) {
     let mut waited = false;
     while !handle.is_stopping() {
         let status = handle.status(VOTE_INTERVAL).await;
         let us = handle.member_id();
-        if status.is_ok_and(|status| votes_everywhere(&status, us)) {
+        if status.is_ok_and(|status| votes_everywhere(&status, us)) && handle.has_available_copy() {
             // People wait for this line, also if the member has joined within a moment.
             let how = if waited { " now: it has joined" } else { "" };
             tracing::info!("this member votes in every group{how}");
