@@ -79,7 +79,7 @@ pub struct AvailableProgram {
     budget: Budget,
     /// The last change.
     last: Option<Dot>,
-    /// Whether deletions leave marks.
+    /// Whether it runs in a quorum view, whose deletions leave marks.
     marks: bool,
 }
 
@@ -148,7 +148,10 @@ impl AvailableProgram {
         merger: &mut Merger,
         now: WallTime,
     ) -> std::result::Result<Option<Finished>, StoreFailure> {
-        merger.begin(now);
+        match self.marks {
+            true => merger.begin_after_all(now),
+            false => merger.begin(now),
+        }
         let mut most = REMOVED_AT_ONCE;
         loop {
             if let Some(mut open) = self.open.take() {

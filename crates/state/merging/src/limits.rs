@@ -31,3 +31,5 @@ pub(crate) const LEFT_TO_OTHERS_MS: u64 = 5000;
 pub(crate) const ORPHANED_MS: u64 = 3_600_000;
 /// A member that starts again may measure deadlines from so long before its last stop.
 pub(crate) const CLOCK_KEPT_MS: u64 = 60_000;
+/// A plain write follows the stamps of others if they are at most so far ahead of its own clock.
+pub(crate) const STAMPS_AHEAD_MS: u64 = 250;

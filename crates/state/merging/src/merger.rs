@@ -9,7 +9,7 @@ use crate::element_state::{ElementState, Item, Reset, Sum};
 use crate::faults::{self, Fault};
 use crate::key_layout::{self, LAYOUT, META_STATE};
 use crate::key_writes::Removal;
-use crate::limits::{CLOCK_KEPT_MS, ENTRY_BYTES_MAX, LOG_BYTES_MAX};
+use crate::limits::{CLOCK_KEPT_MS, ENTRY_BYTES_MAX, LOG_BYTES_MAX, STAMPS_AHEAD_MS};
 use crate::reader::{Keys, read_element};
 use crate::records::{Origins, Past, StateRecord, SyncedBatch, read_origins, vector_of};
 use bytes::Bytes;
@@ -51,6 +51,8 @@ pub struct Merger {
     open: Option<Entry>,
     open_bytes: usize,
     now: WallTime,
+    /// See [`Merger::begin_after_all`].
+    follows_all: bool,
     /// How many removed changes have not arrived yet.
     pub(crate) ahead: usize,
     /// What unfinished comparisons have decided, by number.
@@ -106,6 +108,7 @@ impl Merger {
             open: None,
             open_bytes: 0,
             now: WallTime::default(),
+            follows_all: false,
             ahead,
             decided,
             comparisons: BTreeMap::new(),
@@ -157,7 +160,22 @@ impl Merger {
 
     /// Begins changes that stay together, up to [`ENTRY_BYTES_MAX`]. `now` is this member's clock.
     pub fn begin(&mut self, now: WallTime) {
-        self.now = now;
+        (self.now, self.follows_all) = (now, false);
+    }
+
+    /// As [`Merger::begin`], with a later stamp than all that are known, however wrong their clocks
+    /// were. Quorum views need that order.
+    pub fn begin_after_all(&mut self, now: WallTime) {
+        (self.now, self.follows_all) = (now, true);
+    }
+
+    /// Stamps only decide between concurrent changes: a change names those that it has seen. So a
+    /// stamp from a clock that was far ahead need not be passed on.
+    fn next_stamp(&self) -> HybridTimestamp {
+        let known = self.record.stamp;
+        let is_near = known.wall.0 <= self.now.0.saturating_add(STAMPS_AHEAD_MS);
+        let latest = if is_near || self.follows_all { known } else { HybridTimestamp::default() };
+        HybridClock::new(latest, Duration::MAX).issue(self.now, None).0
     }
 
     /// Ends what [`Merger::begin`] began. Returns the last change, if there is any.
@@ -230,9 +248,7 @@ impl Merger {
         let mut entry = match self.open.take() {
             Some(entry) => entry,
             None => {
-                let mut clock = HybridClock::new(self.record.stamp, Duration::MAX);
-                let (stamp, _) = clock.issue(self.now, None);
-                let origin = self.start.origin;
+                let (origin, stamp) = (self.start.origin, self.next_stamp());
                 let first = Dot { origin, number: self.seen.of(origin) + 1 };
                 Entry { first, stamp, changes: Vec::new() }
             }

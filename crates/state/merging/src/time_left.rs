@@ -131,6 +131,28 @@ mod tests {
     }
 
     #[test]
+    fn a_clock_that_was_ahead_decides_no_later_conflict() {
+        let mut pair = Pair::new();
+        let set = |pair: &mut Pair, at, date_ms, value: &'static str| {
+            let elements = vec![(Kind::Text, Bytes::new(), Action::Set(value.into()))];
+            let write = KeyWrite { key: KEY.into(), elements, deadline: Deadline::Ended };
+            pair.change(at, |merger| {
+                merger.begin(WallTime(date_ms));
+                merger.write_key(write).expect("memory works");
+            });
+        };
+        set(&mut pair, 0, 12 * 3_600_000, "ahead");
+        pair.send(0);
+        (1000..1005).for_each(|date_ms| set(&mut pair, 0, date_ms, "earlier"));
+        set(&mut pair, 1, 4000, "later");
+        for from in [0, 1] {
+            pair.send(from);
+            let value = pair.0[1 - from].1.keys().element(KEY, Kind::Text, b"");
+            assert_eq!(value, Ok(Some("later".into())));
+        }
+    }
+
+    #[test]
     fn a_counter_that_two_members_increment_all_the_time_expires_in_time() {
         let mut pair = Pair::new();
         pair.write(0, Some(Action::Add(1)), Deadline::After(500));

@@ -290,7 +290,7 @@ impl World {
         let merger = host.merger.as_mut().expect("it is up");
         for mut call in calls.take_answered(&host.exchange, merger.seen(), |_| true) {
             // Clocks differ by up to a minute.
-            merger.begin(WallTime(self.millis + 30_000 * at as u64));
+            merger.begin_after_all(WallTime(self.millis + 30_000 * at as u64));
             let mut result = Vector::default();
             match &mut call.work {
                 Work::Get(_, value) => *value = read(merger),
