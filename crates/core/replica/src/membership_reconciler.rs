@@ -94,7 +94,7 @@ pub(crate) struct MembershipReconciler {
     /// The groups that were created while the cluster ran. This node may not host all of them yet.
     pub(crate) groups: GroupTable,
     /// The members that the placed groups must have.
-    placed: BTreeMap<GroupId, MemberTable>,
+    pub(crate) placed: BTreeMap<GroupId, MemberTable>,
     /// The kinds of groups that say which protocols their leaders have to serve.
     known_kinds: Vec<Kind>,
     /// The feature level of the cluster.
@@ -238,8 +238,35 @@ pub(crate) fn adopts(table: &MemberTable, membership: &Membership) -> bool {
         && membership.members() == members.union(&staying).copied().collect()
 }
 
+/// Whether a group has adopted the table, but for removed members that still vote. It needs their
+/// votes while one of its other voters is down.
+pub(crate) fn adopts_but_for_removed(table: &MemberTable, membership: &Membership) -> bool {
+    let voters = membership.voters.difference(&table.removed).copied().collect();
+    adopts(table, &Membership { voters, ..membership.clone() })
+}
+
+/// As much of the next step as the group can commit; `None` if there is none.
+pub(crate) fn possible_step(
+    table: &MemberTable,
+    membership: &Membership,
+    caught_up: impl Fn(NodeId) -> bool,
+) -> Option<MembershipChange> {
+    let change = next_step(table, membership, &caught_up);
+    if change.voters == membership.voters {
+        return (change.learners != membership.learners).then_some(change);
+    }
+    // Without a majority of the new voters that has the log, commits would wait for one.
+    if change.voters.iter().filter(|voter| caught_up(**voter)).count() > change.voters.len() / 2 {
+        return Some(change);
+    }
+    // New members get the log meanwhile, and then make that majority.
+    let learners = change.learners.difference(&membership.voters).copied().collect();
+    let waiting = MembershipChange { voters: membership.voters.clone(), learners };
+    (!waiting.learners.is_subset(&membership.learners)).then_some(waiting)
+}
+
 /// The next change that brings a group with this membership closer to the table.
-pub(crate) fn next_step(
+fn next_step(
     table: &MemberTable,
     membership: &Membership,
     caught_up: impl Fn(NodeId) -> bool,

@@ -11,7 +11,7 @@ use crate::group_log::GroupLog;
 use crate::hosted_groups::HostedGroup;
 use crate::membership_reconciler::{
     Adopted, Adoption, HandOver, OwnRead, SyncReport, WAITING_MAX, adopts, equals, is_active,
-    is_caught_up, is_in_sync, next_step, shows,
+    is_caught_up, is_in_sync, possible_step, shows,
 };
 use crate::{ApplierEvent, LogEffect, PeerMessage, Reply, RequestError, RequestId};
 use bytes::Bytes;
@@ -194,8 +194,9 @@ impl LogMachine {
                 // Removing a member that is down does not weaken the active majority. If too few of
                 // the remaining voters have ever started, the state machine refuses the change.
                 let safe = !active.contains(id) || is_majority(&active);
-                let objects =
-                    !safe && is_majority(&table.started) || self.leaves_one_copy(*id, table)?;
+                let objects = !safe && is_majority(&table.started)
+                    || self.leaves_one_copy(*id, table)?
+                    || self.leaves_no_majority(*id, &active);
                 Some(objects.then_some(MembershipRefusal::Unhealthy))
             }
             // A voter votes only once it has caught up, so adding one endangers no majority.
@@ -217,6 +218,20 @@ impl LogMachine {
             }
         }
         Some(false)
+    }
+
+    /// Whether a group that is placed on some members needs the vote of this one, since another of
+    /// them is down. A further member takes that one's place after a while.
+    fn leaves_no_majority(&self, removed: NodeId, active: &BTreeSet<NodeId>) -> bool {
+        let placed = self.reconciler.placed.keys().filter(|group| !self.is_lost(**group));
+        let memberships = placed.filter_map(|group| self.groups.get(group)?.settled_membership());
+        memberships.map(|membership| &membership.voters).any(|voters| {
+            let (all, up) = (voters.len(), voters.intersection(active).count());
+            voters.contains(&removed)
+                && active.contains(&removed)
+                && all > 1
+                && up - 1 <= (all - 1) / 2
+        })
     }
 
     /// The voters of the consistent core that answer this leader, and the leader itself.
@@ -327,15 +342,7 @@ impl LogMachine {
                 node == us || peers.any(|peer| peer.node == node && is_caught_up(peer, last));
             has_log && is_up(node)
         };
-        let change = next_step(table, raft.membership(), caught_up);
-        let unchanged = change.voters == raft.membership().voters
-            && change.learners == raft.membership().learners;
-        // Without a majority of the new voters that has the log, commits would wait for one.
-        let able = change.voters.iter().filter(|voter| caught_up(**voter)).count();
-        let has_majority = able > change.voters.len() / 2;
-        if unchanged || change.voters != raft.membership().voters && !has_majority {
-            return;
-        }
+        let Some(change) = possible_step(table, raft.membership(), caught_up) else { return };
         if !self.knows_table(group) {
             // A node that left the consistent core can never confirm its table. But a removed
             // member stays removed, so it may hand over its groups all the same.

@@ -3,7 +3,7 @@
 
 use super::LogMachine;
 use crate::group_log::GroupLog;
-use crate::membership_reconciler::{Successor, adopts, is_active, is_caught_up};
+use crate::membership_reconciler::{Successor, adopts_but_for_removed, is_active, is_caught_up};
 use crate::placement::{Health, next_placement, wanted_leader};
 use clocks::{GroupId, Monotonic, NodeId};
 use cluster::Command;
@@ -72,7 +72,7 @@ impl LogMachine {
                 let Some(membership) = log.settled_membership() else { return false };
                 let mut missing = wanted.voters.difference(&membership.voters);
                 log.raft.leader().is_some()
-                    && adopts(wanted, membership)
+                    && adopts_but_for_removed(wanted, membership)
                     // A member that was lost before it could vote will not.
                     && missing.all(|member| health(*member) == Health::Lost)
             })

@@ -224,3 +224,46 @@ fn a_group_never_gets_down_to_one_copy_by_removals() {
     assert!(holders(&cluster).iter().any(|id| rest.contains(id)), "another member has a copy");
     cluster.change(leader, remove(others[1])).expect("two copies are left");
 }
+
+/// The leader of the group, and its two other voters. The first of these does not lead the core.
+fn voters(cluster: &Cluster) -> [NodeId; 3] {
+    let leader = status(cluster, NodeId(1)).leader.expect("the group is led");
+    let groups = cluster.nodes[&leader].log.status().groups;
+    let core = groups.iter().find(|group| group.group == CORE).and_then(|group| group.leader);
+    let mut others: Vec<NodeId> = holders(cluster).into_iter().filter(|id| *id != leader).collect();
+    others.sort_by_key(|id| Some(*id) == core);
+    [leader, others[0], others[1]]
+}
+
+#[test]
+fn a_removal_waits_until_a_crashed_voter_of_the_same_group_is_replaced() {
+    let mut cluster = founded();
+    let [leader, crashed, leaving] = voters(&cluster);
+    cluster.stop(crashed);
+    cluster.run(5_000);
+    let unhealthy = ClusterError::Membership(MembershipRefusal::Unhealthy);
+    let early = cluster.change(leader, MembershipCommand::Remove { id: leaving });
+    assert_eq!(early, Err(RequestError::Refused(unhealthy.into())));
+    cluster.run(45_000);
+    for id in [leaving, crashed] {
+        cluster.change(leader, MembershipCommand::Remove { id }).expect("the group has others");
+        cluster.run(10_000);
+    }
+    assert_eq!(status(&cluster, leader).membership.voters.len(), 3);
+}
+
+#[test]
+fn a_group_that_needs_the_vote_of_a_removed_member_gets_another_one() {
+    let mut cluster = founded();
+    let [leader, deaf, removed] = voters(&cluster);
+    // The leader of the consistent core still hears it, and so allows the removal.
+    cluster.deaf.push((deaf, GROUP));
+    cluster.run(3_000);
+    cluster.change(leader, MembershipCommand::Remove { id: removed }).expect("it is replaced");
+    cluster.stop(deaf);
+    cluster.run(5_000);
+    let put = keyspace::command::Command::Put(Put { key: "key".into(), ..Put::default() });
+    let request = cluster.ask_group(leader, GROUP, Ask::Write(put.into()));
+    cluster.wait_for(leader, request).expect("two of its voters are up");
+    assert!(cluster.removed.contains(&removed));
+}
