@@ -222,7 +222,7 @@ pub(super) fn free_index_name(
     crate::names::made(&table.name, parts, label, |name| is_taken(catalog, table, name))
 }
 
-/// Whether an index cannot have this name. The catalog has the table as it was before the statement.
+/// Whether an index cannot have this name. The catalog has the table as it was at first.
 fn is_taken(catalog: &Catalog, table: &Relation, name: &str) -> bool {
     catalog.relation_in(table.schema, name).is_some()
         || catalog.index_in(table.schema, name).is_some_and(|(owner, _)| owner.oid != table.oid)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, Expr as Ast, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, InTarget, UnaryOperator, Value,
+    FunctionArguments, InTarget, TypedString, UnaryOperator, Value,
 };
 
 use sqlparser::dialect::PostgreSqlDialect;
@@ -162,15 +162,18 @@ impl<'a> Writer<'a> {
                 let known = builtin_by_name(&kind).map(DataType::plain);
                 (self.cast(expr, data_type), known.filter(|kind| kind.oid != oid::VARCHAR))
             }
-            Ast::TypedString(typed) if self.style.is_some() => {
-                let kind = builtin_by_name(&self.written_type(&typed.data_type));
-                match kind.filter(|kind| holds_times(*kind)) {
-                    Some(kind) => self.literal(&typed.value.value, Some(DataType::plain(kind))),
-                    None => (ast.to_string(), None),
-                }
-            }
+            Ast::TypedString(typed) => self.typed_text(typed),
             Ast::Function(function) => self.call(function),
             other => (other.to_string(), None),
+        }
+    }
+
+    /// `TIMESTAMP '…'` and its like.
+    fn typed_text(&self, typed: &TypedString) -> Shown {
+        let kind = builtin_by_name(&self.written_type(&typed.data_type));
+        match kind.filter(|kind| holds_times(*kind) && self.style.is_some()) {
+            Some(kind) => self.literal(&typed.value.value, Some(DataType::plain(kind))),
+            None => (typed.to_string(), None),
         }
     }
 

@@ -109,8 +109,8 @@ fn rest(parser: &mut Parser<'_>) -> String {
     }
 }
 
-/// Leaves out the actions of ALTER TABLE that change nothing: `ALTER c SET STORAGE plain` and others
-/// about files and statistics. If none is left, returns the tag and where the table's name is.
+/// Leaves out the actions of ALTER TABLE that change nothing: `ALTER c SET STORAGE plain` and
+/// others about files and statistics. If none is left, returns the tag and where the name is.
 pub(super) fn without_effect(tokens: &mut Vec<TokenWithSpan>) -> Option<(&'static str, usize)> {
     let (tag, mut at) = match () {
         () if words_at(tokens, 0, &["alter", "table"]) => ("ALTER TABLE", 2),

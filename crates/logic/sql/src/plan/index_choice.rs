@@ -20,7 +20,7 @@ pub(crate) struct Indexed {
     pub(crate) keys: Vec<(Expr, u32)>,
     /// Conditions that all its rows meet.
     pub(crate) predicate: Vec<Expr>,
-    /// Of keys and predicate. An index that depends on the session may lack rows or have them twice.
+    /// Of keys and predicate. An index that depends on the session may lack or repeat rows.
     pub(crate) dependence: Dependence,
 }
 
