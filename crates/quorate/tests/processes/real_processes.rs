@@ -78,7 +78,7 @@ fn three_nodes_serve_survive_their_leader_and_restart_it() {
 #[test]
 fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     let scratch = Scratch::new("dev-secure");
-    let arguments = ["dev", "--json", "--secure", "--offset", "1300"];
+    let arguments = ["dev", "--json", "--secure", "--offset", "1400"];
     let mut dev = Running::start(&arguments, &scratch.0);
     let members = dev.members();
     let authority = scratch.0.join("tls/ca.pem");

@@ -6,18 +6,23 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use harness::member_client::MemberClient;
 
-use crate::plain_clients::{ask_postgres, ask_redis};
+use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
 use crate::running::{Announced, PATIENCE, Running, Scratch, client, talk};
 
 // The ports stand in the archives: those of `dev --offset 8100` in `ddd843f`, and of `dev --offset
-// 1300` in `853ce32`.
+// 1300` in the later ones, which therefore take turns.
+static PORTS: Mutex<()> = Mutex::new(());
 
 /// Keys in the data of `ddd843f`. The next release has one more, written by SQL.
 const KEYS: usize = 61;
+
+/// How far `dev` has Temporal's port behind etcd's.
+const TEMPORAL_BEYOND_ETCD: u16 = 7233 - 2379;
 
 fn released(version: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/released").join(version)
@@ -34,6 +39,19 @@ fn unpack(archive: &Path, into: &Path) {
     input.flush().expect("a pipe");
     drop(input);
     assert!(tar.wait().expect("our child").success());
+}
+
+/// The backup of a version. A large one is kept compressed, and unpacked here.
+fn backup(version: &str, scratch: &Path) -> PathBuf {
+    let Ok(packed) = std::fs::File::open(released(version).join("backup.zst")) else {
+        return released(version).join("backup");
+    };
+    let mut plain = ruzstd::decoding::StreamingDecoder::new(packed).expect("a zstd frame");
+    std::fs::create_dir_all(scratch).expect("a directory");
+    let path = scratch.join("backup");
+    let mut file = std::fs::File::create(&path).expect("a file");
+    std::io::copy(&mut plain, &mut file).expect("it is whole");
+    path
 }
 
 async fn value(client: &MemberClient, key: &str) -> Option<String> {
@@ -76,9 +94,41 @@ fn the_directory_of_853ce32_opens_whole() {
     });
 }
 
+#[test]
+fn the_directory_of_15caa472_opens_whole() {
+    opens_whole("15caa472", KEYS + 1, ["v001", "v059"], |member| {
+        let temporal = format!("127.0.0.1:{}", port_of(&member.etcd) + TEMPORAL_BEYOND_ETCD);
+        has_level_4(&member.postgres, &member.redis, &temporal);
+    });
+}
+
+fn port_of(address: &str) -> u16 {
+    address.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port")
+}
+
+/// What came with `15caa472`: partitions, inverted indexes, long rows, streams, functions,
+/// available databases and workflows.
+fn has_level_4(postgres: &str, redis: &str, temporal: &str) {
+    let visits = "select count(*), (select count(*) from visits_2026), min(span::text) from visits";
+    assert_eq!(ask_postgres(postgres, visits), ["60|31|[1,5)"]);
+    let search = "select id from posts where words @@ to_tsquery('english', 'cat')";
+    assert_eq!(ask_postgres(postgres, search), ["1"]);
+    assert_eq!(ask_postgres(postgres, "select length(body) from long_rows"), ["17000000"]);
+    assert_eq!(ask_redis(redis, "xlen jobs"), "2");
+    assert_eq!(ask_redis(redis, "fcall answer 0"), "42");
+    for (database, command, value) in [(8, "get visits", "7"), (9, "get plan", "new")] {
+        assert_eq!(ask_redis_in(database, redis, command).expect("it answers"), value);
+    }
+    let mut list = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let list = list.args(["workflows", "--temporal", temporal]).output().expect("it runs");
+    let listed = String::from_utf8_lossy(&list.stdout);
+    assert!(listed.contains("waits") && listed.contains("unseen"), "{list:?}");
+}
+
 /// Starts the released cluster, and looks at each member. `first` and `last` are the first values
 /// of the keys `k001` and `k059`.
 fn opens_whole(version: &str, keys: usize, [first, last]: [&str; 2], look: impl Fn(&Announced)) {
+    let _turn = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let released = released(version);
     let lease = std::fs::read_to_string(released.join("lease.txt")).expect("a lease");
     let lease = i64::from_str_radix(lease.trim(), 16).expect("an id");
@@ -122,6 +172,13 @@ fn the_backup_of_853ce32_is_restored_whole() {
     ends(node);
 }
 
+#[test]
+fn the_backup_of_15caa472_is_restored_whole() {
+    let (node, _scratch) = restored("15caa472", KEYS + 1, "v059", 27420);
+    has_level_4("127.0.0.1:27423", "127.0.0.1:27424", "127.0.0.1:27425");
+    ends(node);
+}
+
 fn ends(mut node: Running) {
     node.signal("-TERM");
     assert!(node.wait().success());
@@ -133,12 +190,12 @@ fn restored(version: &str, keys: usize, last: &str, port: u16) -> (Running, Scra
     let scratch = Scratch::new(&format!("{version}-backup"));
     let data_dir = scratch.0.join("n1");
     let mut restore = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    restore.arg("restore").arg(released(version).join("backup"));
+    restore.arg("restore").arg(backup(version, &scratch.0));
     let restored = restore.arg("--data-dir").arg(&data_dir).output().expect("it runs");
     assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
     let mut start = vec!["start".to_owned()];
     for (option, port) in
-        ["--etcd", "--peer", "--admin", "--postgres", "--redis"].iter().zip(port..)
+        ["--etcd", "--peer", "--admin", "--postgres", "--redis", "--temporal"].iter().zip(port..)
     {
         start.extend([(*option).to_owned(), format!("127.0.0.1:{port}")]);
     }
