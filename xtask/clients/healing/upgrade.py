@@ -1,9 +1,10 @@
 """Members of an older release are upgraded one by one, while clients of every protocol write.
 
 Usage: upgrade.py OLD NEW DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`. If OLD
-serves etcd's clients alone, only these write.
+serves fewer protocols, only their clients write.
 """
 
+import asyncio
 import collections
 import itertools
 import os
@@ -19,8 +20,11 @@ import psycopg
 import redis
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from nodes import FACES, Cluster, until
+from nodes import PORTS, Cluster, until
 from report import equal, run
+from temporalio.client import Client
+from temporalio.exceptions import WorkflowAlreadyStartedError
+from temporalio.service import RPCError, RPCStatusCode
 
 OLD, NEW, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
 # What clients may see of a member that stops: lost connections, and errors after which docs/sql.md
@@ -100,15 +104,60 @@ class Fields:
         return connect_redis(node).hlen("hash")
 
 
+class AvailableFields(Fields):
+    """The same in an available database."""
+
+    def write(self, node, number):
+        if self.client is None:
+            self.client = connect_redis(node, 8)
+        self.client.hset("hash", number, number)
+
+    @staticmethod
+    def read(node):
+        return connect_redis(node, 8).hlen("hash")
+
+
+class Workflows:
+    """Starts workflows and signals them. No worker runs, so all stay open."""
+
+    def __init__(self):
+        self.loop, self.client = asyncio.new_event_loop(), None
+
+    def write(self, node, number):
+        try:
+            self.loop.run_until_complete(asyncio.wait_for(self.start(node, f"order-{number}"), 5))
+        except RuntimeError as error:  # the SDK did not get a connection
+            raise ConnectionError(str(error)) from error
+
+    async def start(self, node, name):
+        self.client = self.client or await Client.connect(node.at["temporal"])
+        try:
+            await self.client.start_workflow("Order", id=name, task_queue="orders")
+        except WorkflowAlreadyStartedError:
+            pass
+        await self.client.get_workflow_handle(name).signal("pay")
+
+    def forget(self):
+        self.client = None
+
+    @staticmethod
+    def read(node):
+        async def count():
+            client = await Client.connect(node.at["temporal"])
+            return (await client.count_workflows()).count
+
+        return asyncio.run(count())
+
+
 def connect(node):
     host, port = node.at["postgres"].split(":")
     return psycopg.connect(host=host, port=port, user="postgres", dbname="postgres",
                            autocommit=True, connect_timeout=5)
 
 
-def connect_redis(node):
+def connect_redis(node, database=0):
     host, port = node.at["redis"].split(":")
-    return redis.Redis(host=host, port=int(port), socket_timeout=5, retry=None)
+    return redis.Redis(host=host, port=int(port), db=database, socket_timeout=5, retry=None)
 
 
 def is_repeatable(error):
@@ -117,6 +166,8 @@ def is_repeatable(error):
         return error.sqlstate is None or error.sqlstate in REPEATABLE_STATES
     if isinstance(error, urllib.error.HTTPError):
         return error.code in (503, 504)
+    if isinstance(error, RPCError):
+        return error.status in (RPCStatusCode.UNAVAILABLE, RPCStatusCode.CANCELLED)
     if isinstance(error, redis.ResponseError):
         return str(error).startswith(REPEATABLE_WORDS)
     return isinstance(error, (OSError, redis.ConnectionError, redis.TimeoutError))
@@ -201,9 +252,9 @@ def read_records(cluster):
             records.append(int(message.value()))
 
 
-def serves_tables(binary):
+def faces_of(binary):
     options = subprocess.run([binary, "start", "--help"], check=True, capture_output=True).stdout
-    return b"--postgres" in options
+    return tuple(face for face in PORTS if f"--{face}".encode() in options)
 
 
 def create(cluster):
@@ -217,16 +268,21 @@ def create(cluster):
 
 
 def an_upgrade_under_load_loses_nothing():
-    has_tables, cluster = serves_tables(OLD), Cluster(OLD, DIRECTORY, FIRST_PORT, 3)
-    if not has_tables:
-        cluster.faces = ("etcd", "peer", "admin")
+    cluster = Cluster(OLD, DIRECTORY, FIRST_PORT, 3)
+    cluster.faces = faces_of(OLD)
+    has_tables = "postgres" in cluster.faces
     with cluster:
+        kinds = [Keys]
         if has_tables:
             create(cluster)
-        kinds = (Keys, Rows, Fields) if has_tables else (Keys,)
+            kinds += [Rows, Fields]
+        # Available databases came with the same release.
+        if "temporal" in cluster.faces:
+            connect_redis(cluster.nodes[0]).config_set("database-8", "available w=1")
+            kinds += [AvailableFields, Workflows]
         load = Load(cluster, kinds)
         time.sleep(3)
-        cluster.binary, cluster.faces = NEW, FACES
+        cluster.binary, cluster.faces = NEW, PORTS
         for node in cluster.nodes:
             before = load.counts.copy()
             node.process.send_signal(signal.SIGTERM)
@@ -239,6 +295,8 @@ def an_upgrade_under_load_loses_nothing():
             equal(load.failures, [])
         time.sleep(3)
         load.stop()
+        # Available databases agree a moment later.
+        time.sleep(1)
         print(f"{dict(load.counts)}, seen {dict(load.seen)}, longest {dict(load.longest)}")
         for kind in kinds:
             equal([kind.read(node) for node in cluster.nodes], [load.counts[kind.__name__]] * 3)
