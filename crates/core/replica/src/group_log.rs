@@ -362,6 +362,7 @@ impl GroupLog {
             membership: self.settled_membership().unwrap_or(self.raft.membership()).clone(),
             membership_settled: self.settled_membership().is_some(),
             has_copy: self.has_copy(),
+            is_recovering: self.is_leaving() || self.raft.is_damaged(),
         }
     }
 }

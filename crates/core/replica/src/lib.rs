@@ -41,7 +41,7 @@ pub use distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
 pub use event::{ApplierEffect, ApplierEvent, LogEffect, LogEvent};
 pub use limits::{COMMAND_BYTES, ReplicaLimits};
 pub use log_machine::LogMachine;
-pub use log_replay::{LogContents, apply_whole_log, check_whole_log};
+pub use log_replay::{LogContents, apply_whole_log, check_whole_log, discard_whole_log};
 pub use peer_message::PeerMessage;
 pub use placement::GROUP_VOTERS;
 pub use request::{

@@ -14,6 +14,7 @@ mod copies;
 mod decisions;
 mod disk_space;
 mod last_copies;
+mod log_damage;
 mod membership;
 mod placement;
 mod reads;
@@ -34,7 +35,7 @@ use crate::{
 };
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, WallTime};
-use consensus::{Committed, Effect, Entry, HeartbeatCoalescer, Persist, PersistToken};
+use consensus::{Committed, Effect, Entry, HardState, HeartbeatCoalescer, Persist, PersistToken};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use store::{Envelope, FrameCommand, SessionId, Shortage};
@@ -72,6 +73,8 @@ enum LogReader {
     Peer(NodeId, LogIndex),
     /// The applier, up to this index.
     Applier(LogIndex),
+    /// The scrub, which only checks them.
+    Scrub,
 }
 
 /// Runs consensus for every group of one node, and writes their shared log.
@@ -108,6 +111,9 @@ pub struct LogMachine {
     /// Damage in the log, found by this start or by an earlier one and not repaired before. It
     /// stays set while the process runs.
     damage: Option<Damage>,
+    log_damage: log_damage::LogDamage,
+    /// Term and vote in groups whose copy was discarded, until group 0 lists them again.
+    discarded: BTreeMap<GroupId, HardState>,
     /// The cluster's feature level, as applied on this node.
     feature_level: u32,
     incarnation: u64,
@@ -136,14 +142,9 @@ impl LogMachine {
         }
         let incarnation = found.incarnation;
         let damage = found.damage.clone();
-        let damaged = match found.damage {
-            Some(_) => {
-                let always = config.groups.iter().map(|(group, _)| *group);
-                always.chain(applied.group_table.keys().copied()).collect()
-            }
-            None => BTreeSet::new(),
-        };
         let hosted = config.hosted(&applied.group_table)?;
+        let damaged = hosted.iter().filter(|_| damage.is_some()).map(|group| group.id).collect();
+        let discarded = log_replay::take_discarded(&hosted, &mut found);
         let recovered =
             log_replay::replay(config, &hosted, &mut wal, disk, found, &applied.groups)?;
         let mut groups = BTreeMap::new();
@@ -180,6 +181,8 @@ impl LogMachine {
             ),
             corrupt: BTreeSet::new(),
             damage,
+            log_damage: log_damage::LogDamage::default(),
+            discarded,
             damaged,
             feature_level: applied.feature_level,
             incarnation,
@@ -260,7 +263,10 @@ impl LogMachine {
             LogEvent::AvailableSettled { changed_at, voters } => {
                 self.reconciler.available = Some((changed_at, voters));
             }
-            LogEvent::GroupTable { table, durable } => self.on_group_table(table, durable, now),
+            LogEvent::GroupTable { table, durable } => {
+                self.on_group_table(table, durable, now);
+                self.resume_discarded(now);
+            }
             LogEvent::MembershipApplied { request, sequence, answer } => {
                 self.on_membership_applied(request, sequence, answer);
             }
@@ -335,6 +341,7 @@ impl LogMachine {
         }
         self.check_membership(now);
         self.tell_condition(now, disk);
+        self.look_for_damage(now, disk);
         self.wal.flush(disk);
         for heartbeats in self.heartbeats.drain() {
             let to = heartbeats.to;
@@ -568,6 +575,9 @@ impl LogMachine {
             match event {
                 WalEvent::Durable { through } => self.on_durable(through, now, disk),
                 WalEvent::Read { token, entries } => self.on_log_read(token, entries, now),
+                WalEvent::Damaged { token, damage, detail } => {
+                    self.on_log_damaged(token, damage, detail, now);
+                }
                 WalEvent::Full => self.on_condition(self.config.node, Shortage::Keys),
             }
         }
@@ -612,6 +622,7 @@ impl LogMachine {
                 entries.retain(|entry| wanted.contains(&entry.position.index));
                 self.apply(group, entries);
             }
+            LogReader::Scrub => self.on_scrubbed(entries.last().map(|last| last.position.index)),
         }
     }
 
@@ -696,7 +707,7 @@ impl LogMachine {
         let token = wal::ReadToken(self.next_log_read);
         self.next_log_read += 1;
         self.log_readers.insert(token, (group, reader));
-        if let Some(entries) = self.wal.read(token, group, from, max_bytes, disk) {
+        if let Some(entries) = self.wal.read_checked(token, group, from, max_bytes, disk) {
             self.on_log_read(token, entries, now);
         }
     }

@@ -14,7 +14,7 @@ use consensus::{Applied, Entry, HardState, Membership, Payload, Recovered, Recov
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use store::{Caller, DecodeError, Envelope, FrameCommand, Kind, StateMachine};
 use wal::{
-    Disk, DiskCompletion, DiskError, DiskOp, DiskToken, EntryRecord, FileInfo, ReadToken,
+    Disk, DiskCompletion, DiskError, DiskOp, DiskToken, EntryRecord, FileInfo, ReadToken, Record,
     RecoveredGroup, Wal, WalError, WalEvent,
 };
 
@@ -60,6 +60,57 @@ pub(crate) fn replay(
         }
         None => Ok(groups),
     }
+}
+
+/// Removes the groups from `found` whose copy was discarded, and that the state does not list yet.
+/// Returns what the member keeps of them.
+pub(crate) fn take_discarded(
+    hosted: &[HostedGroup],
+    found: &mut wal::Recovered,
+) -> BTreeMap<GroupId, HardState> {
+    let mut discarded = BTreeMap::new();
+    found.groups.retain(|group, log| {
+        let is_empty = log.start == 0 && log.last.is_none();
+        if !is_empty || hosted.iter().any(|hosted| hosted.id == *group) {
+            return true;
+        }
+        let state = log.state.as_ref().and_then(|state| log_record_codec::decode_state(state).ok());
+        let Some(state) = state.filter(|state| state.damaged) else { return true };
+        discarded.insert(*group, state);
+        false
+    });
+    discarded
+}
+
+/// Drops the entries of all groups, for a member whose state is lost. It keeps its terms and votes,
+/// and votes again only once it has copied a group (`consensus`, returning member). The call can be
+/// repeated after a crash.
+///
+/// The other voters of each group must be a majority without this member.
+///
+/// # Errors
+/// A message for the operator: a vote is lost too, or the disk failed.
+pub fn discard_whole_log(config: &wal::WalConfig, disk: &mut dyn Disk) -> Result<(), String> {
+    let plain = |error: WalError| error.to_string();
+    let (mut wal, found) = Wal::recover_damaged(config.clone(), disk).map_err(plain)?;
+    for (group, log) in found.groups {
+        let Some(state) = &log.state else { continue };
+        let old = log_record_codec::decode_state(state).map_err(|error| error.to_string())?;
+        // The members stay, since no entry names the first ones. Later ones come with the copy.
+        let state = HardState { damaged: true, log_start: LogPosition::default(), ..old };
+        let state = log_record_codec::encode_state(&state);
+        wal.append(vec![Record::State { group, state }, Record::Reset { group, start: 0 }]);
+    }
+    if found.damage.is_some() {
+        // Each group has a mark of its own now.
+        wal.clear_damage();
+    }
+    let mut disk = WaitingDisk { disk, completions: VecDeque::new() };
+    wal.flush(&mut disk);
+    while let Some(completion) = disk.completions.pop_front() {
+        wal.handle_completion(completion, &mut disk).map_err(plain)?;
+    }
+    if wal.is_idle() { Ok(()) } else { Err(plain(WalError::Disk(DiskError::Full))) }
 }
 
 fn replay_group(

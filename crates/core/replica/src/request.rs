@@ -207,4 +207,6 @@ pub struct GroupStatus {
     pub membership_settled: bool,
     /// Whether this node has the group's state. If not, it reads from other members.
     pub has_copy: bool,
+    /// Whether this node lacks entries that it may have acknowledged. It does not vote then.
+    pub is_recovering: bool,
 }

@@ -92,6 +92,13 @@ pub enum WalEvent {
         /// Entries without gaps, from the requested index on. Empty if that was released meanwhile.
         entries: Vec<EntryRecord>,
     },
+    /// `Wal::read_checked` met bytes that are not as they were synced.
+    Damaged {
+        token: ReadToken,
+        damage: Damage,
+        /// What is wrong there.
+        detail: String,
+    },
     /// The disk has no space for the next segment. Reads still work, and so do writes that fit into
     /// the current segment. The log tries again at `Wal::flush`, at `Wal::retry_full` and when a
     /// segment is released. `Wal::is_full` shows whether the disk is still full.

@@ -12,10 +12,18 @@ use clocks::{GroupId, LogIndex};
 /// Bytes that an entry counts for in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = record_codec::RECORD_HEADER_BYTES;
 
+/// What a read does that meets corruption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnDamage {
+    EndLog,
+    Report,
+}
+
 /// A read that is in progress.
 #[derive(Debug)]
 pub(crate) struct ReadPlan {
     token: ReadToken,
+    on_damage: OnDamage,
     group: GroupId,
     from: LogIndex,
     max_bytes: usize,
@@ -55,6 +63,31 @@ impl Wal {
         max_bytes: usize,
         disk: &mut dyn Disk,
     ) -> Option<Vec<EntryRecord>> {
+        self.begin_read(token, group, from, max_bytes, OnDamage::EndLog, disk)
+    }
+
+    /// As [`Wal::read`], for a caller that can do without the entries. Corruption gives
+    /// `WalEvent::Damaged`, and the log goes on.
+    pub fn read_checked(
+        &mut self,
+        token: ReadToken,
+        group: GroupId,
+        from: LogIndex,
+        max_bytes: usize,
+        disk: &mut dyn Disk,
+    ) -> Option<Vec<EntryRecord>> {
+        self.begin_read(token, group, from, max_bytes, OnDamage::Report, disk)
+    }
+
+    fn begin_read(
+        &mut self,
+        token: ReadToken,
+        group: GroupId,
+        from: LogIndex,
+        max_bytes: usize,
+        on_damage: OnDamage,
+        disk: &mut dyn Disk,
+    ) -> Option<Vec<EntryRecord>> {
         let Some(log) = self.groups.get(&group) else { return Some(Vec::new()) };
         if from <= log.start() || from > log.last() {
             return Some(Vec::new());
@@ -63,7 +96,7 @@ impl Wal {
         if first.sequence >= self.first_sequence_in_memory() {
             return Some(self.read_memory(group, from, max_bytes));
         }
-        let plan = self.plan_read(token, group, from, max_bytes);
+        let plan = ReadPlan { on_damage, ..self.plan_read(token, group, from, max_bytes) };
         let end = plan.pieces.last().expect("it has one at least").end;
         let operation = DiskOp::Read {
             file: FileId(plan.segment),
@@ -121,6 +154,7 @@ impl Wal {
         let in_memory = self.first_sequence_in_memory();
         let mut plan = ReadPlan {
             token,
+            on_damage: OnDamage::EndLog,
             group,
             from,
             max_bytes,
@@ -155,11 +189,17 @@ impl Wal {
         self.segmented.unpin(plan.segment);
         let log = &self.groups[&plan.group];
         let entries = if log.epoch() != plan.epoch {
-            self.read(plan.token, plan.group, plan.from, plan.max_bytes, disk)
+            self.begin_read(plan.token, plan.group, plan.from, plan.max_bytes, plan.on_damage, disk)
         } else if plan.from <= log.start() {
             Some(Vec::new())
         } else {
-            Some(plan.entries(bytes)?)
+            match plan.entries(bytes) {
+                Err(WalError::Corrupt { damage, detail }) if plan.on_damage == OnDamage::Report => {
+                    self.retire(disk);
+                    return Ok(vec![WalEvent::Damaged { token: plan.token, damage, detail }]);
+                }
+                entries => Some(entries?),
+            }
         };
         // The file may have been released during the read. It can be deleted now.
         self.retire(disk);

@@ -168,6 +168,20 @@ impl Wal {
         self.end_append(token)
     }
 
+    /// Queues the state of every group once more, so that no vote is lost with older batches that
+    /// are corrupt. Returns false, and queues nothing, while newer states may wait in the queue.
+    pub fn repeat_states(&mut self) -> bool {
+        let may = self.queue.is_empty();
+        if may {
+            let record = |(group, state): (&GroupId, &GroupState)| Record::State {
+                group: *group,
+                state: state.clone(),
+            };
+            self.append(self.states.iter().map(record).collect());
+        }
+        may
+    }
+
     /// Writes all queued records, in as few batches as the limits allow. If too many writes are in
     /// flight, this happens when one of them completes. If the disk was full, tries again to create
     /// the next segment.

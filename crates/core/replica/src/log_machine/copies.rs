@@ -174,6 +174,19 @@ impl LogMachine {
     }
 }
 
+/// At a member that has discarded all its copies (`discard_whole_log`).
+impl LogMachine {
+    /// Gives groups that were opened just now the term and vote that this member had in them.
+    pub(super) fn resume_discarded(&mut self, now: Monotonic) {
+        let groups = &self.groups;
+        let opened = self.discarded.extract_if(.., |group, _| groups.contains_key(group));
+        for (group, state) in opened.collect::<Vec<_>>() {
+            self.log(group).copy.leaving = Some(state);
+            self.on_copy_given_up(group, now);
+        }
+    }
+}
+
 /// At a member that is behind, with a disk that has no room for a second copy.
 impl LogMachine {
     /// Gives up the old copy, so that the snapshot fits. Like a member that left the group, this

@@ -25,6 +25,17 @@ pub(crate) struct MemoryDisk {
     completions: VecDeque<DiskCompletion>,
 }
 
+impl MemoryDisk {
+    /// Flips a bit where the files have these bytes.
+    pub(crate) fn rot(&mut self, bytes: &[u8]) {
+        let mut found = self.files.values_mut().filter_map(|file| {
+            let at = file.windows(bytes.len()).position(|window| window == bytes)?;
+            file.get_mut(at)
+        });
+        *found.next().expect("they are there") ^= 1;
+    }
+}
+
 impl Disk for MemoryDisk {
     fn submit(&mut self, token: DiskToken, op: DiskOp) {
         let result = self.run(op);

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use store::Shortage;
 
 const CORE: GroupId = GroupId::CONSISTENT_CORE;
-const GROUP: GroupId = GroupId(16);
+pub(crate) const GROUP: GroupId = GroupId(16);
 
 fn tell_core(cluster: &mut Cluster, command: Command) {
     let groups = cluster.nodes.values().flat_map(|node| node.log.status().groups);
@@ -21,7 +21,7 @@ fn tell_core(cluster: &mut Cluster, command: Command) {
 }
 
 /// Five members, one group that was founded, and time to place it.
-fn founded() -> Cluster {
+pub(crate) fn founded() -> Cluster {
     let mut cluster = Cluster::of(5);
     cluster.run(8_000);
     let kind = keyspace::kind().code();
@@ -30,12 +30,12 @@ fn founded() -> Cluster {
     cluster
 }
 
-fn status(cluster: &Cluster, id: NodeId) -> GroupStatus {
+pub(crate) fn status(cluster: &Cluster, id: NodeId) -> GroupStatus {
     let groups = cluster.nodes[&id].log.status().groups;
     groups.into_iter().find(|group| group.group == GROUP).expect("all know the group")
 }
 
-fn holders(cluster: &Cluster) -> BTreeSet<NodeId> {
+pub(crate) fn holders(cluster: &Cluster) -> BTreeSet<NodeId> {
     let ids = cluster.nodes.keys().copied();
     ids.filter(|id| status(cluster, *id).has_copy).collect()
 }

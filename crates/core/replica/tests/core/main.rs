@@ -4,6 +4,7 @@ mod accounts_before_events;
 mod answering_kind;
 mod cluster;
 mod copies;
+mod damage;
 mod disk_space;
 mod durable_registration;
 mod expired_session;

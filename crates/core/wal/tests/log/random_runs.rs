@@ -155,6 +155,7 @@ impl Run {
                     let (group, from, max_bytes) = self.reads.remove(&token).expect("asked for");
                     self.check_read(group, from, max_bytes, &entries);
                 }
+                WalEvent::Damaged { detail, .. } => panic!("nothing has rotted: {detail}"),
                 WalEvent::Full => assert!(self.disk.capacity.is_some(), "there is space"),
             }
         }

@@ -253,6 +253,10 @@ fn a_read_of_rotten_bytes_names_them() {
     bytes[at] ^= 1;
     let last = run.wal.last_index(group);
     assert!(first <= last);
+    assert_eq!(run.wal.read_checked(wal::ReadToken(2), group, last, 10, &mut run.disk), None);
+    let events = run.disk.settle(&mut run.wal).expect("the log goes on");
+    let [wal::WalEvent::Damaged { damage, .. }] = &events[..] else { panic!("{events:?}") };
+    assert_eq!((damage.file, damage.offset), (file, at as u64 - 32));
     let answer = run.wal.read(wal::ReadToken(1), group, last, 10, &mut run.disk);
     assert_eq!(answer, None, "the disk is asked");
     let error = run.disk.settle(&mut run.wal).expect_err("the record is rotten");

@@ -89,6 +89,7 @@ fn describe_event(event: &WalEvent) -> String {
     match event {
         WalEvent::Durable { through } => format!("durable through append {}\n", through.0),
         WalEvent::Read { entries, .. } => format!("read {}\n", positions(entries)),
+        WalEvent::Damaged { detail, .. } => format!("damaged: {detail}\n"),
         WalEvent::Full => "no space for the next segment\n".into(),
     }
 }

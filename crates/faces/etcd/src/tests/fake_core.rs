@@ -275,6 +275,7 @@ impl Machines {
             membership: consensus::Membership::of_voters([MEMBER]),
             membership_settled: true,
             has_copy: true,
+            is_recovering: false,
         });
         let groups = groups.collect();
         NodeStatus { groups, log_bytes: 4096, short_of_space, corrupt, damaged: Vec::new() }
