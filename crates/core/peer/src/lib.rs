@@ -17,6 +17,7 @@ mod discovery;
 mod distant_reads;
 mod frame;
 mod handshake;
+mod health;
 pub mod limits;
 mod replica_codec;
 
@@ -28,6 +29,7 @@ pub use handshake::{
     Hello, LocalMember, NotAPeer, PREAMBLE, PROTOCOL_VERSION, Refusal, RefusalReason,
     check_preamble, decode_welcome, encode_welcome,
 };
+pub use health::{GroupHealth, HealthQuestion, HealthReport};
 pub use replica_codec::{decode_message, encode_message};
 
 /// The types of frames.
@@ -53,4 +55,6 @@ mod kind {
     pub(super) const READ: u8 = 19;
     pub(super) const FOUND: u8 = 20;
     pub(super) const LATEST_START: u8 = 21;
+    pub(super) const HEALTH_QUESTION: u8 = 22;
+    pub(super) const HEALTH_REPORT: u8 = 23;
 }

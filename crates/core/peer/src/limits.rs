@@ -12,6 +12,9 @@ pub const MEMBERS_MAX: usize = 1 << 10;
 /// Most heartbeats in one message. Two members send one or two for each group that they share.
 pub const BEATS_MAX: usize = 1 << 16;
 
+/// Most groups in a report of health.
+pub const GROUPS_MAX: usize = 1 << 16;
+
 /// Most forwarded commands in one message.
 pub const PROPOSED_COMMANDS_MAX: usize = 1 << 16;
 
