@@ -31,6 +31,7 @@ mod merger;
 mod quorum_views;
 mod reader;
 mod records;
+pub mod salvage;
 #[cfg(test)]
 mod simulation;
 mod steady_clock;

@@ -155,7 +155,7 @@ impl SyncedBatch {
         out.freeze()
     }
 
-    fn decode(mut bytes: Bytes) -> Result<SyncedBatch, DecodeError> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<SyncedBatch, DecodeError> {
         let input = &mut bytes;
         let (version, count) = (get_u64(input)?, get_u32(input)?);
         let mut batch = WriteBatch::default();
