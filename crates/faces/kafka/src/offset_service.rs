@@ -33,6 +33,17 @@ impl Dispatch {
     pub(crate) fn led(
         &self,
         directory: &Directory,
+        partition: (&str, i32),
+        right: (&Identity, PermissionKind),
+    ) -> Result<PartitionPlace, ErrorCode> {
+        let place = self.permitted(directory, partition, right)?;
+        if self.leads(place.group) { Ok(place) } else { Err(ErrorCode::NotLeaderOrFollower) }
+    }
+
+    /// Where a partition is, if the client may use it.
+    pub(crate) fn permitted(
+        &self,
+        directory: &Directory,
         (topic, index): (&str, i32),
         (who, kind): (&Identity, PermissionKind),
     ) -> Result<PartitionPlace, ErrorCode> {
@@ -40,8 +51,7 @@ impl Dispatch {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
         let topic = directory.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let place = place(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if self.leads(place.group) { Ok(place) } else { Err(ErrorCode::NotLeaderOrFollower) }
+        place(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
     pub(crate) async fn list_offsets(

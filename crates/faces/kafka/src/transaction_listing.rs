@@ -187,7 +187,11 @@ impl Dispatch {
         (topic, index): (&str, i32),
         who: &Identity,
     ) -> Result<Vec<ActiveProducer>, ErrorCode> {
-        let place = self.led(directory, (topic, index), (who, PermissionKind::Read))?;
+        let place = self.permitted(directory, (topic, index), (who, PermissionKind::Read))?;
+        // Every replica answers (KIP-664).
+        if !self.node.engine().holds(place.group) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         let reader = Reader::open(self.node.engine(), place.group);
         let known = reader.and_then(|reader| {
             reader.producers(place.id, &reader.partition(place.id)?, LISTED_PRODUCERS_MAX)

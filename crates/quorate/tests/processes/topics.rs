@@ -1,9 +1,11 @@
 //! Topics are created, changed and deleted without a Kafka client.
 
-use std::io::Write;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
-use crate::running::{Running, Scratch};
+use crate::running::{PATIENCE, Running, Scratch};
 
 fn topics(etcd: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -64,6 +66,36 @@ fn topics_are_created_changed_and_deleted_by_command() {
     refused(&["produce", "orders", "x"], "there is no topic orders: quorate topics create orders");
     refused(&["alter", "orders", "--partitions", "4"], "there is no topic orders");
     assert_eq!(topics(&etcd, &["alter", "orders"]).status.code(), Some(2), "nothing to change");
+    dev.signal("-INT");
+    assert!(dev.wait().success());
+}
+
+/// The error code of DescribeProducers for partition 0 of the topic `t`.
+fn describe_producers(port: u16) -> i16 {
+    // Call 61 in version 0, with a correlation id, no client id and no tags.
+    let header = [0, 61, 0, 0, 0, 0, 0, 1, 255, 255, 0];
+    let request = [&header[..], &[2, 2, b't', 2, 0, 0, 0, 0, 0, 0]].concat();
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
+    stream.write_all(&(request.len() as u32).to_be_bytes()).expect("it reads");
+    stream.write_all(&request).expect("it reads");
+    // Length, correlation id, tags, throttle time, one topic, its name, one partition, its index.
+    let mut answer = [0; 4 + 4 + 1 + 4 + 1 + 2 + 1 + 4 + 2];
+    stream.read_exact(&mut answer).expect("it answers");
+    i16::from_be_bytes(*answer.last_chunk().expect("it is longer"))
+}
+
+#[test]
+fn every_replica_describes_the_producers_of_a_partition() {
+    let scratch = Scratch::new("topics-producers");
+    let mut dev = Running::start(&["dev", "--json", "--offset", "2760"], &scratch.0);
+    let etcd = dev.members()[0].etcd.clone();
+    assert!(topics(&etcd, &["create", "t"]).status.success());
+    let give_up = Instant::now() + PATIENCE;
+    // A follower may not know the topic yet.
+    while [11_852, 21_852, 31_852].map(describe_producers) != [0; 3] {
+        assert!(Instant::now() < give_up, "a replica refuses");
+        std::thread::sleep(Duration::from_millis(20));
+    }
     dev.signal("-INT");
     assert!(dev.wait().success());
 }
