@@ -138,14 +138,18 @@ pub(crate) struct Directories {
 impl Directories {
     /// The directory as this node has it now.
     pub(crate) fn get(&self, node: &NodeHandle) -> Arc<Directory> {
+        // Requests are refused while it cannot be read. Work under way goes on with the last one.
+        let last = |_| Arc::clone(&self.latest.lock().unwrap_or_else(PoisonError::into_inner));
+        self.current(node).unwrap_or_else(last)
+    }
+
+    /// As [`Directories::get`], but fails if the state cannot be read.
+    pub(crate) fn current(&self, node: &NodeHandle) -> Result<Arc<Directory>, StoreFailure> {
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         if latest.applied != node.applied(GroupId::CONSISTENT_CORE) || latest.applied == 0 {
-            // A node whose engine fails stops; until then the last state serves.
-            if let Ok(read) = Directory::read(node) {
-                *latest = Arc::new(read);
-            }
+            *latest = Arc::new(Directory::read(node)?);
         }
-        Arc::clone(&latest)
+        Ok(Arc::clone(&latest))
     }
 }
 

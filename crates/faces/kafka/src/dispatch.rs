@@ -297,6 +297,8 @@ impl Dispatch {
             let why = "a request came before the login";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
+        // Otherwise topics would seem not to exist. The client asks another broker.
+        self.shared.directories.current(&self.node).map_err(io::Error::other)?;
         let who = caller.identity(&self.node);
         if request.key >= api::OFFSET_COMMIT && request.key <= api::LIST_GROUPS {
             return self.answer_group(request, caller, &who).await;

@@ -406,9 +406,10 @@ impl Dispatch {
                 .await;
             let is_there = match &described {
                 Ok(Some(known)) if known.phase == Phase::Empty => self.has_records(&group_id),
-                _ => true,
+                _ => Ok(true),
             };
-            let described = described.map(|known| known.filter(|_| is_there));
+            let described =
+                described.and_then(|known| is_there.map(|is_there| known.filter(|_| is_there)));
             let error = match &described {
                 Err(error) => *error,
                 // Older clients are told of a dead group (KIP-1043).
@@ -425,11 +426,13 @@ impl Dispatch {
     }
 
     /// Whether anything was ever written down of a group.
-    fn has_records(&self, group: &str) -> bool {
-        let Some(at) = self.directory().coordinating() else { return false };
-        let Ok(reader) = Reader::open(self.node.engine(), at) else { return false };
-        reader.kept(&record_name(group)).is_ok_and(|record| record.is_some())
-            || reader.all_committed(group).is_ok_and(|offsets| !offsets.is_empty())
+    fn has_records(&self, group: &str) -> Result<bool, ErrorCode> {
+        let Some(at) = self.directory().coordinating() else { return Ok(false) };
+        let found = Reader::open(self.node.engine(), at).and_then(|reader| {
+            Ok(reader.kept(&record_name(group))?.is_some()
+                || !reader.all_committed(group)?.is_empty())
+        });
+        found.map_err(|_| ErrorCode::KafkaStorageError)
     }
 
     pub(crate) async fn list_groups(
@@ -521,7 +524,7 @@ impl Dispatch {
             deleted.map(|()| (led.group, led.term)).map_err(|error| ErrorCode::from(&error))
         });
         let (at, term) = deleted.await??;
-        if !self.has_records(group) {
+        if !self.has_records(group)? {
             return Err(ErrorCode::GroupIdNotFound);
         }
         let reader = Reader::open(self.node.engine(), at);
@@ -562,8 +565,10 @@ impl Dispatch {
             Ok(known) => known,
             Err(error) => return failed(error),
         };
-        if !self.has_records(&group) {
-            return failed(ErrorCode::GroupIdNotFound);
+        match self.has_records(&group) {
+            Ok(true) => {}
+            Ok(false) => return failed(ErrorCode::GroupIdNotFound),
+            Err(error) => return failed(error),
         }
         let directory = self.directory();
         let mut offsets = Vec::new();
