@@ -1,14 +1,17 @@
 //! The admin port: serves `/status` (JSON) and the routes that faces add (etcd's metrics and health
-//! checks). With `enable-faults` it also serves `/faults`, by which chaos runs inject faults.
+//! checks), and takes `POST /scrub`. With `enable-faults` it also serves `/faults`, by which chaos
+//! runs inject faults. No route that changes something obeys a foreign web page.
 
 use crate::NodeHandle;
 use crate::boot_clock::real_monotonic_now;
+use crate::foreign_pages::{Surroundings, foreign_page_objection};
 use crate::injected_faults::{InjectedFaults, PretendedFaults};
-use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use axum::{Extension, Router};
 use clocks::{GroupId, NodeId};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -16,6 +19,7 @@ use hyper_util::service::TowerToHyperService;
 use replica::{GroupStatus, NodeStatus};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -55,12 +59,14 @@ impl AdminEndpoint {
     pub(crate) async fn serve(self, listener: std::net::TcpListener) -> std::io::Result<()> {
         let listener = TcpListener::from_std(listener)?;
         let stopping = self.handle.clone();
-        let routes = Router::new().route("/status", get(status)).with_state(self.handle);
-        let routes = routes.merge(self.faces);
+        let routes = Router::new().route("/status", get(status)).route("/scrub", post(scrub));
+        let routes = routes.with_state(self.handle.clone()).merge(self.faces);
         let routes = match self.faults {
             None => routes,
             Some(faults) => routes.merge(fault_routes(faults)),
         };
+        let routes =
+            routes.layer(middleware::from_fn_with_state(self.handle, refuse_foreign_pages));
         // Connections are dropped at once when the node stops.
         tokio::select! {
             () = accept(listener, routes) => {}
@@ -78,8 +84,9 @@ async fn accept(listener: TcpListener, routes: Router) {
             Some(_) = connections.join_next() => continue,
         };
         match accepted {
-            Ok((stream, _)) => {
-                drop(connections.spawn(answer(stream, routes.clone(), EXCHANGE_TIMEOUT)))
+            Ok((stream, from)) => {
+                let routes = routes.clone().layer(Extension(from));
+                drop(connections.spawn(answer(stream, routes, EXCHANGE_TIMEOUT)));
             }
             Err(error) => {
                 tracing::warn!(%error, "an operator could not be accepted");
@@ -99,6 +106,30 @@ async fn answer(stream: TcpStream, routes: Router, patience: Duration) {
         Ok(Err(error)) => tracing::debug!(%error, "an operator's connection broke"),
         Err(_) => tracing::debug!("an operator's connection was cut: it took too long"),
     }
+}
+
+async fn refuse_foreign_pages(
+    State(handle): State<NodeHandle>,
+    Extension(from): Extension<std::net::SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let around = Surroundings {
+        is_local: from.ip().to_canonical().is_loopback(),
+        // This port has no logins.
+        is_guarded: false,
+        advertised: &handle.identity().client_urls,
+    };
+    let objection = foreign_page_objection(request.headers(), request.uri(), &around);
+    match objection.filter(|_| !request.method().is_safe()) {
+        Some(sentence) => (StatusCode::FORBIDDEN, sentence).into_response(),
+        None => next.run(request).await,
+    }
+}
+
+async fn scrub(State(handle): State<NodeHandle>) -> (StatusCode, &'static str) {
+    handle.meters().damage.wants_scrub.store(true, Ordering::Release);
+    (StatusCode::ACCEPTED, "all stored files are read now; the log has the result\n")
 }
 
 /// The faults are read and set as a whole.
@@ -143,6 +174,8 @@ struct StatusReport {
     members: Vec<MemberReport>,
     groups: Vec<GroupReport>,
     short_of_space: Vec<String>,
+    /// The places in this member's files that are damaged and not repaired.
+    damage: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -210,8 +243,13 @@ fn report(handle: &NodeHandle, status: &NodeStatus) -> Result<StatusReport, Stri
         sync_p50_microseconds: sync.percentile(50).as_micros(),
         sync_p99_microseconds: sync.percentile(99).as_micros(),
         members: members.collect(),
-        groups: status.groups.iter().map(|group| group_report(group, &status.damaged)).collect(),
+        groups: status
+            .groups
+            .iter()
+            .map(|group| group_report(group, handle, &status.damaged))
+            .collect(),
         short_of_space: status.short_of_space.iter().map(ToString::to_string).collect(),
+        damage: handle.meters().damage.open().iter().map(ToString::to_string).collect(),
     })
 }
 
@@ -226,7 +264,8 @@ fn lag(keyspace: &GroupStatus, handle: &NodeHandle, member: NodeId) -> Option<u6
     Some(keyspace.last_index.saturating_sub(peer.matched))
 }
 
-fn group_report(group: &GroupStatus, damaged: &[GroupId]) -> GroupReport {
+fn group_report(group: &GroupStatus, handle: &NodeHandle, damaged: &[GroupId]) -> GroupReport {
+    let is_copying = group.is_recovering && group.membership.is_voter(handle.member_id());
     let names = |nodes: &BTreeSet<NodeId>| nodes.iter().map(ToString::to_string).collect();
     GroupReport {
         group: group.group.0,
@@ -240,7 +279,7 @@ fn group_report(group: &GroupStatus, damaged: &[GroupId]) -> GroupReport {
         waiting: group.waiting,
         voters: names(&group.membership.voters),
         learners: names(&group.membership.learners),
-        recovering: damaged.contains(&group.group),
+        recovering: damaged.contains(&group.group) || is_copying,
     }
 }
 

@@ -19,12 +19,14 @@ mod members;
 mod quorum_calls;
 mod reach;
 mod report;
+mod salvage;
 
 pub use changes::KeyChanges;
 pub(crate) use gossip::run as gossip;
 pub(crate) use keeper::Keeper;
 pub use members::Release;
 pub use reach::OtherMember;
+pub(crate) use salvage::{salvage_engine, scrub_journal};
 
 use crate::NodeHandle;
 use crate::data_directory::random_bytes;
@@ -70,6 +72,8 @@ pub(crate) struct Available {
     /// Counts what is published. 0 until this member has opened its copy.
     version: watch::Sender<u64>,
     changes: changes::ChangeFeed,
+    /// Whether clients have to wait, since writes that they have seen here are being salvaged.
+    is_mending: AtomicBool,
     /// A random number of this process, which names its log to other members.
     log: u64,
     /// See [`COPIES`].
@@ -134,6 +138,8 @@ pub(crate) enum Input {
     },
     /// Time for housekeeping.
     Tick,
+    /// The journal is damaged: the engine is to flush what it holds, so that its files can go.
+    ReplaceJournal,
     Stop,
 }
 
@@ -147,6 +153,7 @@ impl Default for Available {
             waiting: Mutex::new(Some(waiting)),
             version: watch::Sender::new(0),
             changes: changes::ChangeFeed::default(),
+            is_mending: AtomicBool::new(false),
             log: random.max(1),
             declared: Default::default(),
             urgent,
@@ -195,6 +202,12 @@ impl Available {
     async fn is_open(&self) -> bool {
         let mut news = self.version.subscribe();
         timeout(HELD, news.wait_for(|version| *version > 0)).await.is_ok()
+    }
+
+    /// See [`Input::ReplaceJournal`].
+    pub(crate) fn replace_journal(&self) {
+        // Otherwise the next start deals with the damage.
+        let _ = self.inputs.try_send(Input::ReplaceJournal);
     }
 
     /// Ends the keeper after what it has begun.
@@ -338,6 +351,9 @@ impl NodeHandle {
         calls: &[Call],
         stop: &Arc<AtomicBool>,
     ) -> Result<Result<Ending, String>, StoreFailure> {
+        if self.shared.available.is_mending.load(Ordering::Acquire) {
+            return Ok(Err(MENDING.to_owned()));
+        }
         let reader = merging::Reader::open(&self.shared.state, monotonic_now())?;
         if !reader.is_ready {
             return Ok(Err(NO_COPY.to_owned()));
@@ -381,5 +397,7 @@ impl NodeHandle {
 
 /// What clients of a member are told that has just started.
 const NOT_OPEN: &str = "LOADING this node is opening the available databases";
+/// What clients are told for a moment after damage.
+const MENDING: &str = "LOADING this node repairs the available databases";
 /// What clients of a member are told that has just joined.
 const NO_COPY: &str = "LOADING this node has joined lately and copies the available databases";

@@ -7,8 +7,12 @@
 //! unfinished names an interrupted operation; while it exists no node starts (`unfinished`)
 //! forced     empty; --force-new-cluster took effect and has been set at every start since
 //! removed    empty; the member was removed from its cluster
+//! members    the other members' addresses, for a start without a state (`damaged_state`)
+//! damaged    names damage for which the next start discards the state, if others can spare it
+//! scrubbed   empty; its time of change is the end of the last scrub
 //! log/       the write-ahead log
 //! state/     the storage engine
+//! state.damaged/  a discarded state, until the member has a new one
 //! available/ changes of available databases that the engine may lack
 //! fixtures/  self-signed certificates that the node made
 //! ```
@@ -22,6 +26,7 @@
 //! emptied. The mark `log-made` distinguishes a log that was lost (with its votes and entries) from
 //! one that was never made.
 
+mod damaged_state;
 mod unfinished;
 
 pub(crate) use unfinished::Unfinished;

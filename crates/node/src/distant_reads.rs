@@ -18,6 +18,9 @@ use crate::peers::PeerNetwork;
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+/// The thread that runs both sides. It cannot wait for a distant read itself.
+pub(crate) const THREAD: &str = "reads";
+
 /// How long a member may take to open a view: it may have to apply some entries first.
 const OPENED_WITHIN: Duration = Duration::from_millis(1000);
 /// How long it may take for any other answer.

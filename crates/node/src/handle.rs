@@ -154,6 +154,9 @@ pub(crate) struct Progress {
     pub(crate) leased_reads: LeasedReads,
     pub(crate) lease_clock: AppliedLeaseClock,
     pub(crate) leases: AtomicU64,
+    /// Set if damage has stopped the applier of a cluster's only member, and the state has all that
+    /// was acknowledged: the last change of members at that time.
+    pub(crate) final_since: OnceLock<LogIndex>,
     pub(crate) marks: StageMarks,
     /// Notified each time `applied` grows.
     pub(crate) news: Notify,
@@ -340,7 +343,7 @@ impl NodeHandle {
         let is_counted = !matches!(ask, Ask::Status);
         shared.meters.requests.add(u64::from(is_counted));
         let (received, subject) = (monotonic_now(), Subject::of(&ask));
-        if matches!(ask, Ask::ReadBarrier) && shared.progress_of(group).is_caught_up(received) {
+        if matches!(ask, Ask::ReadBarrier) && shared.is_current(group, received) {
             return Ok(Reply::ReadReady);
         }
         let mut pending = shared.replies.register(self.mailbox.as_ref());
@@ -691,6 +694,14 @@ impl Shared {
         }
         self.available.declare(&member_list.available);
         self.member_list.send_replace(member_list);
+    }
+
+    /// Whether reads that arrived at `now` need no barrier.
+    fn is_current(&self, group: GroupId, now: Monotonic) -> bool {
+        let progress = self.progress_of(group);
+        // A member that was added since may have acknowledged more.
+        let is_final = |since: &LogIndex| *since == self.member_list.borrow().changed_at;
+        progress.is_caught_up(now) || progress.final_since.get().is_some_and(is_final)
     }
 
     pub(crate) fn progress_of(&self, group: GroupId) -> Arc<Progress> {

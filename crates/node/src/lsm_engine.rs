@@ -12,12 +12,19 @@
 //!
 //! Not here: the meaning of keys (`store`), when to flush (`replica`).
 
+mod checks;
 mod manifest;
 mod memtable;
 mod merges;
 mod room;
+mod table_files;
 mod value_files;
+mod value_repair;
 
+pub(crate) use table_files::readable_pairs;
+pub(crate) use value_repair::ValueSource;
+
+use crate::damage::DamageLog;
 use crate::private_files::{close_to_others, create_directory};
 use crate::write_behind;
 use bytes::Bytes;
@@ -37,7 +44,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::{
     Checkpoint, Checkpoints, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot,
-    Flushed, Pair, Shortage, WriteBatch,
+    Flushed, Gaps, Pair, Shortage, WriteBatch,
 };
 use value_files::{ValueFiles, ValueFlush};
 
@@ -89,6 +96,12 @@ const FLUSH_MARGIN: u64 = 1 << 20;
 /// write waits for [`ROOM_INTERVAL`].
 const UNFLUSHED_FACTOR: u64 = 4;
 
+/// While damage prevents merges, writes go on up to so many unmerged tables. The tree's list of
+/// tables has room for 255.
+const UNMERGED_BESIDE_DAMAGE: usize = 200;
+/// After so long, a merge that damage has prevented is tried again.
+const DAMAGE_INTERVAL: Duration = Duration::from_secs(30);
+
 /// How long tables may outlive the last snapshot that needed them.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -96,12 +109,17 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct LsmEngine {
     shared: Arc<Shared>,
     background: Option<JoinHandle<()>>,
+    /// Ranges of tombstones that scans hop over.
+    gaps: Gaps,
 }
 
 struct Shared {
     /// Holds only tables; the tree's own memtable stays empty.
     tree: AnyTree,
     values: ValueFiles,
+    damage: Arc<DamageLog>,
+    /// Set if a read has failed in a table that is not known yet: a key near the place.
+    suspect: Mutex<Option<Bytes>>,
     limits: EngineLimits,
     /// Numbers the tables, with all changes in them, and the tree's versions.
     sequence: SequenceNumberCounter,
@@ -136,7 +154,9 @@ struct Chores {
     reclaim_pause: Duration,
     /// When there was no room for a flush or merge that is still to be done.
     without_room: Option<Instant>,
-    /// At the last such merge, all deleted data was in tables below this number.
+    /// When damage has prevented a merge that is still to be done.
+    met_damage: Option<Instant>,
+    /// At the last merge that freed space, all deleted data was in tables below this number.
     deleted_below: u64,
     /// The mark of a snapshot for which that merge had to keep deleted data.
     kept_for: Option<u64>,
@@ -150,11 +170,20 @@ impl LsmEngine {
     /// Opens the engine in `directory`, or creates it. The caller must hold the lock of the data
     /// directory.
     pub fn open(directory: &Path, limits: EngineLimits) -> Result<LsmEngine, EngineError> {
+        LsmEngine::open_reporting(directory, limits, Arc::default())
+    }
+
+    /// As [`LsmEngine::open`]. The engine lists damage in its files in `damage`.
+    pub(crate) fn open_reporting(
+        directory: &Path,
+        limits: EngineLimits,
+        damage: Arc<DamageLog>,
+    ) -> Result<LsmEngine, EngineError> {
         // Create the directory here: the tree would use the permissions of the umask.
         create_directory(directory).and_then(|()| close_to_others(directory)).map_err(|error| {
             EngineError(format!("cannot make {}: {error}", directory.display()))
         })?;
-        manifest::check(directory)?;
+        checks::before_opening(directory, &damage)?;
         // The tree starts counting at 0, which means "before everything" here.
         let sequence = SequenceNumberCounter::new(1);
         let visible = SequenceNumberCounter::default();
@@ -163,15 +192,15 @@ impl LsmEngine {
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(limits.open_files))))
             .with_compaction_filter_factory(Some(Arc::new(RoomCheck::of(directory, &limits))))
             .open()
-            .map_err(|error| {
-                EngineError(format!("cannot open {}: {error:?}", directory.display()))
-            })?;
+            .map_err(|error| checks::failed_to_open(directory, error, &damage))?;
         sequence.fetch_max(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        let values = ValueFiles::open(directory, &tree)?;
+        let values = ValueFiles::open(directory, &tree, Arc::clone(&damage))?;
         let snapshots = Snapshots { memtable: Arc::default(), open: BTreeMap::new() };
         let shared = Arc::new(Shared {
             tree,
             values,
+            damage,
+            suspect: Mutex::default(),
             limits,
             sequence,
             deletions: AtomicU64::new(1),
@@ -190,7 +219,16 @@ impl LsmEngine {
                 move || shared.run_chores()
             })
             .map_err(|error| EngineError(format!("cannot start a thread: {error}")))?;
-        Ok(LsmEngine { shared, background: Some(background) })
+        Ok(LsmEngine { shared, background: Some(background), gaps: Gaps::default() })
+    }
+
+    fn open_snapshot(&self) -> LsmSnapshot {
+        let mut snapshots = lock(&self.shared.snapshots);
+        let mark = self.shared.sequence.get();
+        *snapshots.open.entry(mark).or_default() += 1;
+        let memtable = Arc::clone(&snapshots.memtable);
+        drop(snapshots);
+        LsmSnapshot { shared: Arc::clone(&self.shared), memtable, mark }
     }
 }
 
@@ -209,30 +247,28 @@ impl Engine for LsmEngine {
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
         let shared = &*self.shared;
         shared.wait_for_room()?;
-        let changes = last_changes(batch.changes);
-        let deletions = changes.iter().filter(|(_, value)| value.is_none()).count();
-        shared.deletions.fetch_add(deletions as u64, Ordering::Relaxed);
-        let is_full = shared.change_memtable(|memtable| {
-            memtable.write(&changes);
-            let is_full = memtable.bytes() - memtable.sealed_bytes() >= shared.limits.buffer_bytes;
+        self.gaps.write(batch, |batch| {
+            let changes = last_changes(batch.changes);
+            let deletions = changes.iter().filter(|(_, value)| value.is_none()).count();
+            shared.deletions.fetch_add(deletions as u64, Ordering::Relaxed);
+            let is_full = shared.change_memtable(|memtable| {
+                memtable.write(&changes);
+                let is_full =
+                    memtable.bytes() - memtable.sealed_bytes() >= shared.limits.buffer_bytes;
+                if is_full {
+                    memtable.seal();
+                }
+                is_full
+            });
             if is_full {
-                memtable.seal();
+                shared.want_chores();
             }
-            is_full
-        });
-        if is_full {
-            shared.want_chores();
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn snapshot(&self) -> Box<dyn EngineSnapshot> {
-        let mut snapshots = lock(&self.shared.snapshots);
-        let mark = self.shared.sequence.get();
-        *snapshots.open.entry(mark).or_default() += 1;
-        let memtable = Arc::clone(&snapshots.memtable);
-        drop(snapshots);
-        Box::new(LsmSnapshot { shared: Arc::clone(&self.shared), memtable, mark })
+        self.gaps.snapshot(|| self.open_snapshot())
     }
 
     fn flush(&self) -> Result<(), EngineError> {
@@ -326,6 +362,10 @@ impl Shared {
         let flushing = self.tree.get_flush_lock();
         let sealed = self.memtable().sealed();
         if !sealed.is_empty() {
+            if self.tree.l0_run_count() >= UNMERGED_BESIDE_DAMAGE {
+                let sentence = "too many tables wait for a merge that a corrupt file prevents";
+                return Err(EngineError(sentence.to_owned()).into());
+            }
             let free = self.free_bytes()?;
             // What was deleted since needs no room, and is often most of it on a full disk.
             if free < sealed.bytes() && free < sealed.table_bytes() {
@@ -348,7 +388,7 @@ impl Shared {
         long_bytes: u64,
     ) -> Result<(), Failure> {
         let file = (self.sequence.next(), long_bytes >= self.limits.value_file_bytes);
-        let flush = RefCell::new(ValueFlush::new(&self.values, &self.tree, file));
+        let flush = RefCell::new(ValueFlush::new(self, file));
         let written = self.making_tables(|| {
             let entries = changes.map(|change| flush.borrow_mut().entry(change?));
             let records = std::iter::once_with(|| flush.borrow_mut().records()).flatten();
@@ -405,6 +445,9 @@ impl Shared {
             }
             let is_merged = self.tree.l0_run_count() <= self.limits.unmerged_tables;
             if is_merged || chores.without_room.is_some() {
+                return Ok(());
+            }
+            if chores.met_damage.is_some() {
                 return Ok(());
             }
             chores.wanted = true;
@@ -503,10 +546,20 @@ impl LsmSnapshot {
             Bound::Included(last) | Bound::Excluded(last) if last < &value_files::RECORDS[..] => to,
             _ => Bound::Excluded(&value_files::RECORDS[..]),
         };
+        let near = match from {
+            Bound::Included(first) | Bound::Excluded(first) => Some(first),
+            Bound::Unbounded => None,
+        };
+        let near = checks::Near::new(near.unwrap_or_default());
         let tables = (!is_empty(from, to))
             .then(|| self.shared.tree.range::<&[u8], _>((from, to), self.mark, None));
-        tables.into_iter().flatten().map(|found| {
-            let (key, value) = found.into_inner().map_err(failed)?;
+        let mut failure = None;
+        tables.into_iter().flatten().map(move |found| {
+            // Behind an error, the tree would go on without a table, and show what that replaced.
+            failure.clone().map_or(Ok(()), Err)?;
+            let (key, value) = found.into_inner().map_err(|error| {
+                failure.insert(self.shared.read_failed(error, near.key())).clone()
+            })?;
             let value = detached(Bytes::from(value), BLOCK_BYTES);
             let value = self.shared.values.resolve(&key, value)?;
             Ok((Bytes::from(key), value))
@@ -519,7 +572,8 @@ impl EngineSnapshot for LsmSnapshot {
         if let Some(value) = self.memtable.get(key) {
             return Ok(value);
         }
-        let value = self.shared.tree.get(key, self.mark).map_err(failed)?;
+        let value = self.shared.tree.get(key, self.mark);
+        let value = value.map_err(|error| self.shared.read_failed(error, key))?;
         let value = value.map(|value| detached(Bytes::from(value), BLOCK_BYTES));
         value.map(|value| self.shared.values.resolve(key, value)).transpose()
     }
@@ -575,7 +629,7 @@ fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
 }
 
 fn failed(error: lsm_tree::Error) -> EngineError {
-    EngineError(format!("{error:?}"))
+    checks::as_damage(&error).unwrap_or_else(|| EngineError(format!("{error:?}")))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -5,6 +5,7 @@
 //! itself (`replica::NodeStatus`). Callers of [`Meters::render`] pass them as gauges.
 
 use crate::call_meters::Protocols;
+use crate::damage::DamageLog;
 use crate::size_histogram::SizeHistogram;
 use crate::topic_metrics::TopicReads;
 use std::collections::BTreeMap;
@@ -224,6 +225,8 @@ pub struct Meters {
     pub puts: Counter,
     /// Keys that were deleted, by a client, an expired lease or otherwise.
     pub deletes: Counter,
+    /// Damage in stored files.
+    pub(crate) damage: Arc<DamageLog>,
     peers: Mutex<BTreeMap<String, Arc<PeerMeters>>>,
 }
 
@@ -237,6 +240,11 @@ pub struct Gauge {
 }
 
 impl Meters {
+    /// The metrics of a node, whose start may have found damage already.
+    pub(crate) fn beside(damage: Arc<DamageLog>) -> Meters {
+        Meters { damage, ..Meters::default() }
+    }
+
     /// The metrics of a member; `name` is its id in hexadecimal.
     #[must_use]
     pub fn peer(&self, name: &str) -> Arc<PeerMeters> {
@@ -256,6 +264,7 @@ impl Meters {
             let value = counter.get();
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {value}");
         }
+        self.damage.render(&mut text);
         self.render_peers(&mut text);
         for (name, help, histogram) in self.histograms() {
             histogram.render(name, help, &mut text);

@@ -27,11 +27,11 @@ use bytes::BytesMut;
 use clocks::NodeId;
 use connect::connect;
 use connection::Connection;
-pub(crate) use discovery::ask;
+pub(crate) use discovery::{ask, ask_health};
 use handshake::HandshakeError;
 use handshake_limit::HandshakeLimit;
 use outgoing_queue::OutgoingQueue;
-use peer::DiscoveredMember;
+use peer::{DiscoveredMember, HealthReport};
 use replica::PeerMessage;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +76,8 @@ pub(crate) trait MemberDirectory: Send + Sync {
     /// Waits until the answers above include everything that any member acknowledged before this
     /// call. Fails with the reason if no leader confirms that.
     fn settle(&self) -> BoxFuture<'_, Result<(), String>>;
+    /// What this member can contribute while another one gets new copies.
+    fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>>;
 }
 
 /// What this member tells others about itself.
@@ -533,6 +535,7 @@ async fn introduced(
             match peer.and_then(|id| network.peer(id)) {
                 Some(peer) if error.is_out_of_turn() => peer.knocked.notify_one(),
                 Some(peer) => report(network, &peer, &error),
+                None if matches!(error, HandshakeError::Answered) => {}
                 None => tracing::info!(%from, "a caller on the peer port was sent off: {error}"),
             }
             None

@@ -56,6 +56,9 @@ pub(crate) async fn tell(handle: NodeHandle) {
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
+    if !handle.has_state(&[]).await {
+        return;
+    }
     tracing::info!("ready to serve client requests");
     if let Some(socket) = std::env::var_os(SOCKET)
         && let Err(error) = notify(&socket)
@@ -91,7 +94,10 @@ fn votes_everywhere(status: &NodeStatus, node: NodeId) -> bool {
     status.groups.iter().all(|group| {
         // Larger clusters need only some members for a group of topics or tables.
         let has_others = group.membership.voters.len() >= GROUP_VOTERS;
-        group.membership.is_voter(node) || has_others && group.group > GroupId::KEYSPACE
+        match group.membership.is_voter(node) {
+            true => !group.is_recovering,
+            false => has_others && group.group > GroupId::KEYSPACE,
+        }
     })
 }
 

@@ -11,6 +11,7 @@
 //! reason in one sentence.
 
 mod appliers;
+mod core_setup;
 mod core_threads;
 mod first_start;
 mod listeners;
@@ -30,54 +31,45 @@ use crate::call_traces::TraceExporter;
 use crate::client_port::ClientPort;
 use crate::config::{Listen, NodeConfig, Transport};
 use crate::connection_limit::ConnectionLimit;
+use crate::damage::FileKind;
 use crate::data_directory::{DataDirectory, random_bytes};
 use crate::directory_identity::DirectoryIdentity;
-use crate::disaster_recovery::{first_inherited_term, force_new_cluster};
+use crate::disaster_recovery::force_new_cluster;
 use crate::distant_reads::{self, Asked};
 use crate::face::Face;
-use crate::free_space::{self, FreeSpace, StateSize};
-use crate::handle::{Identity, NodeHandle, Shared};
+use crate::free_space::{FreeSpace, StateSize};
+use crate::handle::{NodeHandle, Shared};
 use crate::log_disk::{LogDisk, OnCompletion};
 use crate::lsm_engine::LsmEngine;
-use crate::peers::{Expelled, LocalPeer, PeerNetwork};
+use crate::peers::PeerNetwork;
 use crate::readiness;
-use crate::tls::{Acceptor, CertificateRotation};
+use crate::repair::{self, Healer, Others, Outcome, Scrub};
+use crate::tls::Acceptor;
 use crate::update_queue::QueueLimits;
-use crate::{face_addresses, group_kinds, injected_faults, monotonic_now, wall_now};
+use crate::{face_addresses, injected_faults, monotonic_now};
 use appliers::{Appliers, Threads, flush_engine};
 use axum::Router;
-use clocks::{ClockBound, GroupId, NodeId};
-use cluster::{FaceAddress, Member, RACK, REGION};
+use clocks::GroupId;
+use cluster::{FaceAddress, RACK, REGION};
+use core_setup::{OpenState, network};
 use core_threads::{Ending, LogTask};
 use first_start::Standing;
 use keyspace::WatchLimits;
 use listeners::{BoundFace, Listeners, TlsPorts};
 use log_observer::LogObserver;
-use member_directory::ConsistentCoreDirectory;
-use replica::{
-    AppliedState, Applier, ApplierScope, CoreConfig, LogEvent, LogMachine, ReplicaLimits,
-    ReplicationWindow,
-};
+use replica::{AppliedState, CoreConfig, LogEvent, LogMachine};
 use round_trips::RoundTrips;
-use shared_parts::shared;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use store::{Engine, StoreLimits};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
-use wal::{DiskError, WalConfig};
+use wal::DiskError;
 
-/// Largest difference between the rates of two monotonic clocks. Crystals stay within a tenth of
-/// it.
-const CLOCK_BOUND: ClockBound = ClockBound { drift_ppm: 500 };
 /// Bounds of client requests that wait for the log machine.
 const REQUESTS: QueueLimits = QueueLimits { items: 16 << 10, bytes: 64 << 20 };
-/// A connection ends after this many election timeouts without an acknowledgement (TCP user
-/// timeout).
-const USER_TIMEOUT_ELECTIONS: u32 = 2;
 
 /// Threads of each runtime for blocking work. More such work waits.
 pub const BLOCKING_THREADS: usize = 24;
@@ -209,8 +201,16 @@ pub struct Stopper {
 impl Stopper {
     /// Transfers the leadership of this member's groups, then stops the node in good order.
     pub fn stop(&self) {
+        self.ending.stay_down();
         self.ending.hand_over();
         self.ending.stop();
+    }
+
+    /// Whether the node has ended in order to start again, which repairs damage in its files. The
+    /// caller of [`Node::wait`] does that, in a new process image.
+    #[must_use]
+    pub fn wants_restart(&self) -> bool {
+        self.ending.wants_restart()
     }
 }
 
@@ -232,41 +232,38 @@ impl Node {
     ) -> Result<Node, String> {
         // First, as it raises the limit of open files.
         let limit = ConnectionLimit::of_process();
-        let engine = LsmEngine::open(&directory.state(), config.engine);
-        let engine: Arc<dyn Engine> = Arc::new(engine.map_err(|error| error.to_string())?);
-        let (mut shared, asked) = shared(config, identity, &listeners.addresses, &engine);
+        let others = Others::of(identity, ports.members.clone());
+        let OpenState { engine, mut shared, asked, core, appliers: opened, applied } =
+            OpenState::open(config, identity, &directory, &listeners.addresses, &others)?;
         let exporter = shared.begin_traces(config)?;
         let shared = Arc::new(shared);
         shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         shared.note_members();
-        let handle = NodeHandle::new(Arc::clone(&shared));
-        let ending = Ending::new(handle.clone(), directory.path());
-        let core = core_config(config, identity, &shared.identity);
-        let (opened, applied) = open_appliers(&core, &engine)?;
+        let ending = Ending::new(NodeHandle::new(Arc::clone(&shared)), directory.path());
         shared.take_over(&opened, &applied);
         let (machine, disk) = recover_log(config, &core, &directory, &shared, &applied)?;
         directory.log_is_made()?;
 
-        let network = network(config, identity, &shared, ports.members, &ending);
-        let behind_log = Threads::default();
+        let known = directory.known_members();
+        let network = network(config, identity, known.clone(), &shared, ports.members, &ending);
         let (flushes, flush_requests) = mpsc::channel();
         let mut appliers = Appliers {
             config: core,
             network: network.clone(),
             shared: Arc::clone(&shared),
             ending: ending.clone(),
-            threads: behind_log.clone(),
+            threads: Threads::default(),
             flushes,
             groups: BTreeMap::new(),
         };
         let mut node = Node {
-            handle,
+            handle: NodeHandle::new(Arc::clone(&shared)),
             addresses: listeners.addresses,
             ending: ending.clone(),
             outer: Vec::new(),
             log: None,
             reads: None,
-            behind_log,
+            behind_log: appliers.threads.clone(),
             has_ended: false,
             directory: Arc::new(directory),
         };
@@ -284,10 +281,13 @@ impl Node {
             round_trips: RoundTrips::default(),
             marks: LogObserver::default(),
             answers: Vec::new(),
+            contacts: known.iter().map(|member| member.id).collect(),
+            directory: node.directory.log(),
         };
         node.start_state(flush_requests, config.progress_interval)?;
         node.start_log(log_task, listeners.peer)?;
         node.start_reads(network, asked)?;
+        node.start_repair(engine, others)?;
         let addresses = bound.iter().map(|(face, bound)| bound.address(face)).collect();
         node.start_operators(config, listeners.admin, (&faces, addresses), exporter)?;
         node.start_tasks(&faces)?;
@@ -302,11 +302,39 @@ impl Node {
         asked: UnboundedReceiver<Asked>,
     ) -> Result<(), String> {
         let reading = distant_reads::run(self.handle.clone(), network, asked);
-        self.reads = Some(self.runtime("reads", async move {
+        self.reads = Some(self.runtime(distant_reads::THREAD, async move {
             reading.await;
             Ok(())
         })?);
         self.start_available()
+    }
+
+    /// Starts the threads that look for damage and repair it.
+    fn start_repair(&mut self, engine: Arc<LsmEngine>, others: Others) -> Result<(), String> {
+        let (node, directory) = (self.handle.clone(), Arc::clone(&self.directory));
+        engine.fetch_values_from(repair::value_source(&node.shared));
+        let scrub =
+            Scrub { node: node.clone(), engine: Arc::clone(&engine), directory: directory.clone() };
+        let ending = self.ending.clone();
+        let scrub = spawn("scrub", move || {
+            let _guard = ending.guard("scrub");
+            scrub.run();
+        })?;
+        let (scrubbing, ending) = (scrub.thread().clone(), self.ending.clone());
+        self.outer.push(scrub);
+        let healer = Healer { node: node.clone(), engine, directory, others };
+        self.outer.push(self.runtime("healer", async move {
+            tokio::select! {
+                outcome = healer.run() => match outcome {
+                    Outcome::Restart => ending.restart(),
+                    Outcome::Failure(sentence) => ending.give_up(sentence),
+                },
+                () = node.stopping() => {}
+            }
+            scrubbing.unpark();
+            Ok(())
+        })?);
+        Ok(())
     }
 
     fn start_available(&self) -> Result<(), String> {
@@ -454,6 +482,9 @@ impl Node {
         let (node, delivering) = self.handle.with_mailbox();
         let tasks = faces.iter().flat_map(|face| face.tasks(node.clone())).collect::<Vec<_>>();
         self.outer.push(self.runtime("tasks", async move {
+            if !node.has_state(&[]).await {
+                return Ok(());
+            }
             let delivering = tokio::spawn(delivering);
             tokio::spawn(available::gossip(node.clone()));
             let tasks: Vec<_> = tasks.into_iter().map(tokio::spawn).collect();
@@ -485,6 +516,9 @@ impl Node {
             let ports = ports.map_err(|error| format!("cannot share a socket: {error}"))?;
             let (face, handle) = (Arc::clone(face), self.handle.clone());
             self.outer.push(self.runtime(FRONT_END, async move {
+                if !handle.has_state(&ports).await {
+                    return Ok(());
+                }
                 let serve = |port| face.serve(handle.clone(), port);
                 let served = all(ports.into_iter().map(serve)).await;
                 connections_end().await;
@@ -610,27 +644,9 @@ fn recover_log(
     let machine = LogMachine::recover(core, &mut disk, applied, monotonic_now(), seed)?;
     if let Some(damage) = machine.damage() {
         tracing::error!("{}", damage_sentence(damage));
+        shared.meters.damage.count(FileKind::Log);
     }
     Ok((machine, disk))
-}
-
-/// Opens an applier for each kind that has a group, and reads the position of every group.
-fn open_appliers(
-    config: &CoreConfig,
-    engine: &Arc<dyn Engine>,
-) -> Result<(Vec<(u8, Applier)>, AppliedState), String> {
-    let kinds = config.groups.iter().map(|(_, kind)| kind).chain(&config.kinds);
-    let kinds: BTreeSet<u8> = kinds.map(|kind| kind.code()).collect();
-    let (mut appliers, mut state) = (Vec::new(), AppliedState::default());
-    for kind in kinds {
-        let applier = Applier::open(config, Arc::clone(engine), ApplierScope::Kind(kind))?;
-        let applied = applier.applied()?;
-        if !applied.groups.is_empty() {
-            state.merge(applied);
-            appliers.push((kind, applier));
-        }
-    }
-    Ok((appliers, state))
 }
 
 /// Serves all listeners of one runtime, until all have ended or one has failed.
@@ -669,94 +685,6 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<
         builder = builder.stack_size(FRONT_END_STACK);
     }
     builder.spawn(work).map_err(|error| format!("cannot start the thread {name:?}: {error}"))
-}
-
-fn core_config(
-    config: &NodeConfig,
-    recorded: &DirectoryIdentity,
-    identity: &Identity,
-) -> CoreConfig {
-    CoreConfig {
-        node: identity.node,
-        groups: group_kinds::fixed(),
-        kinds: group_kinds::founded(),
-        initial_voters: identity.founders.iter().map(|(id, _)| *id).collect(),
-        founders: identity.founders.iter().map(|(id, address)| founder(*id, address)).collect(),
-        contacts: recorded.known.iter().map(|member| member.id).collect(),
-        member: Member {
-            id: identity.node,
-            name: identity.name.clone(),
-            peer_addresses: vec![identity.peer_address.clone()],
-            client_urls: identity.client_urls.clone(),
-            directory_id: recorded.directory,
-            feature_level: config.feature_level,
-        },
-        heartbeat_interval: config.heartbeat_interval,
-        election_timeout: config.election_timeout,
-        lease: config.lease,
-        longest_lease: config.longest_lease(),
-        ends_lease_with_connections: true,
-        clock_bound: CLOCK_BOUND,
-        window: ReplicationWindow::default(),
-        wal: WalConfig::default(),
-        store: StoreLimits::default(),
-        limits: ReplicaLimits {
-            away_log_bytes: free_space::away_log_bytes(&config.data_dir),
-            ..ReplicaLimits::default()
-        },
-        feature_level: config.feature_level,
-        first_inherited_term: first_inherited_term(wall_now()),
-    }
-}
-
-fn founder(id: clocks::NodeId, address: &str) -> Member {
-    Member { id, peer_addresses: vec![address.to_owned()], ..Member::default() }
-}
-
-fn network(
-    config: &NodeConfig,
-    identity: &DirectoryIdentity,
-    shared: &Arc<Shared>,
-    tls: Option<Arc<CertificateRotation>>,
-    ending: &Ending,
-) -> PeerNetwork {
-    let own = identity.node;
-    let local = LocalPeer {
-        cluster: identity.cluster,
-        id: own,
-        directory_id: identity.directory,
-        feature_level: config.feature_level,
-        user_timeout: config.election_timeout * USER_TIMEOUT_ELECTIONS,
-    };
-    let known = identity.known.clone();
-    let contacts: Vec<_> = known.iter().map(|member| member.id).collect();
-    let handle = NodeHandle::new(Arc::clone(shared));
-    let members = ConsistentCoreDirectory { handle, known };
-    let (ending, core) = (ending.clone(), shared.log.clone());
-    let on_expelled = Box::new(move |why| match why {
-        Expelled::OtherDirectory { .. } => ending.fail(expulsion(own, why)),
-        // The core first answers the client that asked this member for the removal, and then stops.
-        Expelled::Removed { .. } if core.offer(LogEvent::Removed.into(), 0).is_ok() => {}
-        Expelled::Removed { .. } => ending.removed(expulsion(own, why)),
-    });
-    let (log, meters) = (shared.log.clone(), Arc::clone(&shared.meters));
-    let network = PeerNetwork::new(local, Box::new(members), log, meters, tls, on_expelled);
-    network.connect_to(contacts);
-    network
-}
-
-fn expulsion(own: NodeId, why: Expelled) -> String {
-    match why {
-        Expelled::OtherDirectory { by } => format!(
-            "member {by} knows this member, {own}, by another data directory: this one was emptied \
-             or replaced, and what it had promised is lost; delete the directory and replace the \
-             member (quorate join --replace {own})"
-        ),
-        Expelled::Removed { by } => format!(
-            "this member, {own}, was removed from the cluster, says member {by}: it stops for \
-             good; to join again, as a new member, start with an empty data directory"
-        ),
-    }
 }
 
 fn damage_sentence(damage: &wal::Damage) -> String {

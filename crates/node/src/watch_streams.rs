@@ -240,8 +240,19 @@ impl WatchStreams {
                 thread.hub.handle_tick();
                 next_tick = Instant::now() + progress;
             }
-            more_history = thread.hub.wants_catch_up()
-                && thread.hub.catch_up(&Reader::open(engine, group)?, CATCH_UP_BUDGET)?;
+            let catch_up =
+                |hub: &mut WatchHub| hub.catch_up(&Reader::open(engine, group)?, CATCH_UP_BUDGET);
+            let caught_up = thread.hub.wants_catch_up().then(|| catch_up(&mut thread.hub));
+            more_history = match caught_up {
+                Some(Err(failure)) if crate::tells_of_damage(&failure.to_string()) => {
+                    // The hub does not say whose history it is. Clients watch on where they were,
+                    // perhaps at another member.
+                    let streams = std::mem::take(&mut thread.streams);
+                    streams.keys().for_each(|stream| thread.hub.close_stream(*stream));
+                    false
+                }
+                caught_up => caught_up.unwrap_or(Ok(false))?,
+            };
             thread.deliver();
         }
     }

@@ -4,7 +4,9 @@
 
 use std::fs::OpenOptions;
 use std::io::{IsTerminal, Write};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Mutex;
 
 use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Settings, Stopper};
@@ -35,7 +37,23 @@ pub(crate) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> R
     if stop_with_stdin {
         stop_at_end_of_input(node.stopper()).map_err(Failure::Failed)?;
     }
-    node.wait().map_err(|sentence| failure(config, sentence))
+    let stopper = node.stopper();
+    let ended = node.wait();
+    if stopper.wants_restart() {
+        return Err(Failure::Failed(format!("cannot start again: {}", start_again())));
+    }
+    ended.map_err(|sentence| failure(config, sentence))
+}
+
+/// Runs this program anew in the same process, so that a service manager notices nothing. Returns
+/// only if that fails.
+fn start_again() -> std::io::Error {
+    let mut arguments = std::env::args_os();
+    let name = arguments.next().unwrap_or_default();
+    // An upgrade may have replaced the file. The operator decides when the new one runs.
+    let program = std::env::current_exe().ok().filter(|program| program.exists());
+    let program = program.unwrap_or_else(|| "/proc/self/exe".into());
+    Command::new(program).arg0(name).args(arguments).exec()
 }
 
 /// Why a node did not start, or ended. Its data directory records whether it was removed.

@@ -11,7 +11,6 @@ use super::call_meters::{CallMeters, Method};
 use super::client_common_name::{ClientAddress, ClientCommonName};
 use super::cluster_service::ClusterService;
 use super::election_service::ElectionService;
-use super::foreign_pages::{self, Surroundings};
 use super::grant_service::GrantService;
 use super::health_service::HealthService;
 use super::http_endpoints;
@@ -147,12 +146,12 @@ impl Dispatch {
 
     /// Why the JSON gateway must not take this request, if so.
     pub(super) fn objection(&self, headers: &HeaderMap, uri: &Uri) -> Option<&'static str> {
-        let around = Surroundings {
+        let around = node::Surroundings {
             is_local: self.from.is_some_and(|from| from.0.ip().is_loopback()),
             is_guarded: self.handle.is_guarded(),
             advertised: &self.handle.identity().client_urls,
         };
-        foreign_pages::objection(headers, uri, &around)
+        node::foreign_page_objection(headers, uri, &around)
     }
 
     /// Refuses calls that no service should see.

@@ -24,7 +24,6 @@ mod connection_settings;
 mod deadline;
 mod dispatch;
 mod election_service;
-mod foreign_pages;
 mod front_end;
 mod grant_service;
 mod health_service;

@@ -180,7 +180,7 @@ impl Dispatch {
                         let nearer = self.nearer_replica(&directory, place.group, &request.rack_id);
                         let most = if nearer.is_some() { 0 } else { most };
                         let read = look.read(&self.node, place, partition, (is_committed, most));
-                        let read = read.map_err(|_| ErrorCode::KafkaStorageError);
+                        let read = read.map_err(|failure| self.unreadable(&failure));
                         read.map(|read| look.referred(read, nearer))
                     }
                 };
@@ -207,6 +207,14 @@ impl Dispatch {
             look.topics.push(FetchedTopic { name, topic_id, partitions });
         }
         look
+    }
+
+    /// Clients try again after a storage error, and report corruption to the application.
+    fn unreadable(&self, failure: &StoreFailure) -> ErrorCode {
+        match node::tells_of_damage(&failure.to_string()) && self.node.has_lasting_damage() {
+            true => ErrorCode::CorruptMessage,
+            false => ErrorCode::KafkaStorageError,
+        }
     }
 
     fn serves(&self, directory: &Directory, group: GroupId, rack: &str) -> bool {
@@ -309,7 +317,9 @@ fn read(
     // The first batch is read however large it is, but once for the whole response.
     let mut is_cut_off = from < until && !is_first;
     if left > 0 && from < until {
-        let fetched = reader.fetch(id, from, until, most)?;
+        // The batches before a damaged one are served one by one.
+        let first_alone = |_| reader.fetch(id, from, until, 1);
+        let fetched = reader.fetch(id, from, until, most).or_else(first_alone)?;
         if is_first || fetched.bytes <= most {
             answer.records = Records(fetched.batches);
             is_cut_off = false;

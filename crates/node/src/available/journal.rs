@@ -3,9 +3,13 @@
 //!
 //! A new file begins when the last one is long enough. The earlier ones go once the engine has
 //! flushed what they hold. Only the last batch can be torn, and no member has seen it then.
+//!
+//! A checksum covers the place of its batch. So after damage, the next sound batch is found by
+//! trying every offset. Not here: what becomes of the batches behind damage (`salvage`).
 
+use crate::damage::{Damage, FileKind};
 use crate::private_files::{FILE_MODE, close_to_others, create_directory};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use std::fs::{File, OpenOptions};
 use std::io::{Error, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -18,6 +22,13 @@ const MAGIC: &[u8; 8] = b"QJRN\0\0\0\x01";
 /// Length and checksum.
 const HEAD_BYTES: usize = 8;
 
+/// Bytes that the search behind damage checks in one file. Clients can store bytes that look like
+/// batches.
+const SEARCHED_BYTES_MAX: usize = 4 << 30;
+
+/// Whether bytes begin as batches do. It spares the search behind damage most checksums.
+pub(super) type MayBeBatch = fn(&[u8]) -> bool;
+
 pub(super) struct Journal {
     directory: PathBuf,
     number: u64,
@@ -26,26 +37,33 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Reads all batches that were synced, oldest first, and begins a new file.
+    /// Reads all sound batches, oldest first, and begins a new file. Also returns the damage
+    /// between them.
     ///
     /// # Errors
-    /// A sentence: the directory cannot be used, or a file is corrupt.
+    /// A sentence: the directory cannot be used.
     pub(super) fn open(
         directory: &Path,
+        may_be_batch: MayBeBatch,
         mut take: impl FnMut(Bytes) -> Result<(), String>,
-    ) -> Result<Journal, String> {
+    ) -> Result<(Journal, Vec<Damage>), String> {
         let failed = |error: Error| format!("cannot use {}: {error}", directory.display());
         create_directory(directory).and_then(|()| close_to_others(directory)).map_err(failed)?;
         let numbers = numbers(directory).map_err(failed)?;
+        let mut damage = Vec::new();
         for number in &numbers {
             let is_last = Some(number) == numbers.last();
-            for batch in read(directory, *number, is_last).map_err(failed)? {
-                take(batch)?;
+            let content =
+                Content::read(directory, *number, is_last, may_be_batch).map_err(failed)?;
+            if is_last {
+                content.cut_torn_end(directory, *number).map_err(failed)?;
             }
+            damage.extend(content.damage);
+            content.batches.into_iter().try_for_each(&mut take)?;
         }
         let number = numbers.last().map_or(1, |last| last + 1);
         let (file, length) = begin(directory, number).map_err(failed)?;
-        Ok(Journal { directory: directory.to_owned(), number, file, length })
+        Ok((Journal { directory: directory.to_owned(), number, file, length }, damage))
     }
 
     /// Adds a batch, durably.
@@ -89,8 +107,18 @@ impl Earlier {
         for number in numbers(&self.directory)?.into_iter().filter(|number| *number < self.before) {
             std::fs::remove_file(place(&self.directory, number))?;
         }
-        Ok(())
+        File::open(&self.directory)?.sync_all()
     }
+}
+
+/// The damage in a journal that may be in use.
+pub(super) fn check(directory: &Path, may_be_batch: MayBeBatch) -> Vec<Damage> {
+    let numbers = numbers(directory).unwrap_or_default();
+    let read = |number: &u64| {
+        // It may have been removed meanwhile.
+        Content::read(directory, *number, Some(number) == numbers.last(), may_be_batch).ok()
+    };
+    numbers.iter().filter_map(read).flat_map(|content| content.damage).collect()
 }
 
 fn place(directory: &Path, number: u64) -> PathBuf {
@@ -125,60 +153,99 @@ fn checksum(number: u64, offset: u64, batch: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&place), batch)
 }
 
-/// The batches of a file. What a crash has left of the last batch is cut off.
-fn read(directory: &Path, number: u64, is_last: bool) -> Result<Vec<Bytes>, Error> {
-    let path = place(directory, number);
-    let bytes = Bytes::from(std::fs::read(&path)?);
-    let (found, end) = batches(number, &bytes);
-    let is_whole = end > 0 && end == bytes.len();
-    if !(is_whole || is_last && is_torn(&bytes, end)) {
-        let text = format!("{} is corrupt after {end} bytes", path.display());
-        return Err(Error::new(ErrorKind::InvalidData, text));
+/// What one file holds.
+struct Content {
+    batches: Vec<Bytes>,
+    damage: Vec<Damage>,
+    /// Where the last sound batch ends; 0 if the file did not begin.
+    end: usize,
+    length: usize,
+}
+
+impl Content {
+    fn read(
+        directory: &Path,
+        number: u64,
+        is_last: bool,
+        may_be_batch: MayBeBatch,
+    ) -> Result<Content, Error> {
+        let path = place(directory, number);
+        let bytes = Bytes::from(std::fs::read(&path)?);
+        let (mut batches, mut damage) = (Vec::new(), Vec::new());
+        let mut note = |from: usize, to: usize| {
+            let detail = format!("{} bytes of the journal are not as they were written", to - from);
+            let (file, offset) = (path.clone(), from as u64);
+            damage.push(Damage { kind: FileKind::Journal, file, offset, detail });
+        };
+        let mut end = if bytes.starts_with(MAGIC) { MAGIC.len() } else { 0 };
+        let (mut at, mut searched) = (MAGIC.len(), 0);
+        while at < bytes.len() && searched < SEARCHED_BYTES_MAX {
+            let is_worth = |(batch, _): &(&[u8], u32)| at == end || may_be_batch(batch);
+            let found = batch_at(&bytes, at).filter(is_worth);
+            match found.filter(|(batch, sum)| checksum(number, at as u64, batch) == *sum) {
+                Some((batch, _)) => {
+                    if at != end {
+                        note(end, at);
+                    }
+                    batches.push(bytes.slice_ref(batch));
+                    end = at + HEAD_BYTES + batch.len();
+                    at = end;
+                }
+                None => {
+                    searched += found.map_or(0, |(batch, _)| batch.len());
+                    at += 1;
+                }
+            }
+        }
+        let is_whole = end > 0 && end == bytes.len();
+        if !(is_whole || is_last && is_torn(&bytes, end)) {
+            if end == 0 && bytes.len() > MAGIC.len() && bytes.starts_with(&MAGIC[..4]) {
+                let text = format!("{} has a format that this version lacks", path.display());
+                return Err(Error::new(ErrorKind::InvalidData, text));
+            }
+            note(end, bytes.len());
+        }
+        Ok(Content { batches, damage, end, length: bytes.len() })
     }
-    if is_last && end == 0 {
-        std::fs::remove_file(&path)?;
-        File::open(directory)?.sync_all()?;
-    } else if is_last {
+
+    /// Cuts off what a crash has left of the last batch. Rot in that batch looks the same.
+    fn cut_torn_end(&self, directory: &Path, number: u64) -> Result<(), Error> {
+        let path = place(directory, number);
+        if self.end == 0 {
+            std::fs::remove_file(&path)?;
+            return File::open(directory)?.sync_all();
+        }
+        if self.end < self.length {
+            tracing::warn!(
+                "the journal {} is cut at byte {}: its last {} bytes are corrupt, or a write that \
+                 a crash interrupted",
+                path.display(),
+                self.end,
+                self.length - self.end
+            );
+        }
         // The process may have ended before it had synced the last batch.
         let file = OpenOptions::new().write(true).open(&path)?;
-        file.set_len(end as u64)?;
-        file.sync_all()?;
-    }
-    Ok(found)
-}
-
-/// The sound batches at the beginning of a file, and where they end; 0 if the file did not begin.
-fn batches(number: u64, bytes: &Bytes) -> (Vec<Bytes>, usize) {
-    let (mut found, mut rest) = (Vec::new(), bytes.clone());
-    if !rest.starts_with(MAGIC) {
-        return (found, 0);
-    }
-    rest.advance(MAGIC.len());
-    loop {
-        let end = bytes.len() - rest.len();
-        let head = rest.try_get_u32().and_then(|length| Ok((length as usize, rest.try_get_u32()?)));
-        let Some((length, sum)) = head.ok().filter(|(length, _)| *length <= rest.len()) else {
-            return (found, end);
-        };
-        let batch = rest.split_to(length);
-        if checksum(number, end as u64, &batch) != sum {
-            return (found, end);
-        }
-        found.push(batch);
+        file.set_len(self.end as u64)?;
+        file.sync_all()
     }
 }
 
-/// Whether a crash explains what follows the sound batches. Each batch is synced before the next
+/// The bytes that the head at this offset announces, and their checksum. No batch is empty.
+fn batch_at(bytes: &[u8], at: usize) -> Option<(&[u8], u32)> {
+    let (length, rest) = bytes.get(at..)?.split_first_chunk()?;
+    let (sum, rest) = rest.split_first_chunk()?;
+    let batch = rest.get(..u32::from_be_bytes(*length) as usize)?;
+    (!batch.is_empty()).then_some((batch, u32::from_be_bytes(*sum)))
+}
+
+/// Whether a crash explains what follows the last sound batch. Each batch is synced before the next
 /// one is written, so nothing follows a torn one.
 fn is_torn(bytes: &[u8], end: usize) -> bool {
     if end == 0 {
         return bytes.len() <= MAGIC.len();
     }
-    let rest = &bytes[end..];
-    let Some(length) = rest.first_chunk() else { return true };
-    let length = u32::from_be_bytes(*length) as usize;
-    // No batch is empty: its length was not written yet.
-    length == 0 || HEAD_BYTES + length >= rest.len()
+    batch_at(bytes, end).is_none_or(|(batch, _)| end + HEAD_BYTES + batch.len() == bytes.len())
 }
 
 #[cfg(test)]
@@ -187,11 +254,15 @@ mod tests {
 
     fn open(directory: &Path) -> Result<(Journal, Vec<Bytes>), String> {
         let mut found = Vec::new();
-        let journal = Journal::open(directory, |batch| {
-            found.push(batch);
-            Ok(())
-        });
-        journal.map(|journal| (journal, found))
+        let journal = Journal::open(
+            directory,
+            |_| true,
+            |batch| {
+                found.push(batch);
+                Ok(())
+            },
+        );
+        journal.map(|(journal, _)| (journal, found))
     }
 
     #[test]
@@ -232,18 +303,28 @@ mod tests {
     }
 
     #[test]
-    fn rot_before_the_end_is_noticed() {
+    fn a_flipped_bit_before_the_last_batch_is_named_and_costs_one_batch_at_most() {
         let root = tempfile::tempdir().expect("a directory");
         let (mut journal, _) = open(root.path()).expect("new");
-        journal.add(&"one".into()).expect("written");
-        journal.add(&"two".into()).expect("written");
-        let first = place(root.path(), 1);
-        let mut rotten = std::fs::read(&first).expect("it is there");
-        rotten[MAGIC.len() + HEAD_BYTES] ^= 1;
-        std::fs::write(&first, rotten).expect("written");
-        let is_noticed = || open(root.path()).is_err_and(|error| error.contains("is corrupt"));
-        assert!(is_noticed(), "in the last file");
-        journal.turn().expect("a new file");
-        assert!(is_noticed(), "in an earlier file");
+        let all = ["one", "two", "end"];
+        all.iter().for_each(|batch| journal.add(&Bytes::from(*batch)).expect("written"));
+        let sound = std::fs::read(place(root.path(), 1)).expect("it is there");
+        let each = HEAD_BYTES + 3;
+        for bit in 0..(sound.len() - each) * 8 {
+            let scratch = tempfile::tempdir().expect("a directory");
+            let mut rotten = sound.clone();
+            rotten[bit / 8] ^= 1 << (bit % 8);
+            std::fs::write(place(scratch.path(), 1), rotten).expect("written");
+            let hit = (bit / 8).checked_sub(MAGIC.len()).map(|at| at / each);
+            let kept = (0..3).filter(|nth| Some(*nth) != hit).map(|nth| all[nth]);
+            let kept: Vec<&str> = kept.collect();
+            for place in ["the last file", "an earlier file"] {
+                let offsets: Vec<u64> =
+                    check(scratch.path(), |_| true).iter().map(|one| one.offset).collect();
+                let offset = hit.map_or(0, |nth| MAGIC.len() + nth * each) as u64;
+                assert_eq!(offsets, [offset], "bit {bit} in {place}");
+                assert_eq!(open(scratch.path()).expect("it opens").1, kept, "bit {bit} in {place}");
+            }
+        }
     }
 }

@@ -5,6 +5,7 @@
 use super::journal::Journal;
 use super::members::Electorate;
 use super::quorum_calls::Views;
+use super::salvage::{Salvage, open_journal};
 use super::{Done, Input, NO_COPY, Ran};
 use crate::data_directory::random_bytes;
 use crate::free_space::away_log_bytes;
@@ -15,7 +16,7 @@ use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
 use commands::{Answer, AvailableProgram};
 use leaderless::{Dot, Exchange, Origin, Question, Step, Vector};
-use merging::{Merger, Start, replay};
+use merging::{Merger, Start};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,6 +48,7 @@ const LEAVING: &str = "NOREPLICAS this node is to be removed from the cluster: u
 pub(crate) struct Keeper {
     pub(super) shared: Arc<Shared>,
     journal: Journal,
+    pub(super) salvage: Salvage,
     pub(super) merger: Merger,
     pub(super) exchange: Exchange,
     /// When this member last compared records with another one.
@@ -103,8 +105,7 @@ impl Keeper {
 
     fn open(shared: Arc<Shared>, directory: PathBuf) -> Result<Keeper, String> {
         let engine = Arc::clone(&shared.state);
-        let write = |batch| replay(&*engine, batch).map_err(|failure| failure.to_string());
-        let journal = Journal::open(&directory, write)?;
+        let (journal, salvage) = open_journal(&*engine, &directory, &shared.meters.damage)?;
         let member = shared.identity.node;
         let databases = cluster::Reader::open(&engine).and_then(|core| core.available_databases());
         let databases = databases.map_err(|failure| failure.to_string())?;
@@ -112,7 +113,7 @@ impl Keeper {
         let random =
             random_bytes().map_err(|error| format!("cannot read /dev/urandom: {error}"))?;
         let origin = Origin(u64::from_be_bytes(random).max(1));
-        let start = Start { member, origin, is_founder };
+        let start = Start { member, origin, is_founder: is_founder && !salvage.is_copying };
         let merger = Merger::open(engine, start, monotonic_now());
         let mut merger = merger.map_err(|failure| failure.to_string())?;
         merger.log_bytes_max = merger.log_bytes_max.min(away_log_bytes(&directory));
@@ -120,6 +121,7 @@ impl Keeper {
             member_news: shared.member_list.subscribe(),
             shared,
             journal,
+            salvage,
             merger,
             exchange: Exchange::default(),
             compared: monotonic_now(),
@@ -136,9 +138,12 @@ impl Keeper {
             is_tidying: false,
             flushing: None,
         };
+        keeper.note_members();
+        while keeper.merge_salvaged().map_err(|failure| failure.to_string())? {
+            keeper.turn().map_err(|failure| failure.to_string())?;
+        }
         keeper.shared.available.version.send_replace(keeper.merger.version());
         keeper.remove_earlier();
-        keeper.note_members();
         Ok(keeper)
     }
 
@@ -150,6 +155,7 @@ impl Keeper {
         let mut next = Some(first);
         loop {
             let mut stops = false;
+            let has_salvaged = self.merge_salvaged()?;
             if self.member_news.has_changed().unwrap_or(false) {
                 self.note_members();
             }
@@ -160,7 +166,7 @@ impl Keeper {
                     None => break,
                 }
             }
-            let mut is_busy = self.may_delete() && self.merger.go_on()?;
+            let mut is_busy = self.may_delete() && self.merger.go_on()? || has_salvaged;
             if std::mem::take(&mut self.is_tidying) && self.may_delete() {
                 self.tidy()?;
                 is_busy |= self.is_tidying;
@@ -213,6 +219,12 @@ impl Keeper {
                     self.remove_earlier();
                 }
             }
+            Input::ReplaceJournal => {
+                self.journal.turn().map_err(|error| failed(&error))?;
+                // A flush that is under way removes only earlier files.
+                self.flushing.take().map(JoinHandle::join);
+                self.remove_earlier();
+            }
             Input::Stop => {}
         }
         Ok(())
@@ -245,6 +257,9 @@ impl Keeper {
     fn refusal(&self, program: &AvailableProgram, copies: usize) -> Option<&'static str> {
         if !self.merger.is_ready() {
             return Some(NO_COPY);
+        }
+        if self.salvage.is_mending() {
+            return Some(super::MENDING);
         }
         if self.is_leaving(monotonic_now()) {
             return Some(LEAVING);

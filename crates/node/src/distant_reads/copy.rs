@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use store::{Checkpoint, Engine, EngineError, EngineSnapshot, Pair, RoutedEngine, WriteBatch};
+use store::{
+    Checkpoint, Engine, EngineError, EngineSnapshot, Pair, RoutedEngine, StateView, WriteBatch,
+};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// Pairs in the first answer to a scan. Many scans end early; each further answer has more.
@@ -55,6 +57,17 @@ impl DistantCopies {
             Arc::new(Copy { group, members, reads, from }) as Arc<dyn Engine>
         });
         self.routed.route(group, copy);
+    }
+
+    /// The value that a member has for a key of this member's engine. Blocks the thread.
+    pub(crate) fn value_at(&self, member: NodeId, key: &[u8]) -> Option<Bytes> {
+        let group = GroupId(u32::from_be_bytes(*key.first_chunk()?));
+        let (members, reads) = (vec![member], self.reads.clone());
+        let copy: Arc<dyn Engine> = Arc::new(Copy { group, members, reads, from: Arc::default() });
+        let view = StateView::open(&copy, group).ok()?;
+        // Each member counts the generations of a group by itself.
+        let (space, name) = key.get(store::PREFIX_LENGTH - 1..)?.split_first()?;
+        view.snapshot().get(&view.layout().key(*space, name)).ok()?
     }
 
     /// See `LogEffect::ReadFrom`.

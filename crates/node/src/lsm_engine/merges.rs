@@ -8,9 +8,11 @@
 //! Invariant: only the background thread merges. Not here: what happens to a merge that finds no
 //! room (`room`).
 
+use super::checks::is_damage;
 use super::memtable::Memtable;
 use super::room::{Failure, held_back, small_bytes};
-use super::{Shared, TABLES, failed, lock};
+use super::{DAMAGE_INTERVAL, Shared, TABLES, failed, lock};
+use crate::damage::{FileKind, tells_of_damage, without_damage};
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
 use std::sync::Arc;
@@ -40,12 +42,15 @@ pub(super) enum Reclaimed {
         needed: u64,
         free: u64,
     },
+    /// A damaged file prevents it.
+    Damaged,
 }
 
 impl Reclaimed {
     pub(super) fn sentence(self) -> Result<(), String> {
         match self {
             Reclaimed::Yes => Ok(()),
+            Reclaimed::Damaged => Err("cannot defragment while a file is damaged".to_owned()),
             Reclaimed::NoRoom { needed, free } => Err(format!(
                 "no room to defragment: it takes {needed} bytes next to the reserve, and {free} \
                  are free"
@@ -55,9 +60,14 @@ impl Reclaimed {
 }
 
 impl Shared {
-    /// Flushes and merges what is due. Without room, that is left for later.
+    /// Flushes and merges what is due. Without room, or after damage, merges are left for later.
     pub(super) fn merge_tables(&self, reclaim: bool) -> Result<Reclaimed, EngineError> {
+        let met_damage = lock(&self.chores).met_damage;
+        let is_damaged = met_damage.is_some_and(|at| at.elapsed() < DAMAGE_INTERVAL);
         let merged = self.written_behind(|| {
+            if is_damaged {
+                return self.flush_sealed().map(|()| Reclaimed::Damaged);
+            }
             let merged = self.flush_sealed().and_then(|()| self.merge());
             match merged {
                 // This may make the room that was missing.
@@ -69,8 +79,22 @@ impl Shared {
         self.delete_unfinished();
         let without_room = match merged {
             Ok(reclaimed) => {
-                lock(&self.chores).without_room = None;
+                let mut chores = lock(&self.chores);
+                (chores.without_room, chores.met_damage) =
+                    (None, met_damage.filter(|_| is_damaged));
                 return Ok(reclaimed);
+            }
+            Err(Failure::Engine(error)) if tells_of_damage(&error.0) => {
+                if self.damage.first(FileKind::Values).is_none() {
+                    self.find_damaged_table(&[], &mut |_| !lock(&self.chores).stopping);
+                }
+                if self.damage.findings() == 0 && !lock(&self.chores).stopping {
+                    // So a write or a sync has failed, which is final.
+                    return Err(EngineError(without_damage(&error.0)));
+                }
+                tracing::warn!("merges of tables wait for a repair: {error}");
+                lock(&self.chores).met_damage = Some(Instant::now());
+                return Ok(Reclaimed::Damaged);
             }
             Err(Failure::Engine(error)) => return Err(error),
             Err(Failure::NoRoom) => {
@@ -266,12 +290,15 @@ impl Shared {
                 return Ok(Reclaimed::NoRoom { needed, free });
             }
             let flushing = self.tree.get_flush_lock();
-            let values = self.values.needed(&self.tree, file);
-            self.write_table(values.map_err(|error| failed(error.into()))?, needed)?;
+            match self.values.needed(&self.tree, file) {
+                Ok(values) => self.write_table(values, needed)?,
+                Err(error) if is_damage(&error) => {}
+                Err(error) => return Err(failed(error.into()).into()),
+            }
             drop(flushing);
             if self.values.is_used(file) {
-                let sentence = format!("value file {file} is not as it was written");
-                return Err(EngineError(sentence).into());
+                // The rest lies behind damage, which may be in a value that nothing needs.
+                self.rewrite_values(file)?;
             }
             self.release_merged()?;
             match self.merge() {

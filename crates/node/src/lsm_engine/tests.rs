@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use store::MemEngine;
 
+mod damage;
 mod full_disk;
 
 /// Small on purpose, so that buffers are sealed and tables merge.
@@ -414,52 +415,6 @@ fn values_are_not_moved_without_room_for_both_copies() {
     assert_eq!(everything(&*engine.snapshot()).len(), 10);
 }
 
-/// The copy would get a checksum of its own.
-#[test]
-fn rotten_values_are_not_copied() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let engine = open(directory.path());
-    write_long(&engine, 0..10, true);
-    engine.flush().expect("flush");
-    let file = value_files(directory.path()).remove(0);
-    let mut rotten = std::fs::read(&file).expect("the file");
-    *rotten.last_mut().expect("it has bytes") ^= 1;
-    std::fs::write(&file, rotten).expect("rot");
-    write_long(&engine, 0..9, false);
-    eventually(&engine, "noticed", || {
-        let refused = engine.flush();
-        refused.is_err_and(|refused| refused.to_string().contains("not as it was written"))
-    });
-}
-
-#[test]
-fn rotten_missing_and_forgotten_value_files_are_noticed() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let engine = open(directory.path());
-    write_long(&engine, 0..10, true);
-    engine.flush().expect("flush");
-    let file = value_files(directory.path()).remove(0);
-    let sound = std::fs::read(&file).expect("the file");
-    let mut rotten = sound.clone();
-    *rotten.last_mut().expect("it has bytes") ^= 1;
-    std::fs::write(&file, rotten).expect("rot");
-    let snapshot = engine.snapshot();
-    let refused = snapshot.get(&slot_key(18)).expect_err("rot is found").to_string();
-    assert!(refused.contains("not as it was written"), "{refused}");
-    assert!(snapshot.get(&slot_key(16)).is_ok());
-    drop(snapshot);
-    drop(engine);
-    std::fs::write(&file, &sound[1..]).expect("cut");
-    let refused = LsmEngine::open(directory.path(), TINY).map(drop).expect_err("it is shorter");
-    assert!(refused.to_string().contains("its disk is failing"), "{refused}");
-    std::fs::write(&file, sound).expect("as it was");
-    // A crash can leave a file that no table names yet.
-    let forgotten = directory.path().join("long-values/99999");
-    std::fs::write(&forgotten, "something").expect("write");
-    assert_eq!(everything(&*open(directory.path()).snapshot()).len(), 10);
-    assert!(!forgotten.exists());
-}
-
 #[test]
 fn a_defragmentation_has_given_space_back_once_it_is_done() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -526,28 +481,6 @@ fn what_does_not_fit_on_the_disk_is_not_merged() {
     assert!(engine.shared.deletions.load(Ordering::Relaxed) > 2000, "they are still to be merged");
     write_each(&engine, 0..1, true);
     engine.flush().expect("it goes on");
-}
-
-#[test]
-fn every_flipped_byte_in_the_list_of_tables_is_found() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let engine = open(directory.path());
-    write_each(&engine, 0..10, true);
-    engine.flush().expect("flush");
-    drop(engine);
-    let mut files = std::fs::read_dir(directory.path()).expect("its files").flatten();
-    let is_list = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
-    let list = files.find(is_list).expect("a list of tables").path();
-    let sound = std::fs::read(&list).expect("the list");
-    for at in 0..sound.len() {
-        let mut rotten = sound.clone();
-        rotten[at] ^= 0x41;
-        std::fs::write(&list, rotten).expect("rot");
-        let refused = manifest::check(directory.path()).expect_err("rot is found").to_string();
-        assert!(refused.contains("is not as it was written"), "{refused}");
-    }
-    std::fs::write(&list, sound).expect("as it was");
-    open(directory.path());
 }
 
 /// Set in the process that is to be killed.

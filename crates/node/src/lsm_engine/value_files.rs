@@ -9,9 +9,13 @@
 //!
 //! Invariant: each place in a table names a file with a record in the same tree, or in an earlier
 //! version that a snapshot still sees. A file without a record is left from a crash.
-//! Not here: the tree, and when to flush.
+//! Not here: the tree, when to flush, and damaged values (`value_repair`).
 
+use super::Shared;
+use super::checks::{self, as_damage};
 use super::memtable::Change;
+use super::value_repair::Repairs;
+use crate::damage::{Damage, DamageLog, FileKind};
 use crate::private_files::{create_directory, create_file};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use lsm_tree::{AbstractTree, AnyTree, Guard, InternalValue, ValueType};
@@ -49,9 +53,9 @@ const OPEN_FILES: usize = 64;
 
 /// Where a value lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
-    file: u64,
-    offset: u64,
+pub(super) struct Place {
+    pub(super) file: u64,
+    pub(super) offset: u64,
     length: u32,
     checksum: u32,
 }
@@ -68,7 +72,7 @@ impl Place {
     }
 
     /// Reads what a table holds for a key. `None` if that is the value itself.
-    fn decode(mut value: &[u8]) -> Option<Place> {
+    pub(super) fn decode(mut value: &[u8]) -> Option<Place> {
         if value.len() != 25 || value.get_u8() != IN_FILE {
             return None;
         }
@@ -76,8 +80,18 @@ impl Place {
         Some(Place { file, offset, length: value.get_u32(), checksum: value.get_u32() })
     }
 
+    /// Whether this is the value that was written here.
+    pub(super) fn holds(self, value: &[u8]) -> bool {
+        value.len() == self.length as usize && crc32c::crc32c(value) == self.checksum
+    }
+
+    /// What stands before the value in its file.
+    pub(super) fn header(self, key: &[u8]) -> Vec<u8> {
+        [&(key.len() as u32).to_be_bytes()[..], &self.length.to_be_bytes(), key].concat()
+    }
+
     /// The bytes that the value takes in its file.
-    fn bytes(self, key: &[u8]) -> u64 {
+    pub(super) fn bytes(self, key: &[u8]) -> u64 {
         HEADER_BYTES + key.len() as u64 + u64::from(self.length)
     }
 }
@@ -110,6 +124,8 @@ pub(super) struct ValueFiles {
     files: Mutex<Files>,
     /// Recently read files, the last one first.
     open: Mutex<VecDeque<(u64, Arc<File>)>>,
+    pub(super) damage: Arc<DamageLog>,
+    pub(super) repairs: Repairs,
 }
 
 #[derive(Default)]
@@ -122,25 +138,31 @@ struct Files {
 
 impl ValueFiles {
     /// Opens the files that the tree names, and deletes others.
-    pub(super) fn open(state: &Path, tree: &AnyTree) -> Result<ValueFiles, EngineError> {
+    pub(super) fn open(
+        state: &Path,
+        tree: &AnyTree,
+        damage: Arc<DamageLog>,
+    ) -> Result<ValueFiles, EngineError> {
         let directory = state.join(DIRECTORY);
         let failed = |error: Error| EngineError(format!("{}: {error}", directory.display()));
         create_directory(&directory).map_err(failed)?;
         let mut used = BTreeMap::new();
         let records = (Bound::Included(&RECORDS[..]), Bound::Unbounded);
         for record in tree.range::<&[u8], _>(records, u64::MAX, None) {
-            let (key, value) = record.into_inner().map_err(super::failed)?;
+            let (key, value) = record
+                .into_inner()
+                .map_err(|error| checks::failed_to_open(state, error, &damage))?;
             let file = key.get(PREFIX_LENGTH..).and_then(|file| file.try_into().ok());
             let usage = file.map(u64::from_be_bytes).zip(Usage::decode(&value));
             let (file, usage) = usage.ok_or_else(|| failed(Error::other("a damaged record")))?;
             let path = directory.join(file.to_string());
             let found = std::fs::metadata(&path).map_or(0, |found| found.len());
-            if found != usage.bytes {
-                return Err(EngineError(format!(
-                    "{} has {found} bytes instead of {}: its disk is failing; replace this member",
-                    path.display(),
-                    usage.bytes
-                )));
+            if found < usage.bytes {
+                let detail = format!("it ends there, and had {} bytes", usage.bytes);
+                let cut = Damage { kind: FileKind::Values, file: path, offset: found, detail };
+                // The scrub that follows any finding lists and repairs the values themselves.
+                tracing::error!("{}", cut.error());
+                damage.count(FileKind::Values);
             }
             used.insert(file, usage);
         }
@@ -152,7 +174,13 @@ impl ValueFiles {
             }
         }
         let files = Mutex::new(Files { used, retired: Vec::new() });
-        Ok(ValueFiles { directory, files, open: Mutex::default() })
+        Ok(ValueFiles {
+            directory,
+            files,
+            open: Mutex::default(),
+            damage,
+            repairs: Repairs::default(),
+        })
     }
 
     /// Bytes on disk.
@@ -176,31 +204,29 @@ impl ValueFiles {
                 _ => Err(EngineError("a long value has no place: its disk is failing".to_owned())),
             };
         };
-        let read = || {
-            let mut value = vec![0; place.length as usize];
-            self.file(place.file)?.read_exact_at(&mut value, place.offset)?;
-            Ok(value)
-        };
-        let failed = |error: &Error| {
-            let path = self.path(place.file);
-            EngineError(format!(
-                "cannot read a value at {} of {}: {error}",
-                place.offset,
-                path.display()
-            ))
-        };
-        let value = read().map_err(|error: Error| failed(&error))?;
-        if crc32c::crc32c(&value) == place.checksum {
-            return Ok(value.into());
-        }
-        Err(failed(&Error::other("it is not as it was written: its disk is failing")))
+        self.read(place).or_else(|error| self.repair(key, place, &error))
     }
 
-    fn path(&self, file: u64) -> PathBuf {
+    /// Reads a value, and compares it with its checksum.
+    pub(super) fn read(&self, place: Place) -> Result<Bytes, Error> {
+        let mut value = vec![0; place.length as usize];
+        self.file(place.file)?.read_exact_at(&mut value, place.offset)?;
+        match place.holds(&value) {
+            true => Ok(value.into()),
+            false => Err(Error::new(ErrorKind::InvalidData, "a value is not as it was written")),
+        }
+    }
+
+    /// Closes a file, so that the next read opens what has its name then.
+    pub(super) fn close(&self, file: u64) {
+        super::lock(&self.open).retain(|(open, _)| *open != file);
+    }
+
+    pub(super) fn path(&self, file: u64) -> PathBuf {
         self.directory.join(file.to_string())
     }
 
-    fn file(&self, number: u64) -> Result<Arc<File>, Error> {
+    pub(super) fn file(&self, number: u64) -> Result<Arc<File>, Error> {
         let mut open = super::lock(&self.open);
         let known = open.iter().position(|(known, _)| *known == number);
         let (number, file) = match known.and_then(|at| open.remove(at)) {
@@ -230,7 +256,8 @@ impl ValueFiles {
         super::lock(&self.files).used.contains_key(&file)
     }
 
-    /// The keys with values in a file that the tree still names, with these values.
+    /// The keys with values in a file that the tree still names, with these values. They end early
+    /// at damage, and the file stays in use then.
     pub(super) fn needed<'a>(
         &'a self,
         tree: &'a AnyTree,
@@ -242,15 +269,18 @@ impl ValueFiles {
             loop {
                 let mut header = [0; HEADER_BYTES as usize];
                 match file.read_exact(&mut header) {
-                    Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
+                    Err(error) if checks::is_damage(&error) => return Ok(None),
                     read => read?,
                 }
                 let (key, value) = ((&header[..4]).get_u32(), (&header[4..]).get_u32());
                 let mut entry = Vec::new();
                 let bytes = u64::from(key) + u64::from(value);
-                (&mut file).take(bytes).read_to_end(&mut entry)?;
+                match (&mut file).take(bytes).read_to_end(&mut entry) {
+                    Err(error) if checks::is_damage(&error) => return Ok(None),
+                    read => read?,
+                };
                 let entry = Bytes::from(entry);
-                if entry.len() as u64 != bytes {
+                if entry.len() as u64 != bytes || key == 0 || key as usize > store::KEY_BYTES_MAX {
                     return Ok(None);
                 }
                 let (key, value) = (entry.slice(..key as usize), entry.slice(key as usize..));
@@ -260,12 +290,7 @@ impl ValueFiles {
                 let place = place.filter(|place| (place.file, place.offset) == (number, at));
                 let Some(place) = place else { continue };
                 // Else the copy of a rotten value would get a valid checksum.
-                if (place.length as usize, place.checksum) != (value.len(), crc32c::crc32c(&value))
-                {
-                    let rotten = format!("value file {number} is not as it was written, at {at}");
-                    return Err(Error::other(rotten).into());
-                }
-                return Ok(Some((key, Some(value))));
+                return Ok(place.holds(&value).then_some((key, Some(value))));
             }
         };
         Ok(std::iter::from_fn(move || next().transpose()))
@@ -276,11 +301,14 @@ impl ValueFiles {
         let is_free = |(_, mark, _): &mut (u64, u64, u64)| *mark < oldest;
         let free: Vec<_> = super::lock(&self.files).retired.extract_if(.., is_free).collect();
         for (file, ..) in free {
-            super::lock(&self.open).retain(|(open, _)| *open != file);
+            self.close(file);
             let path = self.path(file);
-            std::fs::remove_file(&path).map_err(|error| {
-                EngineError(format!("cannot delete {}: {error}", path.display()))
-            })?;
+            match std::fs::remove_file(&path) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(EngineError(format!("cannot delete {}: {error}", path.display())));
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
@@ -289,7 +317,7 @@ impl ValueFiles {
 /// A flush that moves long values to a new file.
 pub(super) struct ValueFlush<'a> {
     files: &'a ValueFiles,
-    tree: &'a AnyTree,
+    engine: &'a Shared,
     /// The number of the new tables, and of the file.
     number: u64,
     /// Whether there is enough for a file. Many small ones would be a burden.
@@ -304,19 +332,33 @@ pub(super) struct ValueFlush<'a> {
 
 impl<'a> ValueFlush<'a> {
     pub(super) fn new(
-        files: &'a ValueFiles,
-        tree: &'a AnyTree,
+        engine: &'a Shared,
         (number, is_worth_a_file): (u64, bool),
     ) -> ValueFlush<'a> {
         let (wasted, usages) = (BTreeMap::new(), BTreeMap::new());
-        ValueFlush { files, tree, number, is_worth_a_file, file: None, wasted, usages }
+        ValueFlush {
+            files: &engine.values,
+            engine,
+            number,
+            is_worth_a_file,
+            file: None,
+            wasted,
+            usages,
+        }
     }
 
     /// Converts a change to the format of tables.
     pub(super) fn entry(&mut self, (key, value): Change) -> lsm_tree::Result<InternalValue> {
         let value = if has_long_value(&key) {
             // No table has a later number, since only one flush runs at a time.
-            let replaced = self.tree.get(&key, u64::MAX)?;
+            let replaced = match self.engine.tree.get(&key, u64::MAX) {
+                // The flush goes on. Only the space of the old value is not given back.
+                Err(error) if as_damage(&error).is_some() => {
+                    self.engine.suspect(&key);
+                    None
+                }
+                replaced => replaced?,
+            };
             if let Some(place) = replaced.and_then(|value| Place::decode(&value)) {
                 *self.wasted.entry(place.file).or_default() += place.bytes(&key);
             }

@@ -1,12 +1,14 @@
 //! Discovery: how a node that is not a member yet asks about the cluster, both sides. See
-//! `peer::Answer`.
+//! `peer::Answer`. A member with a damaged state asks in the same way (`peer::HealthReport`).
 
 use super::connect::connect;
 use super::handshake::{HandshakeError, Talk, failed, in_time};
 use super::{Network, tls_client};
 use crate::tls::{CertificateRotation, SecureStream};
 use bytes::BytesMut;
-use peer::{Answer, Frame, PREAMBLE, Question, Refusal, RefusalReason};
+use peer::{
+    Answer, Frame, HealthQuestion, HealthReport, PREAMBLE, Question, Refusal, RefusalReason,
+};
 
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
@@ -16,6 +18,31 @@ pub(crate) async fn ask(
     address: &str,
     question: &Question,
 ) -> Result<Answer, String> {
+    let frame = exchange(tls, address, |words| question.encode(words)).await?;
+    heard(Answer::decode(frame))
+}
+
+/// Asks the member at `address` what it can contribute while this one gets new copies.
+pub(crate) async fn ask_health(
+    tls: Option<&CertificateRotation>,
+    address: &str,
+    question: HealthQuestion,
+) -> Result<HealthReport, String> {
+    let frame = exchange(tls, address, |words| question.encode(words)).await?;
+    heard(HealthReport::decode(frame))
+}
+
+fn heard<T>(decoded: Result<Result<T, Refusal>, peer::DecodeError>) -> Result<T, String> {
+    let answer = decoded.map_err(failed).and_then(|answer| answer.map_err(HandshakeError::Refused));
+    answer.map_err(|error| error.to_string())
+}
+
+/// Sends one question on a new connection, and returns the answer.
+async fn exchange(
+    tls: Option<&CertificateRotation>,
+    address: &str,
+    question: impl FnOnce(&mut BytesMut),
+) -> Result<Frame, String> {
     let stream = connect(address).await.map_err(|error| error.to_string())?;
     let stream = match tls {
         None => SecureStream::Plain(stream),
@@ -24,11 +51,10 @@ pub(crate) async fn ask(
     let mut talk = Talk::new(stream, ANSWER_BYTES_MAX);
     let exchange = async {
         let mut words = BytesMut::from(&PREAMBLE[..]);
-        question.encode(&mut words);
+        question(&mut words);
         talk.say(words).await?;
         talk.hear_preamble().await?;
-        let frame = talk.hear().await?;
-        Answer::decode(frame).map_err(failed)?.map_err(HandshakeError::Refused)
+        talk.hear().await
     };
     in_time(exchange).await.map_err(|error| error.to_string())
 }
@@ -47,6 +73,30 @@ pub(super) async fn answer(
     };
     match answer {
         Ok(answer) => answer.encode(&mut words),
+        Err(refusal) => refusal.encode(&mut words),
+    }
+    talk.say(words).await
+}
+
+/// As [`answer`], for a question about this member's health.
+pub(super) async fn answer_health(
+    network: &Network,
+    frame: Frame,
+    talk: &mut Talk,
+) -> Result<(), HandshakeError> {
+    let question = HealthQuestion::decode(frame).map_err(failed)?;
+    let refusal = |reason, text: &str| Refusal { reason, text: text.to_owned() };
+    let report = if question.cluster_id != network.local.cluster {
+        Err(refusal(RefusalReason::NotAMember, "this member is of another cluster"))
+    } else if network.directory.feature_level() < HealthQuestion::FEATURE_LEVEL {
+        Err(refusal(RefusalReason::FeatureLevel, "a member runs an older version"))
+    } else {
+        let report = network.directory.health().await;
+        report.map_err(|text| refusal(RefusalReason::NotAMember, &text))
+    };
+    let mut words = BytesMut::from(&PREAMBLE[..]);
+    match report {
+        Ok(report) => report.encode(&mut words),
         Err(refusal) => refusal.encode(&mut words),
     }
     talk.say(words).await

@@ -9,8 +9,8 @@ use crate::tls::{SecureStream, is_valid_for};
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use peer::{
-    Frame, Hello, LocalMember, PREAMBLE, PROTOCOL_VERSION, Question, Refusal, RefusalReason,
-    check_preamble, decode_frame, decode_welcome, encode_welcome,
+    Frame, HealthQuestion, Hello, LocalMember, PREAMBLE, PROTOCOL_VERSION, Question, Refusal,
+    RefusalReason, check_preamble, decode_frame, decode_welcome, encode_welcome,
 };
 use std::fmt;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl fmt::Display for HandshakeError {
                 f.write_str("it knows this member by another data directory")
             }
             HandshakeError::OwnRemoval => f.write_str("this member was removed from the cluster"),
-            HandshakeError::Answered => f.write_str("it asked who the members are"),
+            HandshakeError::Answered => f.write_str("it only had a question"),
         }
     }
 }
@@ -120,6 +120,10 @@ pub(super) async fn receive(
         let frame = talk.hear().await?;
         if Question::is_asked_by(&frame) {
             discovery::answer(network, frame, &mut talk).await?;
+            return Err(HandshakeError::Answered);
+        }
+        if HealthQuestion::is_asked_by(&frame) {
+            discovery::answer_health(network, frame, &mut talk).await?;
             return Err(HandshakeError::Answered);
         }
         let mut words = BytesMut::from(&PREAMBLE[..]);

@@ -29,6 +29,10 @@ struct Known {
 }
 
 impl MemberDirectory for Known {
+    fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>> {
+        Box::pin(std::future::ready(Err("it has no groups".to_owned())))
+    }
+
     fn addresses(&self, member: NodeId) -> Vec<String> {
         self.addresses.lock().expect("no panic").get(&member).cloned().into_iter().collect()
     }

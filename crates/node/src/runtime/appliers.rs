@@ -65,6 +65,7 @@ impl Appliers {
             network: self.network.clone(),
             shared: Arc::clone(&self.shared),
             ending: self.ending.clone(),
+            is_applying: false,
         };
         self.threads.add(spawn("applier", move || thread.run())?);
         Ok(())

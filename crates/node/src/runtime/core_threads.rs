@@ -6,6 +6,7 @@ use super::log_observer::{LogObserver, measure};
 use super::round_trips::RoundTrips;
 use super::urgency::Urgency;
 use crate::applier_queues::ApplierQueue;
+use crate::damage::{Damage, FileKind, tells_of_damage};
 use crate::data_directory::DataDirectory;
 use crate::handle::{NodeHandle, Shared};
 use crate::log_disk::LogDisk;
@@ -13,16 +14,17 @@ use crate::peers::PeerNetwork;
 use crate::pending_replies::Answer;
 use crate::update_queue::UpdateQueue;
 use crate::{LogInput, monotonic_now, wall_now};
-use clocks::{GroupId, LogIndex, Monotonic};
+use clocks::{GroupId, LogIndex, Monotonic, NodeId};
 use keyspace::LeaseStatus;
 use replica::{
     Applier, ApplierEffect, ApplierEvent, LogEffect, LogEvent, LogMachine, PeerMessage, RequestId,
 };
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
+use store::StateView;
 
 /// Longest sleep of the log task. Sleeps use a clock that stops while the machine is suspended, and
 /// deadlines one that does not.
@@ -44,6 +46,10 @@ pub(super) struct Ending {
 struct EndState {
     ended: bool,
     failure: Option<String>,
+    /// Whether it has ended in order to start again.
+    restarts: bool,
+    /// Whether it was told to stop.
+    stays_down: bool,
 }
 
 impl Ending {
@@ -74,8 +80,37 @@ impl Ending {
         self.end(None);
     }
 
-    /// Stops the node because of a failure. Only the first reason is kept.
+    /// Stops the node in order to start it again, unless it ends for another reason.
+    pub(super) fn restart(&self) {
+        let mut state = self.lock();
+        state.restarts |= !state.ended;
+        drop(state);
+        self.stop();
+    }
+
+    pub(super) fn stay_down(&self) {
+        self.lock().stays_down = true;
+    }
+
+    pub(super) fn wants_restart(&self) -> bool {
+        let state = self.lock();
+        state.restarts && !state.stays_down
+    }
+
+    /// A thread cannot go on. That stops the node, unless damage is the cause: then the other
+    /// threads go on, and the healer decides.
     pub(super) fn fail(&self, sentence: String) {
+        if !tells_of_damage(&sentence) {
+            return self.give_up(sentence);
+        }
+        let thread = std::thread::current();
+        let thread = thread.name().unwrap_or_default();
+        tracing::error!("the thread {thread:?} waits for a repair: {sentence}");
+        self.handle.meters().damage.note_stall(sentence);
+    }
+
+    /// Stops the node because of a failure. Only the first reason is kept.
+    pub(super) fn give_up(&self, sentence: String) {
         tracing::error!("{sentence}");
         self.end(Some(sentence));
     }
@@ -153,6 +188,10 @@ pub(super) struct LogTask {
     pub(super) marks: LogObserver,
     /// Answers of the current turn.
     pub(super) answers: Vec<(RequestId, Answer)>,
+    /// The members that the data directory names.
+    pub(super) contacts: Vec<NodeId>,
+    /// Where the files of the log are.
+    pub(super) directory: PathBuf,
 }
 
 impl LogTask {
@@ -194,8 +233,21 @@ impl LogTask {
             // The connection may send more now.
             drop(room);
         }
+        let damage = &self.shared.meters.damage;
+        if damage.wants_log_scrub.swap(false, Ordering::AcqRel) {
+            self.machine.scrub_log();
+        }
         let now = monotonic_now();
         self.machine.flush(now, wall_now(), &mut self.disk);
+        if let Some(wal::Damage { file, offset }) = self.machine.take_log_damage() {
+            let file = self.directory.join(format!("{:016x}.log", file.0));
+            let detail = "an entry is not as it was written".to_owned();
+            damage.report(&Damage { kind: FileKind::Log, file, offset, detail });
+            if self.machine.deadline().is_none() {
+                // The machine has stopped, since the applier needs that entry.
+                self.ending.restart();
+            }
+        }
         self.marks.observe(&self.machine, &self.shared, now);
         while let Some(effect) = self.machine.poll() {
             self.route(effect);
@@ -251,7 +303,11 @@ impl LogTask {
             }
             LogEffect::ReadFrom { group, index } => self.shared.copies.read_from(group, index),
             LogEffect::ReadAnew { group } => self.shared.copies.read_anew(group),
-            LogEffect::Peers { members, settled } => {
+            LogEffect::Peers { mut members, settled } => {
+                if self.shared.meters.damage.is_copying.load(Ordering::Acquire) {
+                    // The copy goes through memberships of the past, which may lack the leader.
+                    members.extend(&self.contacts);
+                }
                 self.network.connect_to(members);
                 self.network.tell_removed(settled);
             }
@@ -270,6 +326,8 @@ pub(super) struct ApplierThread {
     pub(super) network: PeerNetwork,
     pub(super) shared: Arc<Shared>,
     pub(super) ending: Ending,
+    /// Whether the last event brought committed entries.
+    pub(super) is_applying: bool,
 }
 
 impl ApplierThread {
@@ -288,7 +346,9 @@ impl ApplierThread {
             }
             while let Some(event) = batch.pop_front() {
                 let event = merge(event, &mut batch);
-                match Applying::begin(&event) {
+                let applying = Applying::begin(&event);
+                self.is_applying = applying.is_some();
+                match applying {
                     None => self.applier.handle(event),
                     Some(applying) => {
                         self.applier.handle(event);
@@ -339,7 +399,7 @@ impl ApplierThread {
                 // The flusher ends after this thread, so the channel is open.
                 ApplierEffect::Flush => drop(self.flushes.send(self.queue.clone())),
                 ApplierEffect::WantsIdle => wants_idle = true,
-                ApplierEffect::Fatal(sentence) => self.ending.fail(sentence),
+                ApplierEffect::Fatal(sentence) => self.on_fatal(sentence),
             }
         }
         self.shared.replies.resolve(answers);
@@ -348,6 +408,25 @@ impl ApplierThread {
             self.shared.log.wake_owner();
         }
         wants_idle
+    }
+
+    /// The applier has stopped. After damage, a cluster's only member still serves reads of what it
+    /// has applied, since it acknowledges no later write.
+    fn on_fatal(&self, sentence: String) {
+        if tells_of_damage(&sentence) {
+            let list = self.shared.member_list.borrow();
+            for group in self.applier.groups().filter(|_| list.members.len() == 1) {
+                let progress = self.shared.progress_of(group);
+                // An entry of this term follows all that earlier processes have acknowledged.
+                let term = StateView::open(&self.shared.state, group).map(|at| at.applied().term.0);
+                if term == Ok(progress.led.load(Ordering::Acquire)) {
+                    let _ = progress.final_since.set(list.changed_at);
+                }
+            }
+            let damage = &self.shared.meters.damage;
+            damage.is_stalled_for_good.fetch_or(self.is_applying, Ordering::AcqRel);
+        }
+        self.ending.fail(sentence);
     }
 
     fn publish(&self, event: &LogEvent) {

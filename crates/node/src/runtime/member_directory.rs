@@ -6,7 +6,7 @@ use crate::directory_identity::KnownMember;
 use crate::peers::{BoxFuture, MemberDirectory};
 use clocks::{GroupId, NodeId};
 use cluster::ListedMember;
-use peer::DiscoveredMember;
+use peer::{DiscoveredMember, HealthReport};
 use std::time::Duration;
 
 /// Time limit for the leader's confirmation; shorter than that of a handshake.
@@ -50,6 +50,10 @@ impl MemberDirectory for ConsistentCoreDirectory {
             addresses: bare(&member.peer_addresses),
         };
         self.handle.shared.member_list.borrow().members.iter().map(discovered).collect()
+    }
+
+    fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>> {
+        Box::pin(crate::repair::health_of(&self.handle))
     }
 
     fn settle(&self) -> BoxFuture<'_, Result<(), String>> {

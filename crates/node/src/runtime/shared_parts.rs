@@ -5,10 +5,12 @@ use crate::applier_queues::ApplierQueues;
 use crate::available::Available;
 use crate::call_traces::TraceExporter;
 use crate::config::{ClusterState, NodeConfig, Transport};
+use crate::damage::DamageLog;
 use crate::data_directory::random_bytes;
 use crate::directory_identity::DirectoryIdentity;
 use crate::distant_reads::{Asked, DistantCopies};
 use crate::handle::{Identity, ProgressTable, Shared, Timings};
+use crate::meters::Meters;
 use crate::pending_replies::PendingReplies;
 use crate::slow_requests::SlowRequests;
 use crate::state_quota::StateQuota;
@@ -30,6 +32,7 @@ pub(super) fn shared(
     identity: &DirectoryIdentity,
     addresses: &Addresses,
     engine: &Arc<dyn Engine>,
+    damage: Arc<DamageLog>,
 ) -> (Shared, UnboundedReceiver<Asked>) {
     let peer_address = match (config.cluster_state, identity.own_address()) {
         (ClusterState::Unsaid, Some(recorded)) => recorded.to_owned(),
@@ -64,7 +67,7 @@ pub(super) fn shared(
         answering: OnceLock::new(),
         progress: ProgressTable::default(),
         watches: WatchStreams::new(),
-        meters: Arc::default(),
+        meters: Arc::new(Meters::beside(damage)),
         slow: SlowRequests::new(config.observation.slow_request),
         traces: None,
         log_bytes: AtomicU64::new(0),

@@ -1,5 +1,6 @@
 //! Real nodes in one process: real files, sockets and threads.
 
+mod damage;
 mod plain_face;
 mod secure;
 

@@ -117,11 +117,16 @@ fn documented() -> BTreeMap<String, String> {
 /// The rules use a few forms of YAML only, so that this test can read them.
 #[test]
 fn every_alert_has_a_reason_and_uses_metrics_that_exist() {
-    let (rules, documented) =
-        (include_str!("../../../../packaging/prometheus/topics.yaml"), documented());
+    let topics = include_str!("../../../../packaging/prometheus/topics.yaml");
+    check_alerts("quorate-topics", topics, 4);
+    check_alerts("quorate-disks", include_str!("../../../../packaging/prometheus/disks.yaml"), 3);
+}
+
+fn check_alerts(group: &str, rules: &str, least: usize) {
+    let documented = documented();
     let mut alerts = rules.split("\n      - alert: ");
     let head = alerts.next().expect("a head");
-    assert!(head.contains("\ngroups:\n  - name: quorate-topics\n    rules:\n"), "{head}");
+    assert!(head.contains(&format!("\ngroups:\n  - name: {group}\n    rules:\n")), "{head}");
     let (mut before, mut count) = (head, 0);
     for alert in alerts {
         let reason = before.rsplit("\n\n").next().expect("text").trim_start();
@@ -153,7 +158,7 @@ fn every_alert_has_a_reason_and_uses_metrics_that_exist() {
         assert_eq!(keys, ["expr", "labels", "annotations"], "{name}");
         (before, count) = (alert, count + 1);
     }
-    assert!(count >= 4, "{count}");
+    assert!(count >= least, "{count}");
 }
 
 /// Head and body of an answer that is a success.

@@ -1,5 +1,6 @@
 //! Foreign Pages: a browser lets any web page send requests to ports of its machine and network.
-//! The JSON gateway must not take them: without authentication, such a page could write keys.
+//! The JSON gateway and the admin port must not take them: without authentication, such a page
+//! could write keys or inject faults.
 //!
 //! Two rules keep them out. curl and client libraries send no `Origin`.
 //!
@@ -13,17 +14,18 @@ use axum::http::{HeaderMap, Uri, header};
 use std::net::IpAddr;
 
 /// What the rules depend on besides the request.
-pub(super) struct Surroundings<'a> {
+pub struct Surroundings<'a> {
     /// Whether the client is on this machine.
-    pub(super) is_local: bool,
+    pub is_local: bool,
     /// Whether clients must log in.
-    pub(super) is_guarded: bool,
+    pub is_guarded: bool,
     /// The URLs at which clients are to reach this member.
-    pub(super) advertised: &'a [String],
+    pub advertised: &'a [String],
 }
 
 /// Why a request may come from a foreign page, if so.
-pub(super) fn objection(
+#[must_use]
+pub fn foreign_page_objection(
     headers: &HeaderMap,
     uri: &Uri,
     around: &Surroundings<'_>,
@@ -65,7 +67,7 @@ mod tests {
         let mut headers = HeaderMap::new();
         headers.insert(header::HOST, host.parse().unwrap());
         origin.map(|origin| headers.insert(header::ORIGIN, origin.parse().unwrap()));
-        objection(&headers, &"/v3/kv/put".parse().unwrap(), &around).is_some()
+        foreign_page_objection(&headers, &"/v3/kv/put".parse().unwrap(), &around).is_some()
     }
 
     #[test]

@@ -1,0 +1,181 @@
+//! Makes the parts of a node's core from its settings: the opened state, and the network.
+
+use super::core_threads::Ending;
+use super::member_directory::ConsistentCoreDirectory;
+use super::{Addresses, shared_parts};
+use crate::config::NodeConfig;
+use crate::damage::DamageLog;
+use crate::data_directory::DataDirectory;
+use crate::directory_identity::{DirectoryIdentity, KnownMember};
+use crate::disaster_recovery::first_inherited_term;
+use crate::distant_reads::Asked;
+use crate::handle::{Identity, NodeHandle, Shared};
+use crate::lsm_engine::LsmEngine;
+use crate::peers::{Expelled, LocalPeer, PeerNetwork};
+use crate::repair::{Others, Renewal};
+use crate::tls::CertificateRotation;
+use crate::{free_space, group_kinds, wall_now};
+use clocks::{ClockBound, NodeId};
+use cluster::Member;
+use replica::{
+    AppliedState, Applier, ApplierScope, CoreConfig, LogEvent, ReplicaLimits, ReplicationWindow,
+};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use store::{Engine, StoreLimits};
+use tokio::sync::mpsc::UnboundedReceiver;
+use wal::WalConfig;
+
+/// Largest difference between the rates of two monotonic clocks. Crystals stay within a tenth of
+/// it.
+const CLOCK_BOUND: ClockBound = ClockBound { drift_ppm: 500 };
+/// A connection ends after this many election timeouts without an acknowledgement (TCP user
+/// timeout).
+const USER_TIMEOUT_ELECTIONS: u32 = 2;
+
+/// The state of a node, before any thread uses it.
+pub(super) struct OpenState {
+    pub(super) engine: Arc<LsmEngine>,
+    pub(super) shared: Shared,
+    pub(super) asked: UnboundedReceiver<Asked>,
+    pub(super) core: CoreConfig,
+    /// One for each kind that has a group.
+    pub(super) appliers: Vec<(u8, Applier)>,
+    pub(super) applied: AppliedState,
+}
+
+impl OpenState {
+    /// Opens the engine and the state machines. A damaged state is replaced by an empty one, if the
+    /// other members can spare it.
+    pub(super) fn open(
+        config: &NodeConfig,
+        identity: &DirectoryIdentity,
+        directory: &DataDirectory,
+        addresses: &Addresses,
+        others: &Others,
+    ) -> Result<OpenState, String> {
+        let damage = Arc::<DamageLog>::default();
+        let open = || {
+            let log = Arc::clone(&damage);
+            let engine = LsmEngine::open_reporting(&directory.state(), config.engine, log);
+            let engine = Arc::new(engine.map_err(|error| error.to_string())?);
+            let state: Arc<dyn Engine> = Arc::clone(&engine) as _;
+            let (shared, asked) =
+                shared_parts::shared(config, identity, addresses, &state, Arc::clone(&damage));
+            let core = core_config(config, identity, &shared.identity);
+            let opened = open_appliers(&core, &state);
+            // Names the file, if a read has failed.
+            engine.locate_damage(&mut |_| true);
+            let (appliers, applied) = opened?;
+            Ok(OpenState { engine, shared, asked, core, appliers, applied })
+        };
+        Renewal { directory, others, damage: &damage, limits: config.engine }.open(open)
+    }
+}
+
+/// Opens an applier for each kind that has a group, and reads the position of every group.
+fn open_appliers(
+    config: &CoreConfig,
+    engine: &Arc<dyn Engine>,
+) -> Result<(Vec<(u8, Applier)>, AppliedState), String> {
+    let kinds = config.groups.iter().map(|(_, kind)| kind).chain(&config.kinds);
+    let kinds: BTreeSet<u8> = kinds.map(|kind| kind.code()).collect();
+    let (mut appliers, mut state) = (Vec::new(), AppliedState::default());
+    for kind in kinds {
+        let applier = Applier::open(config, Arc::clone(engine), ApplierScope::Kind(kind))?;
+        let applied = applier.applied()?;
+        if !applied.groups.is_empty() {
+            state.merge(applied);
+            appliers.push((kind, applier));
+        }
+    }
+    Ok((appliers, state))
+}
+
+fn core_config(
+    config: &NodeConfig,
+    recorded: &DirectoryIdentity,
+    identity: &Identity,
+) -> CoreConfig {
+    CoreConfig {
+        node: identity.node,
+        groups: group_kinds::fixed(),
+        kinds: group_kinds::founded(),
+        initial_voters: identity.founders.iter().map(|(id, _)| *id).collect(),
+        founders: identity.founders.iter().map(|(id, address)| founder(*id, address)).collect(),
+        contacts: recorded.known.iter().map(|member| member.id).collect(),
+        member: Member {
+            id: identity.node,
+            name: identity.name.clone(),
+            peer_addresses: vec![identity.peer_address.clone()],
+            client_urls: identity.client_urls.clone(),
+            directory_id: recorded.directory,
+            feature_level: config.feature_level,
+        },
+        heartbeat_interval: config.heartbeat_interval,
+        election_timeout: config.election_timeout,
+        lease: config.lease,
+        longest_lease: config.longest_lease(),
+        ends_lease_with_connections: true,
+        clock_bound: CLOCK_BOUND,
+        window: ReplicationWindow::default(),
+        wal: WalConfig::default(),
+        store: StoreLimits::default(),
+        limits: ReplicaLimits {
+            away_log_bytes: free_space::away_log_bytes(&config.data_dir),
+            ..ReplicaLimits::default()
+        },
+        feature_level: config.feature_level,
+        first_inherited_term: first_inherited_term(wall_now()),
+    }
+}
+
+fn founder(id: clocks::NodeId, address: &str) -> Member {
+    Member { id, peer_addresses: vec![address.to_owned()], ..Member::default() }
+}
+
+pub(super) fn network(
+    config: &NodeConfig,
+    identity: &DirectoryIdentity,
+    known: Vec<KnownMember>,
+    shared: &Arc<Shared>,
+    tls: Option<Arc<CertificateRotation>>,
+    ending: &Ending,
+) -> PeerNetwork {
+    let own = identity.node;
+    let local = LocalPeer {
+        cluster: identity.cluster,
+        id: own,
+        directory_id: identity.directory,
+        feature_level: config.feature_level,
+        user_timeout: config.election_timeout * USER_TIMEOUT_ELECTIONS,
+    };
+    let contacts: Vec<_> = known.iter().map(|member| member.id).collect();
+    let handle = NodeHandle::new(Arc::clone(shared));
+    let members = ConsistentCoreDirectory { handle, known };
+    let (ending, core) = (ending.clone(), shared.log.clone());
+    let on_expelled = Box::new(move |why| match why {
+        Expelled::OtherDirectory { .. } => ending.fail(expulsion(own, why)),
+        // The core first answers the client that asked this member for the removal, and then stops.
+        Expelled::Removed { .. } if core.offer(LogEvent::Removed.into(), 0).is_ok() => {}
+        Expelled::Removed { .. } => ending.removed(expulsion(own, why)),
+    });
+    let (log, meters) = (shared.log.clone(), Arc::clone(&shared.meters));
+    let network = PeerNetwork::new(local, Box::new(members), log, meters, tls, on_expelled);
+    network.connect_to(contacts);
+    network
+}
+
+fn expulsion(own: NodeId, why: Expelled) -> String {
+    match why {
+        Expelled::OtherDirectory { by } => format!(
+            "member {by} knows this member, {own}, by another data directory: this one was emptied \
+             or replaced, and what it had promised is lost; delete the directory and replace the \
+             member (quorate join --replace {own})"
+        ),
+        Expelled::Removed { by } => format!(
+            "this member, {own}, was removed from the cluster, says member {by}: it stops for \
+             good; to join again, as a new member, start with an empty data directory"
+        ),
+    }
+}
