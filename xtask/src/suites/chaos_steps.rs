@@ -23,6 +23,10 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and topics kept their records", || {
         keeps_promises(context, "topics", &["--for", "60s", "--workload", "topics"])
     });
+    tally.check("chaos: bits flip in every kind of file, and the member repairs itself", || {
+        let options = ["--for", "30s", "--faults", "rot", "--workload", "topics"];
+        keeps_promises(context, "rot", &options)
+    });
     let Some(etcd) = &context.etcd_binary else { return };
     tally.check("chaos: stock etcd keeps the same promises", || {
         let etcd = etcd.display().to_string();

@@ -16,7 +16,7 @@ use crate::port_plan;
 use crate::seeded_choice::SeededChoice;
 
 /// Shortest time for one fault, including the pauses before and after it.
-const SLOT_MIN: Duration = Duration::from_secs(6);
+const SLOT_MIN: Duration = Duration::from_secs(5);
 
 /// If there is more time than this for each fault, faults are repeated.
 pub(crate) const SLOT_MAX: Duration = Duration::from_secs(10);
@@ -48,6 +48,8 @@ pub enum Fault {
     FullDisk,
     /// Bits in one node's log flip while it is down.
     Corrupt,
+    /// Bits flip in each kind of file of one node.
+    Rot,
     /// Wall clocks jump by hours. Monotonic clocks drift apart within the tolerated bound.
     Clock,
     /// All nodes are stopped properly and started again, one after the other.
@@ -55,7 +57,7 @@ pub enum Fault {
 }
 
 /// All faults, in the order of their documentation.
-pub const FAULTS: [Fault; 10] = [
+pub const FAULTS: [Fault; 11] = [
     Fault::Kill,
     Fault::PowerLoss,
     Fault::Pause,
@@ -64,6 +66,7 @@ pub const FAULTS: [Fault; 10] = [
     Fault::SlowDisk,
     Fault::FullDisk,
     Fault::Corrupt,
+    Fault::Rot,
     Fault::Clock,
     Fault::RollingRestart,
 ];
@@ -80,6 +83,7 @@ impl Fault {
             Fault::SlowDisk => "slow-disk",
             Fault::FullDisk => "full-disk",
             Fault::Corrupt => "corrupt",
+            Fault::Rot => "rot",
             Fault::Clock => "clock",
             Fault::RollingRestart => "rolling-restart",
         }
@@ -99,6 +103,10 @@ impl Fault {
             Fault::SlowDisk => "every synced write of one node's log takes long",
             Fault::FullDisk => "one node has no disk space left: writes are refused meanwhile",
             Fault::Corrupt => "bits flip in a node's log while it is down; it must say so",
+            Fault::Rot => {
+                "bits flip in a node's log, journal, values and tables; it must name each file and \
+                 repair itself"
+            }
             Fault::Clock => {
                 "wall clocks step by hours; monotonic clocks run apart within the stated bound"
             }
@@ -114,7 +122,7 @@ impl Fault {
     /// Fewest nodes with which the others can continue, or can repair the damage.
     fn nodes_min(self) -> usize {
         match self {
-            Fault::Corrupt => 3,
+            Fault::Corrupt | Fault::Rot => 3,
             Fault::Partition | Fault::SlowNet => 2,
             _ => 1,
         }
@@ -383,7 +391,7 @@ impl ChaosPlan {
 
     /// The order of the faults. Each one is repeated as often as there is time.
     pub(crate) fn schedule(&self) -> Vec<Slot> {
-        let count = u32::try_from(self.faults.len()).expect("there are ten faults");
+        let count = u32::try_from(self.faults.len()).expect("there are few faults");
         if count == 0 {
             return Vec::new();
         }
@@ -456,7 +464,7 @@ mod tests {
     #[test]
     fn every_fault_fits_a_cluster_of_our_own() {
         assert_eq!(plan(ours(3), &FAULTS, 60).validate(), Ok(()));
-        assert!(refusal(&plan(ours(3), &FAULTS, 59)).contains("--for 60s at least"));
+        assert!(refusal(&plan(ours(3), &FAULTS, 54)).contains("--for 55s at least"));
         assert!(refusal(&plan(ours(6), &[], 60)).contains("1 to 5 nodes"));
         assert!(refusal(&plan(ours(2), &[Fault::Corrupt], 60)).contains("at least 3 nodes"));
         assert!(refusal(&plan(ours(1), &[Fault::Partition], 60)).contains("at least 2 nodes"));
@@ -513,7 +521,7 @@ mod tests {
 
     #[test]
     fn a_schedule_has_every_fault_and_follows_from_its_seed() {
-        let plan_of = |seed| ChaosPlan { seed, ..plan(ours(3), &FAULTS, 60) };
+        let plan_of = |seed| ChaosPlan { seed, ..plan(ours(3), &FAULTS, 66) };
         let schedule = plan_of(1).schedule();
         let mut faults: Vec<Fault> = schedule.iter().map(|slot| slot.fault).collect();
         assert_eq!(schedule, plan_of(1).schedule());
@@ -522,7 +530,7 @@ mod tests {
         assert_eq!(faults, FAULTS);
         let whole: Duration =
             schedule.iter().map(|slot| slot.before + slot.during + slot.after).sum();
-        assert_eq!(whole, Duration::from_secs(60));
+        assert_eq!(whole, Duration::from_secs(66));
     }
 
     #[test]

@@ -256,7 +256,7 @@ fn own_cluster(plan: &ChaosPlan) -> Result<(LocalCluster, LinkProxies), String> 
     let directory = std::path::absolute(plan.directory.join("members"));
     let directory = directory.map_err(|error| error.to_string())?;
     let mut cluster = LocalCluster::new(server, addresses.clone(), &directory, Output::LogFile);
-    if plan.workload.has_other_clients() {
+    if plan.workload.has_other_clients() || plan.faults.contains(&Fault::Rot) {
         for (member, addresses) in addresses.into_iter().enumerate() {
             cluster.spec_mut(member).addresses = addresses;
         }
@@ -448,7 +448,7 @@ impl ChaosRun<'_> {
         ));
         verdicts.push(Verdict::new(
             "recovery",
-            "no member ended by itself, and all served again after every fault",
+            "no member ended by itself, all served again after every fault, and damage was named",
             self.stage.names.len(),
             std::mem::take(&mut self.complaints),
         ));

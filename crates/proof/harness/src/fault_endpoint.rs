@@ -69,6 +69,14 @@ pub(crate) async fn look(address: &str) -> Result<(), String> {
     exchange(address, &format!("GET /faults HTTP/1.0\r\nHost: {address}\r\n\r\n")).await
 }
 
+/// Has the node at `address` read all its files now.
+///
+/// # Errors
+/// One sentence.
+pub(crate) async fn scrub(address: &str) -> Result<(), String> {
+    exchange(address, &format!("POST /scrub HTTP/1.0\r\nHost: {address}\r\n\r\n")).await
+}
+
 async fn exchange(address: &str, request: &str) -> Result<(), String> {
     let talking = async {
         let mut stream = ClientAccess::default().stream(address).await?;
@@ -86,7 +94,7 @@ async fn exchange(address: &str, request: &str) -> Result<(), String> {
 fn judge(address: &str, reply: &str) -> Result<(), String> {
     let (head, body) = reply.split_once("\r\n\r\n").unwrap_or((reply, ""));
     match head.split(' ').nth(1) {
-        Some("200") => Ok(()),
+        Some("200" | "202") => Ok(()),
         Some("404") => Err(format!(
             "{address} has no fault endpoint: its node was started without --enable-faults"
         )),

@@ -17,6 +17,7 @@ use crate::fault_endpoint::{self, PretendedFaults};
 use crate::link_proxy::{LinkProxies, LinkRule};
 use crate::local_cluster::LocalCluster;
 use crate::log_corruption;
+use crate::rot::Rot;
 use crate::seeded_choice::SeededChoice;
 
 /// Duration of a power loss.
@@ -49,6 +50,8 @@ pub(crate) struct Injection {
     pub(crate) description: String,
     /// Its duration; `None`: as planned.
     pub(crate) lasts: Option<Duration>,
+    /// Unexpected behaviour while it began.
+    complaints: Vec<String>,
 }
 
 /// Injects faults that are derived from a seed.
@@ -79,6 +82,7 @@ impl FaultInjector {
             hit: vec![victim],
             description: String::new(),
             lasts: None,
+            complaints: Vec::new(),
         };
         let name = self.name(victim, leader);
         injection.description = match slot.fault {
@@ -116,15 +120,8 @@ impl FaultInjector {
                 self.pretend(victim, &faults).await?;
                 format!("{name} had no disk space left")
             }
-            Fault::Corrupt => {
-                self.cluster()?.kill(&[victim]).await?;
-                let log = self.cluster()?.spec(victim).data_dir.join("log");
-                // On another thread, because the load runs on this one.
-                let flipped = tokio::task::spawn_blocking(move || log_corruption::flip(&log)).await;
-                let rot = flipped.map_err(|error| error.to_string())??;
-                let file = rot.file.file_name().unwrap_or_default().display().to_string();
-                format!("{name} was down while a bit of {file} flipped at offset {}", rot.offset)
-            }
+            Fault::Corrupt => self.corrupt_log(victim, &name).await?,
+            Fault::Rot => self.rot(slot, &name, &mut injection).await?,
             Fault::Clock => {
                 injection.hit = Vec::new();
                 self.skew_clocks().await?
@@ -168,6 +165,7 @@ impl FaultInjector {
             },
             Fault::SlowNet => self.links()?.heal(),
             Fault::SlowDisk | Fault::FullDisk | Fault::Clock => self.pretend_nothing().await?,
+            Fault::Rot => return Ok(injection.complaints.clone()),
             Fault::RollingRestart => {}
         }
         Ok(Vec::new())
@@ -213,6 +211,32 @@ impl FaultInjector {
         let processes = self.cluster()?.process_ids();
         self.links()?.set_processes(processes);
         Ok(())
+    }
+
+    async fn corrupt_log(&mut self, victim: usize, name: &str) -> Result<String, String> {
+        self.cluster()?.kill(&[victim]).await?;
+        let log = self.cluster()?.spec(victim).data_dir.join("log");
+        // On another thread, because the load runs on this one.
+        let flipped = tokio::task::spawn_blocking(move || log_corruption::flip(&log)).await;
+        let rot = flipped.map_err(|error| error.to_string())??;
+        let file = rot.file.file_name().unwrap_or_default().display().to_string();
+        Ok(format!("{name} was down while a bit of {file} flipped at offset {}", rot.offset))
+    }
+
+    /// It lasts until the member has repaired itself.
+    async fn rot(
+        &mut self,
+        slot: &Slot,
+        name: &str,
+        injection: &mut Injection,
+    ) -> Result<String, String> {
+        let Subject::Own { cluster, links } = &mut self.subject else {
+            return Err("these files are not ours".to_owned());
+        };
+        let rot = Rot { cluster, links, victim: injection.hit[0], round: slot.repetition };
+        let rotted = rot.strike().await?;
+        (injection.lasts, injection.complaints) = (Some(Duration::ZERO), rotted.complaints);
+        Ok(format!("bits flipped at {name}, in {}", rotted.files.join(", ")))
     }
 
     async fn restart_all(&mut self) -> Result<String, String> {

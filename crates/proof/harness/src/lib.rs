@@ -58,6 +58,8 @@ mod partition_reader;
 mod record_producer;
 mod redis_connection;
 mod rolling_upgrade;
+mod rot;
+mod rot_ballast;
 mod running_process;
 mod seeded_choice;
 mod socket_owner;

@@ -18,8 +18,8 @@ pub(crate) struct ChaosOptions {
     #[arg(long = "for", default_value = "60s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Faults to inject, separated by commas: kill, power-loss, pause, partition, slow-net,
-    /// slow-disk, full-disk, corrupt, clock, rolling-restart [default: all that are possible; none
-    /// with --endpoints].
+    /// slow-disk, full-disk, corrupt, rot, clock, rolling-restart [default: all that are possible;
+    /// none with --endpoints].
     #[arg(long, value_delimiter = ',')]
     pub(crate) faults: Option<Vec<Fault>>,
     /// Requests of the clients: mixed, reads, writes, transactions; topics, structures or

@@ -51,6 +51,18 @@ fn cut_links_and_rot_break_no_promise() {
 }
 
 #[test]
+fn a_member_names_and_repairs_rot_in_every_kind_of_file() {
+    let scratch = Scratch::new("chaos-rot");
+    let arguments = ["--for", "5s", "--faults", "rot", "--offset", "3750"];
+    let output = chaos(&scratch, &arguments).output().expect("the binary runs");
+    let said = said(&output);
+    assert_eq!(output.status.code(), Some(0), "{said}");
+    for file in ["log/", ".journal", "state/long-values/", "state/tables/"] {
+        assert!(said.contains(file), "{file} did not rot: {said}");
+    }
+}
+
+#[test]
 fn topics_keep_their_records_while_a_node_is_killed() {
     let scratch = Scratch::new("chaos-topics");
     let arguments = ["--for", "6s", "--faults", "kill", "--workload", "topics", "--offset", "3550"];

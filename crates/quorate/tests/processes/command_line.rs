@@ -47,7 +47,7 @@ fn what_contradicts_itself_is_named() {
 fn chaos_that_cannot_be_is_named() {
     refused(&["chaos", "--faults", "kill,meteor"], &[], &["meteor", "rolling-restart"]);
     refused(&["chaos", "--for", "10"], &[], &["90s"]);
-    refused(&["chaos", "--for", "10s", "--faults", "kill,pause"], &[], &["2 faults", "12s"]);
+    refused(&["chaos", "--for", "9s", "--faults", "kill,pause"], &[], &["2 faults", "10s"]);
     refused(&["chaos", "--nodes", "2", "--faults", "corrupt"], &[], &["corrupt", "3 nodes"]);
     refused(&["chaos", "--nodes", "6"], &[], &["1 to 5"]);
     refused(&["chaos", "--workload", "x"], &[], &["mixed"]);
