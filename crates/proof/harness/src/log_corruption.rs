@@ -50,7 +50,7 @@ pub(crate) fn flip(directory: &Path) -> Result<FlippedBit, String> {
     Ok(FlippedBit { file, offset })
 }
 
-/// The newest segment with content, and its batches. Prepared files with higher numbers are empty.
+/// The newest segment with content, and its batches. Files with higher numbers are only prepared.
 fn newest_segment(directory: &Path) -> Result<(PathBuf, Vec<u8>, Vec<Batch>), String> {
     let failed = |error: std::io::Error| format!("cannot read {}: {error}", directory.display());
     let files = std::fs::read_dir(directory).map_err(failed)?.flatten().map(|file| file.path());
@@ -59,8 +59,10 @@ fn newest_segment(directory: &Path) -> Result<(PathBuf, Vec<u8>, Vec<Batch>), St
     segments.sort();
     let read = |path: PathBuf| {
         let bytes = std::fs::read(&path).ok().filter(|bytes| bytes.starts_with(b"QUOR-WAL"))?;
+        // A recycled file keeps its old content until it is used.
+        let is_used = path.ends_with(format!("{:016x}.log", number(&bytes, 16)?));
         let batches = batches(&bytes);
-        (!batches.is_empty()).then_some((path, bytes, batches))
+        (is_used && !batches.is_empty()).then_some((path, bytes, batches))
     };
     let newest = segments.into_iter().rev().find_map(read);
     newest.ok_or_else(|| format!("{} holds no log segment", directory.display()))
@@ -148,6 +150,7 @@ mod tests {
         std::fs::write(path(6), &good).expect("write");
         std::fs::write(path(7), &good).expect("write");
         std::fs::write(path(8), vec![0; good.len()]).expect("a file that was only prepared");
+        std::fs::write(path(9), &good).expect("a file that was only recycled");
         let rot = flip(&directory).expect("there is enough to damage");
         assert_eq!((&rot.file, rot.offset), (&path(7), 7 * BLOCK + 72 + 50));
         let bad = std::fs::read(path(7)).expect("read");

@@ -19,6 +19,9 @@ use crate::rot_ballast::{self, MARK, insist};
 /// How long a member may take to serve again.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// After so long under load, a new file of the log has enough batches.
+const LOG_GROWN: Duration = Duration::from_secs(1);
+
 /// Part of the line that a member logs once it has replaced its state.
 const SAID_OF_RENEWAL: &str = "has all its copies again";
 
@@ -51,11 +54,16 @@ impl Rot<'_> {
         let kafka: Vec<String> = kafka.map(str::to_owned).collect();
         let (mut rotted, directory) = (Rotted::default(), &spec.data_dir);
 
-        rot_ballast::write_keys(redis, self.round).await?;
-        self.cluster.kill(&[self.victim]).await?;
-        let log = directory.join("log");
-        let flipped = tokio::task::spawn_blocking(move || log_corruption::flip(&log)).await;
-        let log = flipped.map_err(|error| error.to_string())??;
+        let log = match self.kill_and_flip_log(redis, directory).await? {
+            Ok(flipped) => flipped,
+            // The log had just begun a new file. The next start begins another one, in time.
+            Err(_) => {
+                self.start()?;
+                self.cluster.await_ready(self.victim, READY_TIMEOUT).await?;
+                tokio::time::sleep(LOG_GROWN).await;
+                self.kill_and_flip_log(redis, directory).await??
+            }
+        };
         let journal = flip_mark(&directory.join("available")).ok_or("no journal has the keys")?;
         let since = self.said().len();
         self.start()?;
@@ -69,6 +77,19 @@ impl Rot<'_> {
         let answers = rot_ballast::check_keys(redis, self.round).await;
         self.expect(answers, "after rot in a table", &mut rotted);
         Ok(rotted)
+    }
+
+    /// Writes the keys of this round first. The inner error says that the log is too short.
+    async fn kill_and_flip_log(
+        &mut self,
+        redis: &str,
+        directory: &Path,
+    ) -> Result<Result<FlippedBit, String>, String> {
+        rot_ballast::write_keys(redis, self.round).await?;
+        self.cluster.kill(&[self.victim]).await?;
+        let log = directory.join("log");
+        let flipped = tokio::task::spawn_blocking(move || log_corruption::flip(&log)).await;
+        flipped.map_err(|error| error.to_string())
     }
 
     async fn rot_state(
