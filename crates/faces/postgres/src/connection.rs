@@ -4,6 +4,7 @@
 //! Answers reach the client when it waits for them: after a query, Sync, Flush or an error.
 
 mod answer;
+mod commits;
 mod login;
 mod patience;
 mod statements;
@@ -24,6 +25,7 @@ use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
 use answer::Answer;
 use bytes::BytesMut;
+use commits::Commits;
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle, SecureStream};
 use patience::Patience;
@@ -35,7 +37,7 @@ use std::sync::Arc;
 use store::Caller;
 use tasks::SharedHost;
 use tasks::limits::SNAPSHOT_LIFE;
-use tasks::tables::{Attempts, MetObstacle, SnapshotView};
+use tasks::tables::{MetObstacle, SnapshotView};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep, timeout};
 pub(crate) use turns::now_micros;
@@ -70,8 +72,7 @@ pub(crate) struct Connection {
     notified: Option<Timestamp>,
     answer: Answer,
     obstacle: MetObstacle,
-    /// Of the request that is being answered.
-    attempts: Attempts,
+    commits: Commits,
     /// The rows that the open transaction reads.
     view: Option<Arc<SnapshotView>>,
     /// The request that is being answered takes long, and works on a thread of its own.
@@ -94,7 +95,7 @@ impl Connection {
         let reader = MessageReader::new(Arc::clone(&shared.budget));
         let host: SharedHost = Arc::new(node.clone());
         Ok(Connection {
-            attempts: Attempts::new(host.random()),
+            commits: Commits::new(&host),
             node,
             host,
             shared,

@@ -39,6 +39,9 @@ pub(crate) const HISTORY_REQUESTS_MAX: usize = 1_000;
 /// How often it is repeated.
 pub(crate) const REPETITIONS_MAX: usize = 100;
 
+/// After so many refusals a request keeps table locks away, in case these are the reason.
+pub(crate) const REFUSALS_UNSHARED: u32 = 4;
+
 /// How long a client may take to log in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the client may take for each part of an answer, and for a message once it has begun …

@@ -5,7 +5,7 @@
 use crate::limits::OUTPUT_BYTES;
 use crate::wire::backend::{self, Plain};
 use bytes::{Bytes, BytesMut};
-use rows::Commit;
+use rows::{Commit, Span};
 use sql::{Error, LockRequest, Session, ShardMove, Step};
 
 /// What the session needs next.
@@ -25,6 +25,7 @@ pub(crate) enum Turn {
         at_most_millis: u64,
     },
     Lock(LockRequest),
+    Reserve(Vec<Span>),
     /// The client's data for COPY.
     CopyMore,
     /// The client has to take what there is.
@@ -46,6 +47,7 @@ pub(crate) fn take(session: &mut Session, out: &mut BytesMut, now: i64) -> Turn 
             Step::Move(rows) => return Turn::Move(rows),
             Step::Wait { lock, at_most_millis } => return Turn::Wait { lock, at_most_millis },
             Step::Lock(request) => return Turn::Lock(request),
+            Step::Reserve(rows) => return Turn::Reserve(rows),
             Step::CopyMore => return Turn::CopyMore,
             Step::Done => return Turn::Done,
             Step::Failed(error) => return Turn::Failed(error),

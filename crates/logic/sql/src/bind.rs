@@ -39,7 +39,7 @@ pub(crate) use self::open_types::is_open;
 pub(crate) use self::partitioned::partition_rows;
 use self::place::Place;
 use self::scope::{CommonTableName, Scope};
-pub(crate) use self::target::refuse_wrong_check;
+pub(crate) use self::target::{is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 use self::view_names::ViewNames;
 pub(crate) use self::view_names::{
@@ -136,7 +136,10 @@ pub(crate) fn plan(context: &mut Context, statement: &Prepared) -> Result<Plan> 
     let Command::Statement(ast) = &statement.command else {
         return refuse(state::SYNTAX_ERROR, "this statement has no plan");
     };
-    plan_by(Binder::new(context, statement.parameter_types().to_vec()), ast)
+    let parameters = statement.parameter_types().to_vec();
+    let (plan, resolved) =
+        context.resolving(|context| plan_by(Binder::new(context, parameters), ast));
+    Ok(Plan { resolved, ..plan? })
 }
 
 /// Plans a statement of a program.
@@ -145,7 +148,9 @@ pub(crate) fn plan_with(
     statement: &Statement,
     variables: Arc<Variables>,
 ) -> Result<Plan> {
-    plan_by(Binder::of_program(context, variables), statement)
+    let bind = |context: &mut Context| plan_by(Binder::of_program(context, variables), statement);
+    let (plan, resolved) = context.resolving(bind);
+    Ok(Plan { resolved, ..plan? })
 }
 
 fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
@@ -165,7 +170,8 @@ fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
         });
     }
     let (uses_catalog, calls_programs) = (binder.uses_catalog, binder.calls_programs);
-    Ok(Plan { parameters: binder.parameters, columns, uses_catalog, calls_programs, kind })
+    let (parameters, resolved) = (binder.parameters, Arc::default());
+    Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind })
 }
 
 /// Binds an expression of a program that needs no query.
@@ -295,7 +301,10 @@ impl<'a> Binder<'a> {
         let parts: Vec<&str> = schema.as_deref().into_iter().chain([table.as_str()]).collect();
         let found = catalog.find_relation(&parts, &self.context.settings.search_path);
         match found.and_then(|oid| catalog.relation(oid)) {
-            Some(relation) => Ok(relation.clone()),
+            Some(relation) => {
+                self.context.note_resolved(relation.oid);
+                Ok(relation.clone())
+            }
             None => Err(missing_relation(&parts).spotted(self.location(name.span())).into()),
         }
     }

@@ -1,9 +1,13 @@
 //! Context: what a running statement works with. Its transaction, catalog, settings and clock.
 
+mod key_locks;
+mod numbers;
+mod reliance;
 mod savepoint;
 mod session_locks;
 mod shared_locks;
 mod sleep;
+mod table_locks;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,14 +18,19 @@ use rows::limits::LEVEL_4_STORAGE;
 use rows::{Span, Timestamp};
 use transactions::{Check, Direction, RowView, Transaction};
 
+pub(crate) use self::key_locks::second_lock;
+use self::numbers::Numbers;
+use self::reliance::Reliance;
 pub(crate) use self::savepoint::Savepoint;
 use self::session_locks::SessionLocks;
 pub(crate) use self::shared_locks::Claim;
-use self::shared_locks::SharedLocks;
+use self::shared_locks::{Held, SharedLocks};
 use self::sleep::Sleep;
+use self::table_locks::TableLocks;
+pub(crate) use self::table_locks::{TableLock, TableMode, TableUse, not_available};
 use self::waiting::Waiting;
-use crate::catalog::databases::{self, DEFAULT_DATABASE, Databases};
-use crate::catalog::{self, Catalog, Relation, Routine, TEMPORARY_SCHEMA};
+use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
+use crate::catalog::{self, Catalog, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
 use crate::error::{Error, state};
 use crate::limits;
@@ -79,6 +88,8 @@ pub(crate) struct Run {
     pub(crate) collects_first: bool,
     /// The statement can come to a row a second time, so it remembers those that it writes.
     pub(crate) notes_written: bool,
+    /// Descriptors that the plan was made from, until the statement relies on them.
+    pub(crate) resolved: Option<Arc<[u32]>>,
 }
 
 pub(crate) struct Context {
@@ -130,12 +141,13 @@ pub(crate) struct Context {
     waiting: Waiting,
     locks: Arc<dyn Locks>,
     owner: Owner,
-    /// Locks that end with the transaction, and how many savepoints there were when it took them.
-    held: BTreeMap<Bytes, usize>,
+    /// Locks that end with the transaction.
+    held: BTreeMap<Bytes, Held>,
     lock_depth: usize,
     shared_locks: SharedLocks,
-    /// Tables that LOCK TABLE has locked.
-    locked_tables: BTreeSet<u32>,
+    table_locks: TableLocks,
+    reliance: Reliance,
+    numbers: Numbers,
     /// Rows that a statement was about to write when others changed one of them.
     overtaken: Vec<Bytes>,
     session_locks: SessionLocks,
@@ -196,7 +208,9 @@ impl Context {
             held: BTreeMap::new(),
             lock_depth: 0,
             shared_locks: SharedLocks::default(),
-            locked_tables: BTreeSet::new(),
+            table_locks: TableLocks::default(),
+            reliance: Reliance::default(),
+            numbers: Numbers::default(),
             overtaken: Vec::new(),
             session_locks: SessionLocks::default(),
             work: Work::default(),
@@ -217,12 +231,21 @@ impl Context {
         self.sleep = Sleep::default();
         self.shared_locks.begin_statement();
         self.session_locks.begin_statement();
+        self.table_locks.begin_statement();
         self.cursors_before = self.cursors.clone();
         self.run = Run::default();
-        if self.isolation == Isolation::ReadCommitted || self.transaction.is_none() {
+        // A transaction that begins with locks takes its view afterwards.
+        let has_only_locked = self.holds_tables() && self.may_renew_view();
+        if self.isolation == Isolation::ReadCommitted || !self.has_view() || has_only_locked {
             self.view_is_current = false;
             self.catalog_is_current = false;
         }
+    }
+
+    /// The statement has its effects, and does not begin anew any more.
+    pub(crate) fn end_attempts(&mut self, uses_view: bool) {
+        self.table_locks.is_view_used |= uses_view && self.has_view();
+        self.free_unused_claims();
     }
 
     /// Begins to run a statement, for the first time or again after a wait.
@@ -346,7 +369,7 @@ impl Context {
         Ok(())
     }
 
-    /// Changes descriptors.
+    /// Changes descriptors, and locks the tables that this concerns.
     pub(crate) fn change_catalog<T>(
         &mut self,
         change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
@@ -354,8 +377,10 @@ impl Context {
         self.refuse_if_read_only("DDL")?;
         let before = self.catalog()?;
         let mut after = (*before).clone();
-        after.next_oid = after.next_oid.max(databases::next_oid(self.transaction()?)?);
-        let result = change(self, &mut after)?;
+        let result = self.with_numbers(&mut after, change)?;
+        crate::ddl::lock_changed(self, &before, &after)?;
+        let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));
+        self.table_locks.created.extend(created);
         self.catalog_is_changed = true;
         catalog::save(self.transaction()?, &before, &mut after)?;
         self.known_catalog = Arc::new(after);
@@ -403,11 +428,6 @@ impl Context {
         let result = inside(self);
         self.isolation = isolation;
         result
-    }
-
-    /// As [`Self::look`], for the rows of a table.
-    pub(crate) fn look_at(&self, table: u32) -> Check {
-        if self.locked_tables.contains(&table) { Check::AtCommit } else { self.look() }
     }
 
     /// How reads are checked whose result only the client sees.
@@ -469,14 +489,6 @@ impl Context {
         Ok(rows)
     }
 
-    /// Has the commit refused if the table's definition has changed by then. Transactions that
-    /// write to a table, or whose reads are checked, depend on it.
-    pub(crate) fn rely_on(&mut self, table: &Relation) -> Result<()> {
-        let key = catalog::descriptor_key(self.known_catalog.database, table.oid);
-        self.get(&key, Check::AtCommit)?;
-        Ok(())
-    }
-
     /// Whether the transaction has its first view already.
     pub(crate) fn has_view(&self) -> bool {
         self.transaction.is_some()
@@ -500,7 +512,9 @@ impl Context {
         let _ = self.work.hold_written(0);
         self.free_locks_from(0);
         self.lock_depth = 0;
-        self.locked_tables.clear();
+        self.table_locks = TableLocks::default();
+        self.reliance = Reliance::default();
+        self.numbers.asked = 0;
         self.pending.clear();
         self.after.clear();
         self.deferred = Deferred::default();
@@ -518,14 +532,26 @@ impl Context {
         if let Some(refusal) = &self.write_refusal {
             return Err(refusal.clone().into());
         }
+        let Some(written) = self.lock_here(key, strength, waits)? else { return Ok(false) };
+        self.check_seen(key, written)?;
+        Ok(true)
+    }
+
+    /// Takes a lock of this node. Returns when the row with its name was written last, or `None` if
+    /// `waits` is false and others hold it.
+    fn lock_here(
+        &mut self,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Result<Option<Timestamp>> {
         match self.locks.lock(self.owner, key, strength, waits) {
             Attempt::Taken { written } => {
                 self.hold(key);
-                self.check_seen(key, written)?;
-                Ok(true)
+                Ok(Some(written))
             }
             Attempt::Held if waits => Err(self.wait_for(key)),
-            Attempt::Held => Ok(false),
+            Attempt::Held => Ok(None),
             Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
         }
     }
@@ -542,32 +568,6 @@ impl Context {
         }
         let message = "could not serialize access due to concurrent update";
         refuse(state::SERIALIZATION_FAILURE, message)
-    }
-
-    /// Keeps LOCK TABLE away until the transaction ends, or waits for one that came before.
-    pub(crate) fn share_table(&mut self, table: u32) -> Result<()> {
-        let key = table_lock(table);
-        if self.held.contains_key(&key) {
-            return Ok(());
-        }
-        self.lock_advisory(&key, Strength::Shared, true, false).map(drop)
-    }
-
-    /// Has others that lock the table wait until the transaction ends, and so its writers at this
-    /// node. If those of other nodes change what the transaction reads there, it cannot commit.
-    pub(crate) fn lock_table(&mut self, table: u32, waits: bool) -> Result<bool> {
-        let key = table_lock(table);
-        if !self.claim(&key, Strength::Exclusive, waits)?
-            || !self.lock(&key, Strength::Exclusive, waits)?
-        {
-            return Ok(false);
-        }
-        self.locked_tables.insert(table);
-        self.get(&key, Check::AtCommit)?;
-        if !self.read_only {
-            self.transaction()?.delete(key);
-        }
-        Ok(true)
     }
 
     /// Locks all rows that a statement writes, unless there are very many.
@@ -679,9 +679,4 @@ impl Context {
     pub(crate) fn is_blocked(&self, process_id: i64) -> bool {
         self.locks.is_waiting(process_id)
     }
-}
-
-/// Where a sequence with the table's number would be.
-fn table_lock(table: u32) -> Bytes {
-    crate::sequences::sequence_key(table)
 }

@@ -170,8 +170,14 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     let columns = chosen(&table, columns)?;
     let defaults = binder.defaults(&table)?;
     let writer = TableWriter::new(context, &table)?;
-    context.rely_on(&table)?;
-    context.share_table(table.oid)?;
+    context.use_table(table.oid, crate::context::TableUse::Write)?;
+    // Later rows may come with a newer view than that which the writer knows the partitions from.
+    for leaf in crate::partitions::leaves(&*context.catalog()?, &table) {
+        for table in crate::partitions::ancestors(&*context.catalog()?, &leaf) {
+            context.rely_on(&table)?;
+        }
+        context.rely_on(&leaf)?;
+    }
     writer.fire_for_statement(TriggerEvent::Insert, true, &[], context)?;
     let name = |&column: &usize| table.columns[column].name.clone();
     let names: Vec<String> = columns.iter().map(name).collect();

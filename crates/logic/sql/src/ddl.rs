@@ -1,7 +1,7 @@
 //! DDL: statements that change descriptors, and the rows that have to follow.
 //!
 //! A change is part of the client's transaction: ROLLBACK takes it back, and a concurrent one that
-//! commits first makes this one fail.
+//! commits first makes this one fail. It keeps writers away from the tables that it changes.
 
 mod alter_table;
 mod constraints;
@@ -16,6 +16,7 @@ mod identity;
 mod immutable;
 mod inheritance;
 mod inverted;
+mod locked_tables;
 mod materialized;
 mod objects;
 mod partitions;
@@ -30,10 +31,11 @@ mod triggers;
 
 use std::sync::Arc;
 
-use sqlparser::ast::{self, Lock, LockTableMode, ObjectName, ObjectType, Statement};
+use sqlparser::ast::{self, ObjectName, ObjectType, Statement};
 
 pub(crate) use databases::change_databases;
 pub(crate) use drops::drop_temporary;
+pub(crate) use locked_tables::{lock_changed, lock_referring};
 pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
 
@@ -223,7 +225,9 @@ fn run_program(context: &mut Context, program: &Program) -> Result<&'static str>
                     routines::comment(context, *kind, signature, comment.clone())?;
                 }
                 Commented::Trigger { name, table } => {
-                    triggers::comment(context, name, table, comment.clone())?;
+                    let comment = comment.clone();
+                    context
+                        .without_table_locks(|it| triggers::comment(it, name, table, comment))?;
                 }
             }
             "COMMENT"
@@ -237,6 +241,13 @@ fn run_program(context: &mut Context, program: &Program) -> Result<&'static str>
 
 /// Runs the statement, and returns its command tag.
 pub(crate) fn run(context: &mut Context, statement: &Statement) -> Result<String> {
+    match locked_tables::lets_writers_pass(statement) {
+        true => context.without_table_locks(|context| run_statement(context, statement)),
+        false => run_statement(context, statement),
+    }
+}
+
+fn run_statement(context: &mut Context, statement: &Statement) -> Result<String> {
     if !matches!(statement, Statement::Lock(_)) {
         context.refuse_if_read_only(&first_words(statement))?;
     }
@@ -290,7 +301,7 @@ pub(crate) fn run(context: &mut Context, statement: &Statement) -> Result<String
         Statement::Grant(_) => "GRANT",
         Statement::Revoke(_) => revoke(context),
         Statement::Lock(lock) => {
-            lock_tables(context, lock)?;
+            locked_tables::run(context, lock)?;
             "LOCK TABLE"
         }
         other => run_more(context, other)?,
@@ -319,22 +330,6 @@ fn run_more(context: &mut Context, statement: &Statement) -> Result<&'static str
         }
         other => return Err(Error::unsupported(first_words(other)).into()),
     })
-}
-
-fn lock_tables(context: &mut Context, lock: &Lock) -> Result<()> {
-    // The others keep away changes of the table only, which the check at commit does.
-    let excludes_writers = !matches!(
-        lock.lock_mode,
-        Some(LockTableMode::AccessShare | LockTableMode::RowShare | LockTableMode::RowExclusive)
-    );
-    for target in &lock.tables {
-        let table = find_table(context, &target.name)?;
-        if excludes_writers && !context.lock_table(table.oid, !lock.nowait)? {
-            let message = format!("could not obtain lock on relation \"{}\"", table.name);
-            return refuse(state::LOCK_NOT_AVAILABLE, message);
-        }
-    }
-    Ok(())
 }
 
 /// Changes nothing, and says so.

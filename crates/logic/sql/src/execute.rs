@@ -7,6 +7,7 @@ pub(crate) mod evaluate;
 mod function_scan;
 mod join;
 mod lock;
+mod locked_rows;
 mod merge;
 mod recursion;
 mod restart;
@@ -70,6 +71,8 @@ pub(crate) fn may_run_when_failed(statement: &Statement) -> bool {
 /// Begins a plan. What it writes is written when this returns.
 pub(crate) fn start(plan: &Plan, context: &mut Context) -> Result<Running> {
     let columns = plan.columns.clone();
+    crate::ddl::lock_referring(context, &plan.resolved)?;
+    context.run.resolved = Some(plan.resolved.clone());
     context.run.collects_first = plan.calls_programs;
     match &plan.kind {
         PlanKind::Query { root, has_effects } => {

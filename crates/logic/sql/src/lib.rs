@@ -15,6 +15,7 @@
 //!             Step::Commit(commit) => session.provide_outcome(tables.commit(commit).await),
 //!             Step::Wait { lock, at_most_millis } => locks.freed(lock, at_most_millis).await,
 //!             Step::Lock(request) => session.provide_locks(leader.lock(request).await),
+//!             Step::Reserve(rows) => tables.reserve(rows).await,
 //!             Step::CopyMore => match client.read_copy().await? {
 //!                 Copy::Data(data) => session.copy_data(data),
 //!                 Copy::Done => session.copy_done(),

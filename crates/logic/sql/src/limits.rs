@@ -91,6 +91,9 @@ pub const PROGRAM_DEPTH: usize = 100;
 /// Rows that a transaction locks one by one. The check at commit covers all others.
 pub const LOCKED_ROWS: usize = 10_000;
 
+/// How often a statement begins anew for a table lock. It takes further ones all at once.
+pub const TABLE_LOCK_RESTARTS: u32 = 8;
+
 /// Rounds in which foreign keys may change further rows.
 pub const CASCADES: usize = 1000;
 

@@ -32,6 +32,10 @@ pub(crate) enum Pause {
     Lock(Bytes),
     /// All nodes are to know of these locks.
     Locks(Box<crate::locks::LockRequest>),
+    /// The transaction has locked the tables that have these rows.
+    Reserve(Vec<rows::Span>),
+    /// A schema change needs so many numbers, none of them below `least`.
+    Numbers { least: u32, count: u32 },
     /// A sequence's numbers are used up. How many more are wanted.
     Sequence { oid: u32, count: i64 },
     /// `setval`, which no rollback takes back.

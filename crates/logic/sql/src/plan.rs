@@ -14,8 +14,8 @@ pub(crate) use expression::{
 };
 pub(crate) use node::{
     Access, AggregateCall, CommonTable, CommonTablePlan, Exclusion, Frame, FrameBound, FrameLimits,
-    FrameUnits, Guard, Join, JoinKind, Node, Scan, SetOperation, SortKey, Waiting, WindowCall,
-    WindowFunction,
+    FrameUnits, Guard, Join, JoinKind, Node, RowLock, Scan, SetOperation, SortKey, Waiting,
+    WindowCall, WindowFunction,
 };
 
 use crate::catalog::Relation;
@@ -47,6 +47,8 @@ pub(crate) struct Plan {
     pub(crate) columns: Option<Arc<[OutputColumn]>>,
     /// Whether a change of the catalog makes the plan wrong.
     pub(crate) uses_catalog: bool,
+    /// The relations and domains that it names, also through views.
+    pub(crate) resolved: Arc<[u32]>,
     /// Functions of users write, perhaps to tables that are being read.
     pub(crate) calls_programs: bool,
     pub(crate) kind: PlanKind,

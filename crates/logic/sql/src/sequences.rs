@@ -2,16 +2,23 @@
 //!
 //! A sequence is a row that transactions of its own change, so that a rollback takes no number
 //! back and no one waits for another's commit.
+//!
+//! A transaction that is repeated gets the same numbers again, unless the sequence was set back
+//! meanwhile and will give them to others. So the row has an *epoch*, which changes then.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use transactions::Transaction;
 
 use crate::catalog::{SEQUENCE_STORAGE, Sequence, storage_prefix};
 use crate::error::{Error, state};
 use crate::temporary;
 use crate::value::datum::Datum;
 use crate::value::row_encoding::{decode_row, encode_row};
+
+/// The feature level from which the row of a sequence has an epoch.
+const EPOCH_LEVEL: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sequences {
@@ -21,6 +28,8 @@ pub(crate) struct Sequences {
     again: BTreeMap<u32, VecDeque<i64>>,
     /// Numbers of a transaction that runs again.
     repeated: BTreeMap<u32, VecDeque<i64>>,
+    /// In which epoch of each sequence the session took its last numbers.
+    epochs: BTreeMap<u32, i64>,
     /// How many rows the running statement inserts, if it is known.
     rows: usize,
     /// Numbers used by a statement that has not ended yet.
@@ -58,13 +67,39 @@ pub(crate) fn sequence_key(oid: u32) -> Bytes {
     key.into()
 }
 
+/// The epoch in the row of a sequence; 0 if it was never set back.
+pub(crate) fn epoch_of(stored: Option<&[u8]>) -> i64 {
+    let row = stored.and_then(|stored| decode_row(stored).ok()).unwrap_or_default();
+    row.get(2).and_then(Datum::as_int).unwrap_or(0)
+}
+
+/// An epoch that no row in the transaction's view has.
+pub(crate) fn new_epoch(transaction: &Transaction) -> i64 {
+    match transaction.feature_level() >= EPOCH_LEVEL {
+        true => transaction.timestamp().0.cast_signed(),
+        false => 0,
+    }
+}
+
 impl SequenceState {
     pub(crate) fn initial(sequence: &Sequence) -> Self {
         Self { last: sequence.start, called: false }
     }
 
-    pub(crate) fn encode(self) -> Bytes {
-        encode_row(&[Datum::Int(self.last), Datum::Bool(self.called)])
+    pub(crate) fn encode(self, epoch: i64) -> Bytes {
+        let row = [Datum::Int(self.last), Datum::Bool(self.called), Datum::Int(epoch)];
+        encode_row(&row[..if epoch == 0 { 2 } else { 3 }])
+    }
+
+    /// Writes it for a transaction that has created or restarted the sequence.
+    pub(crate) fn put_own(self, transaction: &mut Transaction, oid: u32) {
+        transaction.put(sequence_key(oid), self.encode(new_epoch(transaction)));
+    }
+
+    /// Whether numbers come again that were given out before `other`.
+    pub(crate) fn is_before(self, other: Self, increment: i64) -> bool {
+        let place = |state: Self| (i128::from(state.last) * i128::from(increment), state.called);
+        place(self) < place(other)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Error> {
@@ -134,6 +169,18 @@ impl Sequences {
 
     pub(crate) fn provide(&mut self, oid: u32, numbers: Vec<i64>) {
         self.taken.entry(oid).or_default().extend(numbers);
+    }
+
+    /// The sequence is in this epoch. Numbers of another one are not used again.
+    pub(crate) fn note_epoch(&mut self, oid: u32, epoch: i64) {
+        if self.epochs.insert(oid, epoch).is_some_and(|before| before != epoch) {
+            self.repeated.remove(&oid);
+        }
+    }
+
+    /// Whether numbers are left that the transaction had before it was repeated.
+    pub(crate) fn repeats(&self, oid: u32) -> bool {
+        self.repeated.get(&oid).is_some_and(|numbers| !numbers.is_empty())
     }
 
     /// The running statement inserts so many rows, and may need a number for each.

@@ -30,6 +30,7 @@ use crate::locks::{LockAnswer, Locks};
 use crate::outcome::{Fail, Pause, Result};
 use crate::parser;
 use crate::prepared::{PlanCache, Prepared};
+use crate::sequences::SequenceState;
 use crate::settings::Settings;
 use crate::step::{CommitKind, Outcome, Request, Step, TransactionStatus};
 use crate::work::Interrupter;
@@ -236,6 +237,30 @@ impl Session {
         }
     }
 
+    /// Whether the last step belongs to a small transaction beside the client's.
+    pub fn is_on_errand(&self) -> bool {
+        self.errand.is_some()
+    }
+
+    /// Whether the open transaction has locked a table.
+    pub fn holds_tables(&self) -> bool {
+        self.context.holds_tables()
+    }
+
+    /// The locks of the tables that the open transaction uses. If its commit meets a reservation,
+    /// the host shares them, and so waits for their holders.
+    pub fn used_table_locks(&self) -> Vec<Bytes> {
+        self.context.used_table_locks()
+    }
+
+    /// Why the request is to stop, if it is. For a host that waits before it sends a commit.
+    pub fn take_interruption(&mut self) -> Option<Box<Error>> {
+        match self.context.work.check_interrupt() {
+            Err(Fail::Error(error)) => Some(error),
+            _ => None,
+        }
+    }
+
     /// Begins a request. The one before has ended with [`Step::Done`] or [`Step::Failed`].
     pub fn start(&mut self, request: Request) {
         assert!(self.task.is_none(), "the request before this one has not ended");
@@ -425,6 +450,11 @@ impl Session {
                 Some(Step::Wait { lock, at_most_millis: limits::LOCK_WAIT_MILLIS })
             }
             Pause::Locks(request) => Some(Step::Lock(*request)),
+            Pause::Reserve(rows) => Some(Step::Reserve(rows)),
+            Pause::Numbers { least, count } => {
+                self.errand = Some(Errand::take_catalog_numbers(least, count));
+                None
+            }
             Pause::Sequence { oid, count } => {
                 self.errand = Errand::take_numbers(&self.context, oid, count);
                 None
@@ -434,7 +464,8 @@ impl Session {
                 None
             }
             Pause::SetSequence { oid, last, called } => {
-                self.errand = Some(Errand::set_sequence(oid, last, called));
+                self.errand =
+                    Some(Errand::set_sequence(&self.context, oid, SequenceState { last, called }));
                 None
             }
         }
@@ -446,6 +477,7 @@ impl Session {
         self.copy_input.clear();
         self.context.sequences.end_statement();
         self.context.end_session_locks();
+        self.context.end_attempts(true);
         self.hand_out_notices();
         match &mut self.block {
             Some(block) if block.explicit => self.fail_block(),

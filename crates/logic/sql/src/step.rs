@@ -13,8 +13,8 @@ pub enum CommitKind {
     /// A transaction that creates, renames or drops a database. That takes the permission to write
     /// to all of them.
     Databases,
-    /// Numbers taken from a sequence. They stay with the session, also if its transaction has to
-    /// run again.
+    /// Numbers taken from a sequence, or for a schema change. They stay with the session, also if
+    /// its transaction has to run again.
     Numbers,
 }
 
@@ -168,6 +168,10 @@ pub enum Step {
     /// [`provide_locks`](crate::Session::provide_locks). If others have them and the session waits,
     /// that comes once they are free, or after a second.
     Lock(LockRequest),
+    /// Keep the commits of others away from these rows, as long as the session
+    /// [`holds_tables`](crate::Session::holds_tables). They replace those of the step before. If
+    /// the host fails to, the transaction may be refused.
+    Reserve(Vec<Span>),
 
     // For the client.
     /// Types of the parameters: answer to the description of a statement.

@@ -7,6 +7,7 @@ mod after;
 mod deferred;
 mod entries;
 mod foreign_keys;
+mod keys;
 mod partitions;
 mod triggers;
 
@@ -18,6 +19,7 @@ use transactions::Check;
 pub(crate) use after::{AfterMark, AfterTriggers};
 pub(crate) use deferred::{Deferred, DeferredMark};
 pub(crate) use foreign_keys::{DeferredCheck, check_deferred, check_immediate, end_statement};
+pub(crate) use keys::witness_key;
 pub(crate) use triggers::fire_for_truncate;
 
 use crate::bind::{self, Dependence};

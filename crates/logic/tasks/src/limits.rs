@@ -45,8 +45,11 @@ pub const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
 pub(crate) const SIGN_INTERVAL: Duration = Duration::from_secs(1);
 /// … after how long without a sign others end its reservation …
 pub(crate) const SIGN_PATIENCE: Duration = Duration::from_secs(5);
-/// … and how long it keeps others waiting. They give up after [`CLUSTER_TIMEOUT`].
+/// … and how long it keeps others waiting. They give up after [`CLUSTER_TIMEOUT`]. Locked tables
+/// have no such limit: their writers wait at the leader of the locks.
 pub(crate) const RESERVED_MAX: Duration = Duration::from_secs(20);
+/// How long a statement waits for the reservations of others before it runs without its own.
+pub(crate) const RESERVING_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The feature level from which members call each other about locks.
 pub(crate) const LOCKS_LEVEL: u32 = 4;
@@ -78,3 +81,4 @@ pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
+const _: () = assert!(SIGN_PATIENCE.as_secs() < RESERVING_PATIENCE.as_secs());

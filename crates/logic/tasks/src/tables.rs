@@ -17,6 +17,7 @@ mod settlement;
 mod shard_moves;
 mod silent_groups;
 mod snapshot_view;
+mod table_reservations;
 mod workflow_starts;
 
 pub use attempts::Attempts;

@@ -24,8 +24,9 @@ pub use lock_call::{
 pub use lock_keeper::{LockKeeper, Locked, Wakes};
 pub use lock_table::{Attempt, LockTable};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
+pub use read_set::ReadMark;
 pub use relief::{Changed, Relief, Weights, from, middle, relief, weigh};
-pub use reserved_rows::ReservedRows;
+pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_view::{Direction, Row, RowView, Unready};
 pub use shard_mover::{Errand, ShardMover};

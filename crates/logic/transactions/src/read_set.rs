@@ -12,9 +12,29 @@ const SPANS_MAX: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     reads: Vec<Read>,
+    /// How often the reads were sorted and joined.
+    compactions: u64,
+}
+
+/// How far the reads of a transaction were. The default is its beginning.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReadMark {
+    reads: usize,
+    compactions: u64,
 }
 
 impl ReadSet {
+    pub(crate) fn mark(&self) -> ReadMark {
+        ReadMark { reads: self.reads.len(), compactions: self.compactions }
+    }
+
+    /// Keeps all reads if later ones were joined with earlier ones.
+    pub(crate) fn forget_since(&mut self, mark: ReadMark) {
+        if mark.compactions == self.compactions || mark.reads == 0 {
+            self.reads.truncate(mark.reads);
+        }
+    }
+
     pub(crate) fn note(&mut self, span: Span, since: Timestamp) {
         // Twice the limit, so that few readings compact the set.
         if self.reads.len() >= 2 * SPANS_MAX {
@@ -35,6 +55,7 @@ impl ReadSet {
     }
 
     fn compact(&mut self, most: usize) {
+        self.compactions += 1;
         self.reads.sort_unstable();
         self.reads.dedup_by(|next, read| {
             let meets = next.span.start <= read.span.end;
@@ -109,6 +130,20 @@ mod tests {
     fn a_later_reading_inside_an_earlier_one_adds_nothing_but_an_earlier_one_does() {
         assert_eq!(reads(&[(1, 9, 1), (2, 3, 2)]), [read(1, 9, 1)]);
         assert_eq!(reads(&[(1, 9, 2), (2, 3, 1)]), [read(1, 9, 2), read(2, 3, 1)]);
+    }
+
+    #[test]
+    fn later_reads_are_forgotten_unless_they_were_joined_with_earlier_ones() {
+        for (later, is_forgotten) in [(3, true), (3 * SPANS_MAX as u32, false)] {
+            let mut set = ReadSet::default();
+            set.note(span(900_000, 900_001), Timestamp(1));
+            let mark = set.mark();
+            (0..later).for_each(|number| set.note(span(2 * number, 2 * number + 1), Timestamp(2)));
+            set.forget_since(mark);
+            let reads = set.into_reads();
+            assert!(reads.iter().any(|read| read.span.contains(&900_000_u32.to_be_bytes())));
+            assert_eq!(reads.len() == 1, is_forgotten);
+        }
     }
 
     #[test]

@@ -4,12 +4,16 @@
 //! time if others change its rows meanwhile. So after [`REFUSALS`] in a row, it reserves what it
 //! has read (`rows`, reservations) and runs once more. Others wait before they write there.
 //!
-//! A transaction that meets the reservation of another one first releases all of its own. So none
+//! A transaction that meets the reservation of another one first gives these rows back. So none
 //! waits for each other.
+//!
+//! A transaction that has locked tables reserves their rows at once, and keeps them until it ends.
+//! Both kinds have one number, since a commit carries only one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clocks::GroupId;
+use rows::limits::RESERVED_SPANS_MAX;
 use rows::{Command, Commit, Parts, Read, ShardCommand, Span, Timestamp, is_shared};
 
 use crate::read_set::ReadSet;
@@ -19,20 +23,44 @@ use crate::{Route, Routes};
 const REFUSALS: u32 = 2;
 /// Most spans that a transaction reserves. They are coarser than what it has read.
 const SPANS_MAX: usize = 64;
+/// Most spans for locked tables. Beyond that, neighbours are joined with what lies between them.
+const TABLE_SPANS_MAX: usize = RESERVED_SPANS_MAX - SPANS_MAX;
 
 pub struct ReservedRows {
     transaction: u128,
     refusals: u32,
+    /// What refused attempts have read, and whether it is to be reserved now.
     spans: Vec<Span>,
+    wants_spans: bool,
+    /// The rows of locked tables.
+    tables: Vec<Span>,
     /// Groups that may have a reservation.
     asked: BTreeSet<GroupId>,
+    /// Counts the changes of what is wanted.
+    version: u64,
+}
+
+/// What has the groups reserve the wanted rows, and no others.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ReservationRequests {
+    pub commands: Vec<(GroupId, Command)>,
+    /// Some of the rows are on their way to this group, and are left out.
+    pub moving: Option<GroupId>,
 }
 
 impl ReservedRows {
     /// `transaction` is a number that no other one uses.
     #[must_use]
     pub fn new(transaction: u128) -> ReservedRows {
-        ReservedRows { transaction, refusals: 0, spans: Vec::new(), asked: BTreeSet::new() }
+        ReservedRows {
+            transaction,
+            refusals: 0,
+            spans: Vec::new(),
+            wants_spans: false,
+            tables: Vec::new(),
+            asked: BTreeSet::new(),
+            version: 0,
+        }
     }
 
     /// Under this number the parts of a large transaction are logged, so that the groups know its
@@ -59,30 +87,78 @@ impl ReservedRows {
         !self.asked.is_empty()
     }
 
-    /// What to send while an attempt runs, as a sign of life of its reservations.
-    pub fn signs(&mut self, routes: &Routes) -> Vec<(GroupId, Command)> {
-        let requests = if self.are_reserved() { self.requests(routes) } else { Ok(Vec::new()) };
-        requests.unwrap_or_default()
+    /// Whether nothing is reserved, and nothing is to be.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.asked.is_empty() && self.tables.is_empty() && !self.wants_spans
     }
 
-    /// What to send before the next attempt reads anything. Fails with the group that some of the
-    /// rows are moving to.
-    pub fn requests(&mut self, routes: &Routes) -> Result<Vec<(GroupId, Command)>, GroupId> {
-        if self.refusals < REFUSALS {
-            return Ok(Vec::new());
+    /// Call it before an attempt reads. Returns whether that is to reserve what it will read.
+    pub fn begin_attempt(&mut self) -> bool {
+        self.wants_spans = self.refusals >= REFUSALS;
+        self.version += u64::from(self.wants_spans);
+        self.wants_spans
+    }
+
+    /// Wants no more than the locked tables. Returns whether that is less than before.
+    pub fn give_back(&mut self) -> bool {
+        self.version += u64::from(self.wants_spans);
+        std::mem::take(&mut self.wants_spans)
+    }
+
+    /// Further attempts reserve nothing until they are refused again.
+    pub fn forget_refusals(&mut self) {
+        self.refusals = 0;
+    }
+
+    /// Sets the rows of the locked tables, and returns those before.
+    pub fn set_tables(&mut self, mut tables: Vec<Span>) -> Vec<Span> {
+        tables.sort_unstable();
+        while tables.len() > TABLE_SPANS_MAX {
+            let gap = |at: &usize| number(&tables[*at].start).abs_diff(number(&tables[at - 1].end));
+            let nearest = (1..tables.len()).min_by_key(gap).expect("there are several");
+            tables[nearest - 1].end = tables.remove(nearest).end;
         }
-        let mut spans: BTreeMap<GroupId, Vec<Span>> = BTreeMap::new();
-        for (span, route) in self.spans.iter().flat_map(|span| routes.cut(span)) {
+        self.version += 1;
+        std::mem::replace(&mut self.tables, tables)
+    }
+
+    /// Changes whenever other rows are wanted.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// What to send after a change, and again and again as a sign of life.
+    pub fn requests(&mut self, routes: &Routes) -> ReservationRequests {
+        let wanted = self.tables.iter().chain(self.spans.iter().filter(|_| self.wants_spans));
+        let (mut spans, mut moving) = (BTreeMap::<GroupId, Vec<Span>>::new(), None);
+        for (span, route) in wanted.flat_map(|span| routes.cut(span)) {
             match route {
                 Route::In(group) => spans.entry(group).or_default().push(span),
-                Route::MovingTo(group) => return Err(group),
+                Route::MovingTo(group) => moving = Some(group),
             }
         }
+        self.asked.retain(|group| !spans.contains_key(group));
+        let mut commands = self.releases();
         self.asked.extend(spans.keys());
         let transaction = self.transaction;
         let reserve =
             |(group, spans)| (group, Command::Shard(ShardCommand::Reserve { transaction, spans }));
-        Ok(spans.into_iter().map(reserve).collect())
+        commands.extend(spans.into_iter().map(reserve));
+        ReservationRequests { commands, moving }
+    }
+
+    /// These groups may have got a request after a later one.
+    pub fn on_outdated(&mut self, groups: impl IntoIterator<Item = GroupId>) {
+        self.asked.extend(groups);
+    }
+
+    /// Whether some of these rows are wanted.
+    #[must_use]
+    pub fn wants_any(&self, rows: &[Span]) -> bool {
+        let mut wanted = self.tables.iter().chain(self.spans.iter().filter(|_| self.wants_spans));
+        wanted.any(|own| rows.iter().any(|other| own.meets(other)))
     }
 
     /// Marks a commit as this transaction's, unless its parts do so.
@@ -91,10 +167,17 @@ impl ReservedRows {
         commit.parts.get_or_insert(parts);
     }
 
-    /// Ends all reservations: once the transaction has ended, or before it waits for another one.
+    /// Ends all reservations, once the transaction has ended.
     pub fn releases(&mut self) -> Vec<(GroupId, Command)> {
         let release = ShardCommand::Release { transaction: self.transaction, renewed: None };
         let release = |group| (group, Command::Shard(release.clone()));
         std::mem::take(&mut self.asked).into_iter().map(release).collect()
     }
+}
+
+/// The number of the storage that a key lies in.
+fn number(key: &[u8]) -> u32 {
+    let mut bytes = [0; 4];
+    bytes.iter_mut().zip(key).for_each(|(byte, own)| *byte = *own);
+    u32::from_be_bytes(bytes)
 }

@@ -9,7 +9,7 @@ use mutants::{Bug, planted};
 use rows::{Commit, Read, RowCount, Span, Timestamp, Write};
 
 use crate::long_row::{LONG_ROWS_LEVEL, Pieces, RowName, without_pieces};
-use crate::read_set::ReadSet;
+use crate::read_set::{ReadMark, ReadSet};
 use crate::{Direction, Row, RowView, Unready};
 
 /// Whether a commit is refused if what was read has changed.
@@ -139,6 +139,11 @@ impl Transaction {
     /// When the rows were committed that it reads.
     pub fn timestamp(&self) -> Timestamp {
         self.view.timestamp()
+    }
+
+    /// All members can read what this feature level allows to write.
+    pub fn feature_level(&self) -> u32 {
+        self.view.feature_level()
     }
 
     /// Number and size of a storage's committed rows.
@@ -281,6 +286,22 @@ impl Transaction {
         }
     }
 
+    /// Has the commit refused if one of these rows has changed since an earlier view.
+    pub fn rely_on(&mut self, span: Span, since: Timestamp) {
+        self.last_read = self.last_read.max(since);
+        self.reads.note(span, since);
+    }
+
+    pub fn read_mark(&self) -> ReadMark {
+        self.reads.mark()
+    }
+
+    /// For reads that have had no effect, not even on what the client knows. Some may still be
+    /// checked.
+    pub fn forget_reads_since(&mut self, mark: ReadMark) {
+        self.reads.forget_since(mark);
+    }
+
     /// Memory that the writes take, with what is needed to go back to savepoints.
     pub fn held_bytes(&self) -> usize {
         self.held_bytes
@@ -317,8 +338,7 @@ impl Transaction {
 
     fn note(&mut self, check: Check, span: impl FnOnce() -> Span) {
         if check == Check::AtCommit {
-            self.last_read = self.last_read.max(self.view.timestamp());
-            self.reads.note(span(), self.view.timestamp());
+            self.rely_on(span(), self.view.timestamp());
         }
     }
 }

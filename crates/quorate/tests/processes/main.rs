@@ -21,6 +21,7 @@ mod released_data;
 mod running;
 mod slow_requests;
 mod sql_locks;
+mod sql_migrations;
 mod sql_session;
 mod start_dev;
 mod topics;

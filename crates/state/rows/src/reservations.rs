@@ -3,7 +3,7 @@
 //! The check of a commit favours short transactions: one that rewrites a large table never finds it
 //! as it has read it, if others change rows all the time. So after some attempts it reserves what
 //! it reads. Other transactions that write there are refused and wait, and its next attempt finds
-//! nothing changed. Readers do not notice.
+//! nothing changed. A transaction that locks a table reserves it at once. Readers do not notice.
 //!
 //! No result depends on a reservation, since a commit with one is checked like any other. So it can
 //! end at any time: with the commit, by its holder, by those who wait in vain for a sign of life,
@@ -184,9 +184,23 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn reservation(&self, transaction: u128) -> Result<Option<Timestamp>, StoreFailure> {
+        Ok(self.reservation_record(transaction)?.map(|(renewed, _)| renewed))
+    }
+
+    /// The rows that a transaction has reserved here. `None`: it has no reservation.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn reserved_rows(&self, transaction: u128) -> Result<Option<Vec<Span>>, StoreFailure> {
+        Ok(self.reservation_record(transaction)?.map(|(_, spans)| spans))
+    }
+
+    fn reservation_record(
+        &self,
+        transaction: u128,
+    ) -> Result<Option<(Timestamp, Vec<Span>)>, StoreFailure> {
         let key = key_layout::reservation(self.view.layout(), transaction);
         let Some(record) = self.view.snapshot().get(&key)? else { return Ok(None) };
-        let (renewed, _) = decode(record).map_err(|_| self.view.corrupt("a reservation"))?;
-        Ok(Some(renewed))
+        decode(record).map(Some).map_err(|_| self.view.corrupt("a reservation"))
     }
 }

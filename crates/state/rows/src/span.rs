@@ -43,7 +43,8 @@ impl Span {
     }
 
     /// Whether some keys are in both.
-    pub(crate) fn meets(&self, other: &Span) -> bool {
+    #[must_use]
+    pub fn meets(&self, other: &Span) -> bool {
         (&self.start).max(&other.start) < (&self.end).min(&other.end)
     }
 

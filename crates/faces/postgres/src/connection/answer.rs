@@ -13,14 +13,11 @@ use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::FrontendMessage;
 use bytes::BytesMut;
 use keyspace::command::PermissionKind;
-use rows::Commit;
-use sql::{
-    CommitKind, Error, Interrupt, Outcome, Request, Session, ShardMove, TransactionStatus, state,
-};
+use sql::{Error, Interrupt, Request, Session, ShardMove, TransactionStatus, state};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
-use tasks::tables::{Attempts, SnapshotView, is_notification};
+use tasks::tables::SnapshotView;
 use tokio::time::Instant;
 
 /// The answer that is being written.
@@ -91,10 +88,7 @@ impl Connection {
         if repetitions > 0 {
             session.end_repetition(result.is_ok());
         }
-        if self.attempts.were_refused() {
-            // What it has reserved is free again.
-            self.attempts = Attempts::new(self.host.random());
-        }
+        self.end_commits();
         let is_repeatable = match &result {
             Ok(()) => true,
             // The client may go on from a savepoint. What was cancelled might never end.
@@ -179,26 +173,15 @@ impl Connection {
             }
             let (after, turn) = self.turn(session, ends_at, now).await?;
             session = after;
+            self.release_tables(&mut session).await;
             if !matches!(turn, Turn::Wait { .. } | Turn::Lock(_) | Turn::View) {
                 waiting_since = None;
             }
             match turn {
                 Turn::Thread => self.is_apart = true,
-                Turn::View => {
-                    self.shared.tables.reserve(&self.host, &self.attempts).await;
-                    let rows = self.shared.tables.read(&self.host, &self.obstacle).await;
-                    match self.check_access(PermissionKind::Read) {
-                        Ok(()) => self.provide(&mut session, rows),
-                        Err(error) => {
-                            session.provide_view(Arc::new(NoView(error.message.clone())));
-                            denied = Some(error);
-                        }
-                    }
-                }
-                Turn::Commit(commit) => {
-                    let outcome = self.commit(session.commit_kind(), commit).await;
-                    session.provide_outcome(outcome);
-                }
+                Turn::View => denied = self.view(&mut session).await.or(denied),
+                Turn::Commit(commit) => self.commit(&mut session, commit, ends_at).await,
+                Turn::Reserve(rows) => self.reserve_tables(&mut session, rows, ends_at).await,
                 Turn::Settle => {
                     if let Err(why) = self.settle().await {
                         session.provide_view(Arc::new(NoView(why)));
@@ -265,24 +248,17 @@ impl Connection {
         }
     }
 
-    async fn commit(&mut self, kind: CommitKind, commit: Commit) -> Outcome {
-        let database = Some(self.database.as_str()).filter(|_| kind != CommitKind::Databases);
-        let mut keys = commit.writes.iter().map(|write| &write.key);
-        let notifies = keys.any(|key| is_notification(key));
-        let outcome = match self.check_access_to(database, PermissionKind::Write) {
-            Ok(()) => table_answers::outcome(
-                self.shared.tables.commit(&self.host, &self.attempts, commit).await,
-            ),
-            Err(error) => Outcome::Refused(Box::new(error)),
-        };
-        if let Outcome::Committed(at) = outcome {
-            self.notified = self.notified.max(notifies.then_some(at));
-            // What was done is not done again.
-            if kind != CommitKind::Numbers {
-                self.history.spoil();
-            }
+    /// Gives the session a view. Returns why it gets none, if the user has lost the right to read.
+    async fn view(&mut self, session: &mut Session) -> Option<Error> {
+        let attempts = self.commits.attempts_of(session);
+        self.shared.tables.reserve(&self.host, &attempts).await;
+        let rows = self.shared.tables.read(&self.host, &self.obstacle).await;
+        let denied = self.check_access(PermissionKind::Read).err();
+        match &denied {
+            None => self.provide(session, rows),
+            Some(error) => session.provide_view(Arc::new(NoView(error.message.clone()))),
         }
-        outcome
+        denied
     }
 
     async fn move_rows(&self, rows: ShardMove) -> Result<(), Error> {

@@ -91,7 +91,7 @@ impl Connection {
         // A short statement soon finds a moment between two changes.
         let overtaken = session.take_overtaken();
         if !overtaken.is_empty() {
-            self.attempts.on_overtaken(&overtaken);
+            self.commits.attempts.on_overtaken(&overtaken);
         }
         Ok((session, turn))
     }

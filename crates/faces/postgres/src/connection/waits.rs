@@ -15,7 +15,7 @@ use transactions::{Patience, guard_key};
 const NO_LEADER: SqlState = SqlState("53000");
 
 /// How long a session may wait for a lock.
-struct Limits {
+pub(super) struct Limits {
     interrupter: Interrupter,
     /// Its statement ends then.
     ends_at: Option<Instant>,
@@ -23,7 +23,11 @@ struct Limits {
 }
 
 impl Limits {
-    fn of(session: &Session, since: &mut Option<Instant>, ends_at: Option<Instant>) -> Limits {
+    pub(super) fn of(
+        session: &Session,
+        since: &mut Option<Instant>,
+        ends_at: Option<Instant>,
+    ) -> Limits {
         let since = *since.get_or_insert_with(Instant::now);
         let limit = session.timeout_millis("lock_timeout");
         let gives_up_at = (limit > 0).then(|| since + Duration::from_millis(limit));
@@ -43,7 +47,7 @@ impl Connection {
     ) -> Box<Session> {
         let (locks, number) = (self.shared.locks.clone(), self.registration.number);
         let at_most = Duration::from_millis(at_most_millis);
-        self.shared.tables.give_back(&self.host, &self.attempts).await;
+        self.shared.tables.give_back(&self.host, &self.commits.attempts).await;
         let freed = async { locks.freed(number, lock, at_most).await };
         self.wait(Limits::of(&session, since, ends_at), freed).await;
         session
@@ -87,7 +91,7 @@ impl Connection {
         let is_held = matches!(&ending, Some(LockEnding::Given { held: Some(_), .. }));
         if is_held && patience == Patience::Waits {
             // Who has the lock may have to write there before the lock is free.
-            tables.give_back(&host, &self.attempts).await;
+            tables.give_back(&host, &self.commits.attempts).await;
             let freed = timeout(Duration::from_millis(LOCK_WAIT_MILLIS), woken);
             self.wait(Limits::of(&session, since, ends_at), freed).await;
         }
@@ -111,7 +115,7 @@ impl Connection {
     }
 
     /// Waits for something, but no longer than the session may. `None`: it was interrupted.
-    async fn wait<T>(
+    pub(super) async fn wait<T>(
         &mut self,
         Limits { interrupter, ends_at, gives_up_at }: Limits,
         future: impl Future<Output = T>,

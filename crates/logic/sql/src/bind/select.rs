@@ -25,7 +25,7 @@ use crate::limits;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
 use crate::parser::ALL_FIELDS;
-use crate::plan::{Expr, Node, OutputColumn, SortKey, Waiting};
+use crate::plan::{Expr, Node, OutputColumn, RowLock, SortKey, Waiting};
 use crate::value::cast::Strictness;
 use crate::value::data_type::{DataType, oid};
 
@@ -420,6 +420,7 @@ impl Binder<'_> {
         let on: Option<Vec<Expr>> = rest
             .distinct_on
             .map(|on| on.into_iter().map(|value| Expr::Column(place(value))).collect());
+        let (mode, locks) = row_lock(locks);
         let keys = self.lock_keys(locks)?;
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
         let width = values.len();
@@ -449,8 +450,7 @@ impl Binder<'_> {
                 Some(NonBlock::SkipLocked) => Waiting::Skip,
                 None => Waiting::Wait,
             };
-            let shared = lock.lock_type == LockType::Share;
-            node = Node::Lock { input: Arc::new(node), keys: locked, shared, wait };
+            node = Node::Lock { input: Arc::new(node), keys: locked, mode, wait };
         }
         if width > visible {
             let values = (0..visible).map(Expr::Column).collect();
@@ -616,4 +616,18 @@ fn type_name(data_type: &ast::DataType) -> String {
         other => return other.to_string().to_lowercase(),
     };
     name.to_owned()
+}
+
+/// The mode of the first clause, and the clauses from that one on. The parser writes a bare clause
+/// before one with KEY.
+fn row_lock(locks: &[LockClause]) -> (RowLock, &[LockClause]) {
+    let is_bare = |lock: &LockClause| lock.of.is_none() && lock.nonblock.is_none();
+    match locks {
+        [bare, next, ..] if is_bare(bare) && bare.lock_type == next.lock_type => {
+            let is_shared = next.lock_type == LockType::Share;
+            (if is_shared { RowLock::KeyShare } else { RowLock::NoKeyUpdate }, &locks[1..])
+        }
+        [first, ..] if first.lock_type == LockType::Share => (RowLock::Share, locks),
+        _ => (RowLock::Update, locks),
+    }
 }

@@ -169,6 +169,12 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
     }))
 }
 
+/// Whether statements may write through this view.
+pub(crate) fn is_writable(view: &Relation) -> bool {
+    view.kind == RelationKind::View
+        && (!view.triggers.is_empty() || matches!(simple(view), Ok(Ok(_))))
+}
+
 /// Refuses WITH CHECK OPTION for views that cannot be written to.
 pub(crate) fn refuse_wrong_check(view: &Relation) -> Result<()> {
     let option = view.options.iter().find_map(|one| one.strip_prefix(CHECK_OPTION));

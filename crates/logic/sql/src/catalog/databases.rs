@@ -4,12 +4,15 @@
 //! database can be collected at any time.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use transactions::{Check, Transaction};
 
 use super::storage::{FIRST_STORAGE, damaged, descriptor_key, encode};
-use crate::outcome::Result;
+use crate::error::state;
+use crate::outcome::{Result, refuse};
+use crate::temporary;
 
 /// Always exists, and is not in the list.
 pub(crate) const DEFAULT_DATABASE: u32 = 5;
@@ -122,18 +125,17 @@ impl Databases {
     }
 }
 
-/// The first number that a change of a catalog may give out.
-pub(crate) fn next_oid(transaction: &mut Transaction) -> Result<u32> {
-    Ok(Databases::load(transaction, Check::Never)?.next_oid)
-}
-
-/// Notes that numbers below `next_oid` are given out. Two changes that take numbers exclude each
-/// other, whatever databases they are made in.
-pub(super) fn note_numbers(transaction: &mut Transaction, next_oid: u32) -> Result<()> {
-    if self::next_oid(transaction)? < next_oid {
-        let mut databases = Databases::load(transaction, Check::AtCommit)?;
-        databases.next_oid = next_oid;
-        databases.save(transaction);
+/// Takes as many numbers as `wanted` has, and no smaller ones.
+pub(crate) fn take_numbers(
+    transaction: &mut Transaction,
+    wanted: &Range<u32>,
+) -> Result<Range<u32>> {
+    let mut databases = Databases::load(transaction, Check::AtCommit)?;
+    let first = databases.next_oid.max(wanted.start);
+    databases.next_oid = first.saturating_add(wanted.end - wanted.start);
+    if databases.next_oid >= temporary::NUMBERS.start {
+        return refuse(state::PROGRAM_LIMIT, "the database has used up its numbers for relations");
     }
-    Ok(())
+    databases.save(transaction);
+    Ok(first..databases.next_oid)
 }

@@ -9,7 +9,7 @@ use rows::limits::LEVEL_4_STORAGE;
 use serde::{Deserialize, Serialize};
 use transactions::{Check, Direction, Transaction};
 
-use super::databases::{self, DEFAULT_DATABASE};
+use super::databases::DEFAULT_DATABASE;
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
 };
@@ -233,9 +233,6 @@ pub(crate) fn save(
     if !changes_shared {
         return Ok(());
     }
-    if after.next_oid >= temporary::NUMBERS.start {
-        return refuse(state::PROGRAM_LIMIT, "the database has used up its numbers for relations");
-    }
     // Two changes at the same time exclude each other.
     transaction.get(&root_key(database), Check::AtCommit)?;
     after.version = before.version + 1;
@@ -245,7 +242,7 @@ pub(crate) fn save(
         lacks_public: !after.schemas.contains_key(&PUBLIC),
     };
     transaction.put(root_key(database), encode(&root));
-    databases::note_numbers(transaction, after.next_oid)
+    Ok(())
 }
 
 /// The root of what only the session has, once that has changed outside a transaction.

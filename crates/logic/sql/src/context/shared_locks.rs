@@ -10,6 +10,7 @@ use rows::Timestamp;
 use transactions::{Check, Patience, is_advisory};
 
 use super::Context;
+use super::table_locks::is_table_lock;
 use crate::error::{Error, state};
 use crate::locks::{Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Pause, Result};
@@ -33,6 +34,18 @@ pub(super) struct SharedLocks {
     guard: Option<Guard>,
     /// It may be in line for a lock.
     has_waited: bool,
+    /// Counts the statements.
+    statement: u64,
+    /// The running statement can still begin anew.
+    can_unwind: bool,
+}
+
+/// A lock that ends with the transaction.
+pub(super) struct Held {
+    /// How many savepoints there were when it was taken.
+    depth: usize,
+    /// The statement that took it; 0 if it stays whatever that one does.
+    statement: u64,
 }
 
 struct Taken {
@@ -54,6 +67,8 @@ impl SharedLocks {
         self.got.clear();
         self.refused.clear();
         self.is_unknown = false;
+        self.statement += 1;
+        self.can_unwind = true;
     }
 
     /// The lock ends with what uses it.
@@ -87,7 +102,12 @@ impl Context {
         let is_unknown = |key: &&Bytes| !is_key(key) && !locks.is_known(key, strength);
         let unknown = keys.iter().filter(is_unknown);
         let unknown: Vec<Bytes> = unknown.cloned().collect();
-        let has = keys.iter().filter(|key| locks.got.contains(*key)).count();
+        // Locks of earlier statements count as far as no other key could come before them.
+        let known = keys.iter().take_while(|key| !is_unknown(key)).count();
+        let is_ours = |(place, key): &(usize, &Bytes)| {
+            locks.got.contains(*key) || (*place < known && !locks.refused.contains(*key))
+        };
+        let has = keys.iter().enumerate().filter(is_ours).count();
         if unknown.is_empty() {
             return Ok(());
         }
@@ -96,7 +116,7 @@ impl Context {
             locks.refused.extend(unknown);
             return Ok(());
         }
-        if self.held.len() > crate::limits::LOCKED_ROWS {
+        if self.held.len() > crate::limits::LOCKED_ROWS && !is_table_lock(&unknown[0]) {
             return Ok(());
         }
         if let Some(refusal) = self.write_refusal.as_ref().filter(|_| !is_advisory(&unknown[0])) {
@@ -129,6 +149,20 @@ impl Context {
             self.check_seen(key, written)?;
         }
         Ok(Claim::Ours)
+    }
+
+    /// What the session knows of a lock, whatever became of its row.
+    pub(crate) fn claim_of(&self, key: &Bytes) -> Claim {
+        match &self.shared_locks {
+            locks if locks.refused.contains(key) => Claim::Others,
+            locks if locks.taken.contains_key(key) => Claim::Ours,
+            _ => Claim::Unknown,
+        }
+    }
+
+    /// Whether the leader has given this lock to the session alone.
+    pub(crate) fn has_claimed_alone(&self, key: &Bytes) -> bool {
+        self.shared_locks.taken.get(key).is_some_and(|taken| taken.is_exclusive)
     }
 
     /// Takes one lock. Returns whether the session has it.
@@ -173,9 +207,46 @@ impl Context {
     }
 
     /// The session has this lock until its transaction ends.
-    pub(super) fn hold(&mut self, key: &Bytes) {
+    pub(crate) fn hold(&mut self, key: &Bytes) {
         self.shared_locks.adopt(key);
-        self.held.entry(key.clone()).or_insert(self.lock_depth);
+        let held = Held { depth: self.lock_depth, statement: self.shared_locks.statement };
+        self.held.entry(key.clone()).or_insert(held);
+    }
+
+    /// As [`Self::hold`], also past ROLLBACK TO.
+    pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
+        self.held.insert(key, Held { depth: 0, statement: 0 });
+    }
+
+    /// Whether a wait has the running statement begin anew as a whole. A COPY goes on, and so does
+    /// a query whose first rows were sent.
+    pub(crate) fn can_unwind(&self) -> bool {
+        self.shared_locks.can_unwind
+    }
+
+    /// Frees some of the locks that the running statement has taken. It may ask for them again.
+    pub(super) fn free_new_locks(&mut self, is_meant: impl Fn(&Bytes) -> bool) {
+        if !self.can_unwind() {
+            return;
+        }
+        let statement = self.shared_locks.statement;
+        let new =
+            self.held.extract_if(.., |key, held| held.statement == statement && is_meant(key));
+        let new: Vec<Bytes> = new.map(|(key, _)| key).collect();
+        if !new.is_empty() {
+            self.unlock(&new);
+        }
+    }
+
+    /// Frees the rows that the statement has asked for and has not returned.
+    pub(super) fn free_unused_claims(&mut self) {
+        self.shared_locks.can_unwind = false;
+        let unused = self.shared_locks.unused.iter();
+        let unused = unused.filter(|key| !is_advisory(key) && !self.held.contains_key(*key));
+        let unused: Vec<Bytes> = unused.cloned().collect();
+        if !unused.is_empty() {
+            self.unlock(&unused);
+        }
     }
 
     /// Has the statement run again once the lock may be free.
@@ -187,14 +258,17 @@ impl Context {
     /// There are so many savepoints now.
     pub(crate) fn set_lock_depth(&mut self, depth: usize) {
         self.lock_depth = depth;
-        self.held.values_mut().for_each(|taken| *taken = depth.min(*taken));
+        self.held.values_mut().for_each(|held| held.depth = depth.min(held.depth));
     }
 
     /// Frees what the transaction has locked since it had so many savepoints.
     pub(crate) fn free_locks_from(&mut self, depth: usize) {
         let mut free = BTreeSet::new();
-        self.held.retain(|key, taken| {
-            let stays = *taken < depth;
+        if depth == 0 {
+            self.table_locks.end_grants();
+        }
+        self.held.retain(|key, held| {
+            let stays = held.depth < depth;
             if !stays {
                 free.insert(key.clone());
             }

@@ -1,7 +1,8 @@
 //! Rebuild: what a change of a descriptor asks of the rows that are there.
 //!
-//! Reads count as checked: if another transaction writes to the table meanwhile, the change fails
-//! at COMMIT and runs again.
+//! A table is locked before its rows are read. For changes that take no locks, the reads count as
+//! checked: if another transaction writes to the table meanwhile, the change fails at COMMIT and
+//! runs again.
 
 use std::sync::Arc;
 
@@ -93,7 +94,7 @@ pub(super) fn finish_witnesses(context: &mut Context, work: &Work) -> Result<()>
     for oid in &work.witnesses {
         let Some(table) = context.catalog()?.relation(*oid).cloned() else { continue };
         let writer = TableWriter::new(context, &table)?;
-        each_row(context, table.storage, |context, key, _| writer.write_witness(key, context))?;
+        each_row(context, &table, |context, key, _| writer.write_witness(key, context))?;
     }
     Ok(())
 }
@@ -106,7 +107,7 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
     }
     let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
     let writer = TableWriter::new(context, &table)?;
-    each_row(context, before.storage, |context, key, value| {
+    each_row(context, before, |context, key, value| {
         let row = stored_row(before, key, value, context)?;
         move_row(context, &writer, &table, work, key, row)
     })?;
@@ -132,10 +133,11 @@ pub(super) fn check_domains(context: &mut Context, table: &Relation) -> Result<(
 
 fn each_row(
     context: &mut Context,
-    storage: u32,
+    table: &Relation,
     mut visit: impl FnMut(&mut Context, &Bytes, &Bytes) -> Result<()>,
 ) -> Result<()> {
-    let mut span = Span::prefix(&storage_prefix(storage));
+    super::locked_tables::lock_read(context, table)?;
+    let mut span = Span::prefix(&storage_prefix(table.storage));
     loop {
         let rows = context.scan(&span, Direction::Ascending, CHUNK, Check::AtCommit)?;
         for (key, value) in &rows {

@@ -238,7 +238,7 @@ pub(super) fn change_sequence(
 pub(super) fn restart_at(context: &mut Context, oid: u32, last: i64) -> Result<()> {
     context.refuse_if_read_only("DDL")?;
     let state = crate::sequences::SequenceState { last, called: false };
-    context.transaction()?.put(crate::sequences::sequence_key(oid), state.encode());
+    state.put_own(context.transaction()?, oid);
     context.sequences.restarted(oid);
     Ok(())
 }

@@ -24,7 +24,7 @@ pub(super) fn open(
     restrictions: &[Restriction],
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    if context.look_at(table.oid) == Check::AtCommit {
+    if context.look() == Check::AtCommit {
         // A partition may be added.
         context.rely_on(table)?;
     }

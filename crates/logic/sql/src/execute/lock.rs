@@ -1,21 +1,31 @@
 //! SELECT … FOR UPDATE and FOR SHARE.
 //!
-//! The leader is asked for many rows at once, so the cursor reads ahead. Writers of other nodes do
-//! not ask. So a row that is locked for update is also written as it is: of two transactions that
-//! change it, the second one to commit is refused.
+//! The leader is asked for many rows at once, so the cursor reads ahead. It keeps two locks for a
+//! row, which give PostgreSQL's conflicts between the four modes:
+//!
+//! | Mode              | The row's lock | Its second lock |
+//! |-------------------|----------------|-----------------|
+//! | FOR KEY SHARE     | shared         |                 |
+//! | FOR SHARE         | shared         | shared          |
+//! | FOR NO KEY UPDATE | shared         | exclusive       |
+//! | FOR UPDATE        | exclusive      |                 |
+//!
+//! So the most common mode takes one request. Plain writers do not ask the leader: those of this
+//! node meet its row and key locks, and those of others what `locked_rows` adds to the commit.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use transactions::{Check, Patience};
+use transactions::Patience;
 
+use super::locked_rows::LockedRows;
 use super::{Cursor, Project, open as open_node};
-use crate::context::{Claim, Context};
+use crate::context::{Claim, Context, second_lock};
 use crate::error::state;
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Node, Waiting};
+use crate::plan::{Node, RowLock, Waiting};
 use crate::value::datum::{Datum, Row};
 
 /// Rows that are asked for at once.
@@ -27,7 +37,9 @@ struct Lock {
     input: Box<dyn Cursor>,
     /// The columns that hold keys of rows.
     keys: Vec<usize>,
-    strength: Strength,
+    mode: RowLock,
+    /// The tables that rows have come from.
+    tables: Vec<LockedRows>,
     wait: Waiting,
     /// Rows that are still needed.
     wanted: usize,
@@ -44,14 +56,18 @@ pub(super) fn open(
         Node::Project { input, .. } if matches!(**input, Node::Lock { .. }) => {
             Ok(Box::new(Project { input: open(input, most, context)?, node: node.clone() }))
         }
-        Node::Lock { input, keys, shared, wait } => Ok(Box::new(Lock {
-            input: open_node(input, context)?,
-            keys: keys.clone(),
-            strength: if *shared { Strength::Shared } else { Strength::Exclusive },
-            wait: *wait,
-            wanted: most.unwrap_or(usize::MAX),
-            ahead: VecDeque::new(),
-        })),
+        Node::Lock { input, keys, mode, wait } => {
+            context.rely_on_resolved(None)?;
+            Ok(Box::new(Lock {
+                input: open_node(input, context)?,
+                keys: keys.clone(),
+                mode: *mode,
+                tables: Vec::new(),
+                wait: *wait,
+                wanted: most.unwrap_or(usize::MAX),
+                ahead: VecDeque::new(),
+            }))
+        }
         _ => open_node(node, context),
     }
 }
@@ -80,21 +96,61 @@ impl Lock {
         let keys: Vec<Bytes> = keys.flatten().collect();
         // A joined row takes several locks, and skipping some of them would not do.
         let enough = if self.keys.len() == 1 { self.wanted } else { usize::MAX };
-        context.claim_all(&keys, self.strength, patience, enough)
+        let second = match self.mode {
+            RowLock::Update => {
+                return context.claim_all(&keys, Strength::Exclusive, patience, enough);
+            }
+            RowLock::KeyShare => {
+                return context.claim_all(&keys, Strength::Shared, patience, enough);
+            }
+            RowLock::Share => Strength::Shared,
+            RowLock::NoKeyUpdate => Strength::Exclusive,
+        };
+        // The second locks decide which rows are taken. If the row's own one is refused then,
+        // another row takes its place.
+        let is_chosen = |key: &&Bytes| context.claim_of(&second_lock(key)) == Claim::Ours;
+        let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
+        context.claim_all(&chosen, Strength::Shared, patience, usize::MAX)?;
+        let is_open = |key: &&Bytes| {
+            let is_done = context.has_claimed_alone(key) && patience != Patience::Skips;
+            !is_done && context.claim_of(key) != Claim::Others && !crate::temporary::is_key(key)
+        };
+        let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
+        context.claim_all(&open, second, patience, enough)
     }
 
     /// Whether the session has the row now.
-    fn take(&self, key: &Bytes, context: &mut Context) -> Result<bool> {
-        let has = context.claimed(key)? != Claim::Others
-            && context.lock(key, self.strength, self.wait == Waiting::Wait)?;
-        if has {
-            // Whatever the isolation, the row must still be there at commit.
-            let value = context.get(key, Check::AtCommit)?;
-            let holds = self.strength == Strength::Exclusive && !context.read_only;
-            let transaction = context.transaction()?;
-            if let Some(value) = value.filter(|_| holds && !transaction.writes(key)) {
-                transaction.put(key.clone(), value);
+    fn take(&mut self, key: &Bytes, context: &mut Context) -> Result<bool> {
+        let has_second = matches!(self.mode, RowLock::Share | RowLock::NoKeyUpdate);
+        let claims: Vec<Bytes> =
+            has_second.then(|| second_lock(key)).into_iter().chain([key.clone()]).collect();
+        for claim in &claims {
+            if context.claimed(claim)? == Claim::Others {
+                return Ok(false);
             }
+        }
+        let known = self.tables.iter().position(|rows| rows.has(key));
+        if known.is_none() {
+            self.tables.push(LockedRows::of(key, self.mode, context)?);
+        }
+        let rows = &self.tables[known.unwrap_or(self.tables.len() - 1)];
+        let waits = self.wait == Waiting::Wait;
+        let has = match self.mode {
+            RowLock::KeyShare => context.lock_key(&rows.table, key, Strength::Shared, waits)?,
+            RowLock::Share => context.lock(key, Strength::Shared, waits)?,
+            RowLock::NoKeyUpdate => context.lock(key, Strength::Exclusive, waits)?,
+            RowLock::Update => {
+                context.lock(key, Strength::Exclusive, waits)?
+                    && context.lock_key(&rows.table, key, Strength::Exclusive, waits)?
+            }
+        };
+        if has {
+            for claim in claims {
+                if context.claim_of(&claim) == Claim::Ours {
+                    context.hold(&claim);
+                }
+            }
+            rows.add(key, context)?;
         }
         Ok(has)
     }
@@ -107,7 +163,8 @@ impl Cursor for Lock {
                 self.read_ahead(context)?;
             }
             let Some(row) = self.ahead.pop_front() else { return Ok(None) };
-            for key in self.keys.iter().filter_map(|at| key_of(&row, *at)) {
+            let keys: Vec<Bytes> = self.keys.iter().filter_map(|at| key_of(&row, *at)).collect();
+            for key in keys {
                 if self.take(&key, context)? {
                     continue;
                 }

@@ -41,12 +41,22 @@ struct TableScan {
 }
 
 pub(super) fn open(scan: &Scan, context: &mut Context) -> Result<Box<dyn Cursor>> {
-    let check = context.look_at(scan.table.oid);
+    if !finds_one_row(scan) {
+        context.note_search(scan.table.oid);
+    }
+    let check = context.look();
     if check == Check::AtCommit {
         context.rely_on(&scan.table)?;
     }
     let sees_earlier = context.run.sees_earlier;
     Ok(Box::new(table_scan(scan.clone(), check, sees_earlier, context)?))
+}
+
+/// Whether the scan names its row by the primary key.
+fn finds_one_row(scan: &Scan) -> bool {
+    let Access::Index { index, values, .. } = &scan.access else { return false };
+    let index = &scan.table.indexes[*index];
+    index.primary && values.len() == index.keys.len()
 }
 
 fn table_scan(

@@ -29,8 +29,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         PlanKind::Query { .. } | PlanKind::Call(_) => None,
     };
     if let Some(table) = table {
-        context.rely_on(table)?;
-        context.share_table(table.oid)?;
+        context.rely_on_resolved(Some(table.oid))?;
     }
     fire_for_statement(plan, true, context)?;
     if context.run.collects_first {

@@ -70,6 +70,7 @@ impl DomainRules {
         let schema = last.map(|domain| catalog.schema_name(domain.schema).to_owned());
         let (mut checks, mut not_null) = (Vec::new(), false);
         for domain in chain {
+            context.note_resolved(domain.oid);
             not_null |= domain.not_null;
             let columns = [(VALUE.to_owned(), domain.base)];
             for check in &domain.checks {

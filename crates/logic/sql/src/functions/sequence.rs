@@ -10,7 +10,7 @@ use crate::context::{Context, Isolation};
 use crate::error::{Error, state};
 use crate::outcome::{Fail, Pause, Result, refuse};
 use crate::plan::Signature;
-use crate::sequences::{SequenceState, sequence_key};
+use crate::sequences::{SequenceState, epoch_of, sequence_key};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Datum, Record};
 
@@ -77,9 +77,13 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         context.get(&sequence_key(oid), Check::AtCommit)?;
         let mut state = own_state(context, &relation, &sequence)?;
         let numbers = state.advance(&sequence, &relation.name, 1)?;
-        context.transaction()?.put(sequence_key(oid), state.encode());
+        state.put_own(context.transaction()?, oid);
         context.sequences.note(oid, state.last);
         return Ok(numbers.first().copied().unwrap_or(state.last));
+    }
+    if context.sequences.repeats(oid) {
+        let stored = context.get(&sequence_key(oid), Check::Never)?;
+        context.sequences.note_epoch(oid, epoch_of(stored.as_deref()));
     }
     match context.sequences.next(oid) {
         Some(number) => Ok(number),
@@ -133,7 +137,7 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
     }
     if context.sequences.is_own(oid) {
         let state = SequenceState { last, called };
-        context.transaction()?.put(sequence_key(oid), state.encode());
+        state.put_own(context.transaction()?, oid);
     } else if !context.sequences.is_set(oid, last) {
         if relation.is_temporary() {
             context.temporary_rows.set_sequence(oid, SequenceState { last, called });

@@ -3,10 +3,7 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// Words that may be left out, where they follow the words before them.
-const OMITTED: [(&[&str], &[&str]); 6] = [
-    (&["for"], &["no", "key"]),
-    (&["for"], &["key"]),
-    (&["index"], &["concurrently"]),
+const OMITTED: [(&[&str], &[&str]); 3] = [
     (&["only"], &["not", "deferrable"]),
     (&["only"], &["deferrable"]),
     (&["write"], &["deferrable"]),
@@ -42,7 +39,6 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
             at >= before.len()
                 && words_at(&kept, at - before.len(), before)
                 && words_at(&kept, at, words)
-                && follows_lock(&kept, at + words.len(), before)
         });
         match omitted {
             Some((_, words)) => {
@@ -51,6 +47,8 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
             None => at += 1,
         }
     }
+    spell_key_locks(&mut kept);
+    spell_concurrent_drop(&mut kept);
     // An identity column's sequence is named after the column, as it is by default.
     if let Some(at) = (0..kept.len()).find(|&at| words_at(&kept, at, &["sequence", "name"])) {
         let is_name =
@@ -238,9 +236,27 @@ pub(super) fn owner_change(tokens: &[TokenWithSpan]) -> Option<&'static str> {
     changes.then(|| kind.map_or("ALTER TABLE", |(_, tag)| tag))
 }
 
-/// `KEY` is left out of `FOR KEY SHARE`, and not where `for key` means something else.
-fn follows_lock(tokens: &[TokenWithSpan], at: usize, before: &[&str]) -> bool {
-    before != ["for"] || words_at(tokens, at, &["update"]) || words_at(tokens, at, &["share"])
+/// `FOR KEY SHARE` is read as `FOR SHARE FOR SHARE`, and `FOR NO KEY UPDATE` likewise. A version
+/// that finds this in a view takes the stronger lock.
+fn spell_key_locks(tokens: &mut Vec<TokenWithSpan>) {
+    const LOCKS: [&[&str]; 2] = [&["for", "key", "share"], &["for", "no", "key", "update"]];
+    let mut at = 0;
+    while at < tokens.len() {
+        if let Some(words) = LOCKS.iter().find(|words| words_at(tokens, at, words)) {
+            let last = at + words.len() - 1;
+            let again = [tokens[last].clone(), tokens[at].clone()];
+            tokens.splice(at + 1..last, again);
+        }
+        at += 1;
+    }
+}
+
+/// `DROP INDEX CONCURRENTLY i` is read as `DROP INDEX i PURGE`.
+fn spell_concurrent_drop(tokens: &mut Vec<TokenWithSpan>) {
+    if words_at(tokens, 0, &["drop", "index", "concurrently"]) {
+        let span = tokens.remove(2).span;
+        tokens.push(TokenWithSpan { token: Token::make_keyword("PURGE"), span });
+    }
 }
 
 pub(super) fn words_at(tokens: &[TokenWithSpan], at: usize, words: &[&str]) -> bool {

@@ -92,9 +92,18 @@ pub(crate) enum Node {
     Lock {
         input: Arc<Node>,
         keys: Vec<usize>,
-        shared: bool,
+        mode: RowLock,
         wait: Waiting,
     },
+}
+
+/// What follows FOR in a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RowLock {
+    KeyShare,
+    Share,
+    NoKeyUpdate,
+    Update,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

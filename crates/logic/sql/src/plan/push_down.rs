@@ -97,8 +97,8 @@ fn optimize_below(node: Node) -> Node {
         Node::Limit { input, offset, count, ties } => {
             Node::Limit { input: below(input), offset, count, ties }
         }
-        Node::Lock { input, keys, shared, wait } => {
-            Node::Lock { input: below(input), keys, shared, wait }
+        Node::Lock { input, keys, mode, wait } => {
+            Node::Lock { input: below(input), keys, mode, wait }
         }
         Node::Combine { left, right, operation, all } => {
             Node::Combine { left: below(left), right: below(right), operation, all }

@@ -1,18 +1,20 @@
 //! Errand: a small transaction that a session makes on its own, beside the client's.
 //!
-//! Sequences need it: their numbers are taken for good, whatever becomes of the statement.
+//! Sequences and schema changes need it: their numbers are taken for good, whatever becomes of the
+//! statement.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use transactions::{Check, RowView, Transaction};
 
 use super::Session;
-use crate::catalog::Sequence;
+use crate::catalog::{Sequence, databases};
 use crate::context::Context;
 use crate::error::{Error, state};
 use crate::outcome::{Fail, Result};
-use crate::sequences::{SequenceState, sequence_key};
+use crate::sequences::{SequenceState, epoch_of, new_epoch, sequence_key};
 use crate::step::{Outcome, Step};
 
 pub(super) struct Errand {
@@ -22,6 +24,8 @@ pub(super) struct Errand {
     outcome: Option<Outcome>,
     /// What the session gets once the change is committed.
     numbers: Vec<i64>,
+    /// The epoch of the sequence that they are from.
+    epoch: i64,
 }
 
 enum Change {
@@ -30,7 +34,10 @@ enum Change {
         name: String,
         count: i64,
     },
-    Set(SequenceState),
+    Set {
+        next: SequenceState,
+        increment: i64,
+    },
     /// Gives back numbers that no statement uses: from the first to the last.
     GiveBack {
         first: i64,
@@ -38,6 +45,8 @@ enum Change {
     },
     /// Changes nothing.
     Read(Sequence),
+    /// Takes numbers for relations: these, or as many greater ones.
+    Catalog(Range<u32>),
 }
 
 /// What an errand has come to.
@@ -48,26 +57,36 @@ enum Work {
 }
 
 impl Errand {
+    fn new(oid: u32, change: Change) -> Self {
+        Self { oid, change, view: None, outcome: None, numbers: Vec::new(), epoch: 0 }
+    }
+
     pub(super) fn take_numbers(context: &Context, oid: u32, count: i64) -> Option<Self> {
         let relation = context.known_catalog.relation(oid)?;
         let sequence = relation.sequence.clone()?;
         let change = Change::Take { sequence, name: relation.name.clone(), count };
-        Some(Self { oid, change, view: None, outcome: None, numbers: Vec::new() })
+        Some(Self::new(oid, change))
+    }
+
+    pub(super) fn take_catalog_numbers(least: u32, count: u32) -> Self {
+        let change = Change::Catalog(least..least.saturating_add(count));
+        Self::new(0, change)
     }
 
     pub(super) fn read_sequence(context: &Context, oid: u32) -> Option<Self> {
         let change = Change::Read(context.known_catalog.relation(oid)?.sequence.clone()?);
-        Some(Self { oid, change, view: None, outcome: None, numbers: Vec::new() })
+        Some(Self::new(oid, change))
     }
 
-    pub(super) fn set_sequence(oid: u32, last: i64, called: bool) -> Self {
-        let change = Change::Set(SequenceState { last, called });
-        Self { oid, change, view: None, outcome: None, numbers: Vec::new() }
+    pub(super) fn set_sequence(context: &Context, oid: u32, next: SequenceState) -> Self {
+        let sequence = context.known_catalog.relation(oid).and_then(|one| one.sequence.as_ref());
+        let change = Change::Set { next, increment: sequence.map_or(1, |one| one.increment) };
+        Self::new(oid, change)
     }
 
     pub(super) fn give_back(oid: u32, numbers: &VecDeque<i64>) -> Option<Self> {
         let change = Change::GiveBack { first: *numbers.front()?, last: *numbers.back()? };
-        Some(Self { oid, change, view: None, outcome: None, numbers: Vec::new() })
+        Some(Self::new(oid, change))
     }
 
     pub(super) fn provide_view(&mut self, view: Arc<dyn RowView>) {
@@ -80,19 +99,30 @@ impl Errand {
 
     /// Whether it only counts on or back, which a transaction that runs again does not undo.
     pub(super) fn takes_numbers(&self) -> bool {
-        matches!(self.change, Change::Take { .. } | Change::GiveBack { .. })
+        matches!(self.change, Change::Take { .. } | Change::GiveBack { .. } | Change::Catalog(_))
     }
 
     fn work(&mut self, view: Arc<dyn RowView>) -> Result<Work> {
         let mut transaction = Transaction::new(view);
+        if let Change::Catalog(numbers) = &mut self.change {
+            *numbers = databases::take_numbers(&mut transaction, numbers)?;
+            return Ok(Work::Commit(transaction.commit()));
+        }
         let key = sequence_key(self.oid);
         let stored = transaction.get(&key, Check::AtCommit)?;
         let state = |sequence: &Sequence| match &stored {
             Some(value) => SequenceState::decode(value),
             None => Ok(SequenceState::initial(sequence)),
         };
+        self.epoch = epoch_of(stored.as_deref());
         let next = match &self.change {
-            Change::Set(next) => *next,
+            Change::Set { next, increment } => {
+                let reached = stored.as_deref().map(SequenceState::decode).transpose()?;
+                if reached.is_some_and(|reached| next.is_before(reached, *increment)) {
+                    self.epoch = new_epoch(&transaction);
+                }
+                *next
+            }
             Change::GiveBack { first, last } => {
                 let reached = stored.as_deref().map(SequenceState::decode).transpose()?;
                 if reached != Some(SequenceState { last: *last, called: true }) {
@@ -101,6 +131,7 @@ impl Errand {
                 }
                 SequenceState { last: *first, called: false }
             }
+            Change::Catalog(_) => unreachable!("it concerns no sequence"),
             Change::Read(sequence) => return Ok(Work::Seen(state(sequence)?)),
             Change::Take { sequence, name, count } => {
                 let mut next = state(sequence)?;
@@ -108,7 +139,7 @@ impl Errand {
                 next
             }
         };
-        transaction.put(key, next.encode());
+        transaction.put(key, next.encode(self.epoch));
         Ok(Work::Commit(transaction.commit()))
     }
 }
@@ -126,9 +157,13 @@ impl Session {
                 let errand = self.errand.take()?;
                 match errand.change {
                     Change::Take { .. } => {
+                        self.context.sequences.note_epoch(errand.oid, errand.epoch);
                         self.context.sequences.provide(errand.oid, errand.numbers)
                     }
-                    Change::Set(state) => self.context.sequences.set_done(errand.oid, state.last),
+                    Change::Set { next, .. } => {
+                        self.context.sequences.set_done(errand.oid, next.last)
+                    }
+                    Change::Catalog(numbers) => self.context.provide_numbers(numbers),
                     Change::GiveBack { .. } | Change::Read(_) => {}
                 }
                 return None;
@@ -139,7 +174,7 @@ impl Session {
                 return self.steps.pop_front();
             }
             // By now others may have taken numbers, which a second attempt would give out again.
-            Some(Outcome::Unknown) if matches!(errand.change, Change::Set(_)) => {
+            Some(Outcome::Unknown) if matches!(errand.change, Change::Set { .. }) => {
                 self.errand = None;
                 let message = "it is unknown whether the sequence was set";
                 self.fail(Error::new(state::COMPLETION_UNKNOWN, message));

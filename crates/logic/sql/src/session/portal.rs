@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use sqlparser::ast::Statement;
+
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
@@ -215,12 +217,16 @@ impl Session {
             check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
         }
         let savepoint = self.context.savepoint();
-        let notices = self.context.notices.len();
+        let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
         let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
-        match self.execute(&portal.statement.clone()) {
+        let result = self.execute(&portal.statement.clone());
+        match self.context.lock_postponed(result) {
             Ok(running) => {
+                let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
+                    if matches!(**statement, Statement::Lock(_)));
+                self.context.end_attempts(!only_locks);
                 let changed = std::mem::take(&mut self.context.changed_settings);
                 if !changed.is_empty() {
                     self.context.settings = settings;
@@ -243,6 +249,7 @@ impl Session {
                 }
                 if matches!(fail, Fail::Pause(_)) {
                     self.context.notices.truncate(notices);
+                    self.context.forget_reliance_since(&reliance);
                 }
                 Err(fail)
             }

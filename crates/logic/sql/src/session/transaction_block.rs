@@ -247,7 +247,8 @@ impl Session {
             let checked = settled
                 .and_then(|()| crate::write::check_deferred(&mut self.context))
                 .and_then(|()| self.context.check_guard())
-                .and_then(|()| self.context.prepare_listens());
+                .and_then(|()| self.context.prepare_listens())
+                .and_then(|()| self.context.commit_table_locks());
             if let Err(fail) = checked {
                 // An error here ends the transaction, as a refused commit does.
                 if matches!(fail, Fail::Error(_)) {
@@ -255,6 +256,7 @@ impl Session {
                 }
                 return Err(fail);
             }
+            self.context.commit_references();
             let transaction = match self.context.has_writes() {
                 true => self.context.take_transaction(),
                 false => None,

@@ -224,6 +224,7 @@ impl TableWriter {
         moves: bool,
         context: &mut Context,
     ) -> Result<()> {
+        self.lock_changed_key(key, old, new, context)?;
         let place = key.slice(STORAGE_BYTES..);
         for writer in self.secondary() {
             if let Some(new) = new

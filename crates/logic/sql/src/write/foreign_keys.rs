@@ -11,10 +11,11 @@ use crate::catalog::{
     Constraint, ConstraintKind, ForeignKey, ReferentialAction, Relation, TriggerEvent,
     storage_prefix,
 };
-use crate::context::Context;
+use crate::context::{Context, TableUse};
 use crate::error::{Error, state};
-use crate::execute::read_rows;
+use crate::execute::{read_rows, row_key};
 use crate::limits;
+use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
 use crate::value::data_type::is_integer;
 use crate::value::datum::{Datum, Row};
@@ -35,6 +36,8 @@ pub(crate) struct DeferredCheck {
 enum CheckKind {
     /// A row with these values must exist in the referred table.
     Refers,
+    /// The same for a row that is older than its constraint. It locks nothing.
+    Proves,
     /// The referred row is gone, or has these values now.
     Gone { new: Option<Vec<Datum>> },
     /// No row may have these values, unless there is a referred one.
@@ -108,21 +111,6 @@ impl TableWriter {
             .into())
     }
 
-    /// Notes a new primary key for those who refer to it.
-    pub(crate) fn write_witness(&self, key: &Bytes, context: &mut Context) -> Result<()> {
-        if let Some(witness) = self.table.witness {
-            context.transaction()?.put(moved_key(witness, key), Bytes::new());
-        }
-        Ok(())
-    }
-
-    pub(super) fn remove_witness(&self, key: &Bytes, context: &mut Context) -> Result<()> {
-        if let Some(witness) = self.table.witness {
-            context.transaction()?.delete(moved_key(witness, key));
-        }
-        Ok(())
-    }
-
     /// Queues the checks of certain foreign keys for a row that was there before them.
     pub(crate) fn check_references(
         &self,
@@ -135,7 +123,7 @@ impl TableWriter {
             self.refuse_some_nulls(constraint, &values)?;
             if !values.iter().any(Datum::is_null) {
                 let (table, constraint) = (self.table.clone(), constraint.clone());
-                let kind = CheckKind::Refers;
+                let kind = CheckKind::Proves;
                 run(&DeferredCheck { table, constraint, values, kind }, context)?;
             }
         }
@@ -192,6 +180,8 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
                     )?;
                 }
             } else if context.deferred.has(&check.constraint) {
+                // The check keeps the table as it is now, and COMMIT has a newer view.
+                context.rely_on(&check.table)?;
                 context.deferred.push(check.clone());
             } else {
                 run(check, context)?;
@@ -232,7 +222,7 @@ fn make(checks: Vec<(u64, DeferredCheck)>, context: &mut Context) -> Result<()> 
 
 fn run(check: &DeferredCheck, context: &mut Context) -> Result<()> {
     match &check.kind {
-        CheckKind::Refers => check_reference(check, context),
+        CheckKind::Refers | CheckKind::Proves => check_reference(check, context),
         CheckKind::Gone { .. } | CheckKind::Settled => refuse_referring(check, false, context),
     }
 }
@@ -247,16 +237,8 @@ fn shown(table: &Relation, columns: &[usize], values: &[Datum], context: &Contex
     format!("({})=({})", names.collect::<Vec<_>>().join(", "), texts.collect::<Vec<_>>().join(", "))
 }
 
-/// The same place in another storage.
-fn moved_key(storage: u32, key: &Bytes) -> Bytes {
-    let mut moved = storage_prefix(storage);
-    let length = moved.len();
-    moved.extend_from_slice(&key[length..]);
-    moved.into()
-}
-
-/// Whether a referred row exists. Looks at its key alone, so that changes of other columns do not
-/// matter.
+/// Whether a referred row exists, and keeps it. Looks at its key alone, so that changes of other
+/// columns do not matter.
 fn is_there(
     referred: &Arc<Relation>,
     check: &DeferredCheck,
@@ -264,7 +246,7 @@ fn is_there(
 ) -> Result<bool> {
     let key = foreign_key(&check.constraint);
     if referred.partitioning.is_some() {
-        return Ok(!read_rows(referred, &key.referred, &check.values, context)?.is_empty());
+        return is_among_rows(referred, check, context);
     }
     let index = referred.indexes.iter().find(|index| index.oid == key.index);
     let storage =
@@ -274,7 +256,7 @@ fn is_there(
         types[0] == types[1] || types.iter().all(|&kind| is_integer(kind))
     });
     let (Some(index), Some(Some(storage)), true) = (index, storage, same_form) else {
-        return Ok(!read_rows(referred, &key.referred, &check.values, context)?.is_empty());
+        return is_among_rows(referred, check, context);
     };
     let mut entry = storage_prefix(storage);
     for part in &index.keys {
@@ -282,7 +264,41 @@ fn is_there(
         let value = place.map_or(Datum::Null, |place| check.values[place].clone());
         encode(&value, part.descending, part.nulls_first, &mut entry);
     }
-    Ok(context.get(&entry.into(), Check::AtCommit)?.is_some())
+    let entry = Bytes::from(entry);
+    if matches!(check.kind, CheckKind::Refers) && !context.transaction()?.writes(&entry) {
+        let place = match index.primary {
+            true => Some(entry.slice(rows::limits::STORAGE_BYTES..)),
+            false => context.get(&entry, Check::Never)?,
+        };
+        if let Some(place) = place {
+            context.lock_key(referred, &row_key(referred, &place), Strength::Shared, true)?;
+        }
+    }
+    Ok(context.get(&entry, Check::AtCommit)?.is_some())
+}
+
+/// As [`is_there`], where no single entry tells it.
+fn is_among_rows(
+    referred: &Arc<Relation>,
+    check: &DeferredCheck,
+    context: &mut Context,
+) -> Result<bool> {
+    let columns = &foreign_key(&check.constraint).referred;
+    let found = read_rows(referred, columns, &check.values, context)?.pop();
+    let Some(Datum::Bytes(key)) = found.and_then(|mut row| row.pop()) else { return Ok(false) };
+    let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
+    let leaves = crate::partitions::leaves(&*context.catalog()?, referred);
+    if let (Some(leaf), CheckKind::Refers) = (leaves.into_iter().find(has_it), &check.kind) {
+        context.lock_key(&leaf, &Bytes::copy_from_slice(&key), Strength::Shared, true)?;
+    }
+    Ok(true)
+}
+
+/// Must come before rows are looked for that refer to a row which is gone.
+fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Result<()> {
+    crate::ddl::lock_referring(context, &[table.oid])?;
+    context.note_search(table.oid);
+    context.use_table(table.oid, usage)
 }
 
 fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
@@ -292,7 +308,7 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
         || !read_rows(&check.table, &key.columns, &check.values, context)?.is_empty();
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
-    context.rely_on(referred)?;
+    context.use_table(referred.oid, TableUse::Refer)?;
     if !still_there || is_there(referred, check, context)? {
         return Ok(());
     }
@@ -315,7 +331,7 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
     let key = foreign_key(&check.constraint);
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
-    context.rely_on(&check.table)?;
+    use_referring(&check.table, TableUse::Refer, context)?;
     if read_rows(&check.table, &key.columns, &check.values, context)?.is_empty() {
         return Ok(());
     }
@@ -346,8 +362,8 @@ fn act(checks: &[&DeferredCheck], context: &mut Context) -> Result<()> {
         return checks.iter().try_for_each(|check| refuse_referring(check, true, context));
     }
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
-    context.rely_on(table)?;
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    use_referring(table, TableUse::Write, context)?;
     for &check in checks {
         for mut row in read_rows(table, columns, &check.values, context)? {
             let Some(Datum::Bytes(key)) = row.pop() else { continue };

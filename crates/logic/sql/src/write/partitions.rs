@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{Change, TableWriter};
 use crate::catalog::Relation;
-use crate::context::Context;
+use crate::context::{Context, TableUse};
 use crate::error::{Error, state};
 use crate::outcome::Result;
 use crate::partitions::{Layout, Router, ancestors, leaves};
@@ -56,7 +56,7 @@ impl Parts {
     }
 
     fn writer(&self, place: usize, context: &mut Context) -> Result<&TableWriter> {
-        context.rely_on(&self.router.parts[place].table)?;
+        context.use_table(self.router.parts[place].table.oid, TableUse::Write)?;
         if let Some(writer) = self.writers[place].get() {
             return Ok(writer);
         }

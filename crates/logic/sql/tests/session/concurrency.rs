@@ -11,6 +11,15 @@ fn two_clients() -> (Client, Client) {
     (first, second)
 }
 
+/// The same at two nodes, whose writers do not wait for each other.
+fn two_nodes() -> (Client, Client) {
+    let mut host = MemoryHost::default();
+    let (mut first, second) = (host.connect(), host.another_node().connect());
+    run(&mut first, "create table t(id int primary key, x int)", "CREATE TABLE");
+    run(&mut first, "insert into t values (1, 0), (2, 0)", "INSERT 0 2");
+    (first, second)
+}
+
 #[track_caller]
 pub(crate) fn run(client: &mut Client, query: &str, answer: &str) {
     assert_eq!(client.query(query, "").trim_end(), answer, "{query}");
@@ -151,7 +160,7 @@ fn two_inserts_of_one_key_leave_one_row() {
 
 #[test]
 fn a_child_does_not_outlive_its_parent() {
-    let (mut first, mut second) = two_clients();
+    let (mut first, mut second) = two_nodes();
     run(&mut first, "create table child(t int references t)", "CREATE TABLE");
     run(&mut first, "begin", "BEGIN");
     run(&mut first, "insert into child values (1)", "INSERT 0 1");
@@ -197,7 +206,7 @@ fn a_statement_that_was_overtaken_tells_all_rows_that_it_writes() {
 
 #[test]
 fn a_writer_fails_whose_table_was_changed() {
-    let (mut first, mut second) = two_clients();
+    let (mut first, mut second) = two_nodes();
     run(&mut first, "begin", "BEGIN");
     run(&mut first, "insert into t values (3, 1)", "INSERT 0 1");
     run(&mut second, "truncate t", "TRUNCATE TABLE");
@@ -232,14 +241,10 @@ fn a_copy_that_waits_writes_each_row_once() {
 
 #[test]
 fn a_copy_is_not_repeated_after_a_conflict() {
-    let (mut first, mut second) = two_clients();
-    run(&mut first, "begin", "BEGIN");
-    run(&mut first, "insert into t values (4, 0)", "INSERT 0 1");
-    assert_eq!(second.query("copy t from stdin", "3\t0\n4\t0\n"), "waits\n");
-    run(&mut first, "rollback", "ROLLBACK");
-    run(&mut first, "truncate t", "TRUNCATE TABLE");
+    let (mut first, mut second) = two_nodes();
+    second.rival = Some(Box::new(move || run(&mut first, "truncate t", "TRUNCATE TABLE")));
     // The client has sent its rows, and is not asked for them again.
-    fails(&second.resume(), "40001");
+    fails(&second.query("copy t from stdin", "3\t0\n4\t0\n"), "40001");
 }
 
 #[test]
@@ -316,7 +321,7 @@ fn setval_is_not_repeated_when_its_outcome_is_unknown() {
 
 #[test]
 fn a_new_foreign_key_holds_for_parents_that_are_being_deleted() {
-    let (mut first, mut second) = two_clients();
+    let (mut first, mut second) = two_nodes();
     run(&mut first, "create table child(t int references t)", "CREATE TABLE");
     run(&mut first, "create table other(t int)", "CREATE TABLE");
     run(&mut first, "insert into other values (1)", "INSERT 0 1");
@@ -328,7 +333,7 @@ fn a_new_foreign_key_holds_for_parents_that_are_being_deleted() {
 
 #[test]
 fn a_cascade_fails_whose_child_table_was_changed() {
-    let (mut first, mut second) = two_clients();
+    let (mut first, mut second) = two_nodes();
     run(&mut first, "create table child(t int references t on delete cascade)", "CREATE TABLE");
     run(&mut first, "insert into child values (1)", "INSERT 0 1");
     run(&mut first, "begin", "BEGIN");

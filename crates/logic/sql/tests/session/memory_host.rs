@@ -47,6 +47,11 @@ impl Store {
         self.clock += 1;
         let now = Timestamp(self.clock);
         for write in commit.writes {
+            let is_there = self.rows.get(&write.key).and_then(|versions| versions.last());
+            let is_absent = is_there.is_none_or(|(_, value)| value.is_none());
+            if is_absent && write.value.is_none() && !rows::is_shared(&write.key) {
+                continue;
+            }
             self.rows.entry(write.key).or_default().push((now, write.value));
         }
         Outcome::Committed(now)
@@ -93,7 +98,7 @@ impl RowView for View {
     }
 
     fn feature_level(&self) -> u32 {
-        transactions::LONG_ROWS_LEVEL
+        5
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
@@ -261,6 +266,8 @@ pub(crate) struct Client {
     pub(crate) loses_outcomes: bool,
     /// What others do just before its next commit.
     pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
+    /// How often it has asked for one.
+    pub(crate) reservations: usize,
     is_late: bool,
     gives_way_after: Option<usize>,
     obstacles: Arc<Mutex<Obstacles>>,
@@ -334,6 +341,7 @@ impl MemoryHost {
             overtakings: 0,
             loses_outcomes: false,
             rival: None,
+            reservations: 0,
             is_late: false,
             gives_way_after: self.gives_way_after,
             obstacles: Arc::default(),
@@ -384,6 +392,8 @@ impl Client {
                 }
                 Step::Thread => self.session.begin_turn(None),
                 Step::Sleep { .. } => {}
+                // As if the reservation were lost.
+                Step::Reserve(_) => self.reservations += 1,
                 Step::Wait { .. } => return None,
                 Step::Lock(request) => {
                     let answer = self.locks.ask(self.number, &request);
@@ -418,6 +428,14 @@ impl Client {
         let pool = Arc::new(memory::Pool::new(usize::MAX));
         let account = memory::Account::new(pool.clone(), most);
         self.session.set_memory(account, memory::Share::new(pool));
+    }
+
+    /// Runs the statements of a refused transaction again, as a host does. Returns the last answer.
+    pub(crate) fn repeat(&mut self, query: &str) -> String {
+        self.session.prepare_repetition();
+        let answer = self.query(query, "");
+        self.session.end_repetition(true);
+        answer
     }
 
     /// The session leaves its thread.

@@ -68,6 +68,13 @@ enum Unfinished {
     Moved,
 }
 
+/// What a commit does that meets the reservation of another transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfReserved {
+    Wait,
+    Return,
+}
+
 /// How far a transaction had come when a request failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -80,9 +87,33 @@ impl Tables {
     /// Commits a transaction. If another one came first, the next attempt of its statement may
     /// reserve what this one has read.
     pub async fn commit(&self, host: &SharedHost, attempts: &Attempts, commit: Commit) -> Ending {
+        let ending = self.commit_or(host, attempts, commit, IfReserved::Wait).await;
+        ending.unwrap_or_else(|_| unreachable!("it has waited"))
+    }
+
+    /// As [`Tables::commit`], for a caller that has its own way to wait for locked tables.
+    ///
+    /// # Errors
+    /// The transaction itself, if it has met a reservation. Nothing was written.
+    pub async fn commit_unless_reserved(
+        &self,
+        host: &SharedHost,
+        attempts: &Attempts,
+        commit: Commit,
+    ) -> Result<Ending, Commit> {
+        self.commit_or(host, attempts, commit, IfReserved::Return).await
+    }
+
+    async fn commit_or(
+        &self,
+        host: &SharedHost,
+        attempts: &Attempts,
+        commit: Commit,
+        if_reserved: IfReserved,
+    ) -> Result<Ending, Commit> {
         let weight = commit.weight();
         if weight > TRANSACTION_BYTES_MAX {
-            return Ending::Refused(Refused::TooLarge(weight));
+            return Ok(Ending::Refused(Refused::TooLarge(weight)));
         }
         // What is sent is shared, and copied only for another attempt, or if several groups get it.
         let whole = Proposal::from(Command::Commit(commit));
@@ -93,7 +124,7 @@ impl Tables {
         let give_up = host.now().after(CLUSTER_TIMEOUT);
         loop {
             let Some(routes) = self.routes() else {
-                return refused("the tables were never read");
+                return Ok(refused("the tables were never read"));
             };
             let attempt = match routes.groups() {
                 [only] if weight <= self.part_bytes && !attempts.are_reserving() => {
@@ -115,18 +146,21 @@ impl Tables {
                 },
             };
             let waited = match attempt {
-                Ok(timestamp) => return Ending::Committed(timestamp),
+                Ok(timestamp) => return Ok(Ending::Committed(timestamp)),
                 Err(Unfinished::Ending(Ending::Conflict)) => {
                     attempts.on_refusal(content());
-                    return Ending::Conflict;
+                    return Ok(Ending::Conflict);
                 }
-                Err(Unfinished::Ending(ending)) => return ending,
-                Err(Unfinished::Wait(obstacle)) => {
-                    if matches!(obstacle, Obstacle::Reserved(_)) {
-                        self.give_back(host, attempts).await;
+                Err(Unfinished::Ending(ending)) => return Ok(ending),
+                Err(Unfinished::Wait(Obstacle::Reserved(other))) => {
+                    self.give_back(host, attempts).await;
+                    if if_reserved == IfReserved::Return {
+                        return Err(content().clone());
                     }
-                    self.settle(&**host, obstacle).await
+                    let left = give_up.since(host.now());
+                    host.within(left, self.outwait(&**host, other)).await.unwrap_or(Ok(()))
                 }
+                Err(Unfinished::Wait(obstacle)) => self.settle(&**host, obstacle).await,
                 Err(Unfinished::Moved) => Ok(()),
             };
             let looked = match waited {
@@ -135,8 +169,8 @@ impl Tables {
             };
             match looked {
                 Ok(()) if host.now() < give_up => {}
-                Ok(()) => return refused("the transaction could not be committed in time"),
-                Err(why) => return refused(why),
+                Ok(()) => return Ok(refused("the transaction could not be committed in time")),
+                Err(why) => return Ok(refused(why)),
             }
         }
     }

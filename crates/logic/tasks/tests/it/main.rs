@@ -12,3 +12,4 @@ mod moves;
 mod reads;
 mod reservations;
 mod slot;
+mod table_reservations;

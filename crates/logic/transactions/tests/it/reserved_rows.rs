@@ -22,7 +22,8 @@ fn a_large_update_ends_after_few_attempts() {
     let mut outcomes = Vec::new();
     while !matches!(outcomes.last(), Some(Outcome::Committed(_))) {
         assert!(outcomes.len() < 4, "it does not end: {outcomes:?}");
-        for (group_id, command) in reserved.requests(&routes).expect("nothing moves") {
+        reserved.begin_attempt();
+        for (group_id, command) in reserved.requests(&routes).commands {
             assert_eq!((group_id, group.enter(&command)), (GROUP, Outcome::Done));
         }
         let since = group.reader(0).clock();
@@ -50,14 +51,39 @@ fn all_reservations_end_with_the_transaction() {
     let mut reserved = ReservedRows::new(7);
     let reads = [Read { span: Span::key(&change(1).key), since: group.reader(0).clock() }];
     (0..2).for_each(|_| reserved.on_refusal(&reads));
-    for (_, command) in reserved.requests(&routes).expect("nothing moves") {
+    assert!(reserved.begin_attempt());
+    for (_, command) in reserved.requests(&routes).commands {
         group.enter(&command);
     }
     assert!(group.reader(0).reservation(7).is_ok_and(|renewed| renewed.is_some()));
-    assert_eq!(reserved.signs(&routes).len(), 1);
-    for (_, command) in reserved.releases() {
+    assert_eq!(reserved.requests(&routes).commands.len(), 1, "a sign of life");
+    assert!(reserved.give_back());
+    for (_, command) in reserved.requests(&routes).commands {
         group.enter(&command);
     }
     assert_eq!(group.reader(0).reservation(7), Ok(None));
-    assert_eq!((reserved.releases(), reserved.signs(&routes)), (Vec::new(), Vec::new()));
+    assert_eq!(
+        (reserved.releases(), reserved.requests(&routes).commands),
+        (Vec::new(), Vec::new())
+    );
+}
+
+#[test]
+fn more_tables_than_a_reservation_has_spans_are_all_reserved() {
+    let (mut group, routes) = (Group::of_level(GROUP, RESERVATIONS_LEVEL), Routes::only(GROUP));
+    let mut reserved = ReservedRows::new(7);
+    let storages = (0..400_u32).map(|table| 20_000 + 3 * table).chain([90_000]);
+    let storages: Vec<[u8; 4]> = storages.map(u32::to_be_bytes).collect();
+    reserved.set_tables(storages.iter().map(|storage| Span::prefix(storage)).collect());
+    for (_, command) in reserved.requests(&routes).commands {
+        assert_eq!(group.enter(&command), Outcome::Done);
+    }
+    let mut is_reserved = |storage: &[u8; 4]| {
+        let write =
+            Write { key: [&storage[..], b"row"].concat().into(), value: Some(Bytes::new()) };
+        let commit = Commit { writes: vec![write], ..Commit::default() };
+        matches!(group.enter(&Command::Commit(commit)), Outcome::Reserved(_))
+    };
+    assert!(storages.iter().all(&mut is_reserved));
+    assert!(!is_reserved(&50_000_u32.to_be_bytes()));
 }

@@ -114,3 +114,15 @@ fn reservations_are_bounded() {
     let refused = reserve(&mut group, 999, vec![row(20_000)]);
     assert!(matches!(refused, Outcome::Reserved(_)), "{refused:?}");
 }
+
+/// So a lock that is to refuse others has to write a row that exists.
+#[test]
+fn deleting_an_absent_row_refuses_no_reader() {
+    let mut group = Group::new();
+    let (absent, there) = (key("t001"), key("t002"));
+    group.commit(vec![], vec![write(&there, Some(1))]);
+    group.commit(vec![], vec![write(&absent, None), write(&there, Some(1))]);
+    let mut relying_on = |row| group.commit(vec![read(Span::key(row), 1)], vec![]);
+    assert!(matches!(relying_on(&absent), Outcome::Committed(_)));
+    assert_eq!(relying_on(&there), Outcome::Changed);
+}

@@ -1,0 +1,49 @@
+//! Numbers for what a schema change creates: relations, indexes, types and storages.
+//!
+//! All databases share one counter. A session takes a block of it in a transaction of its own, like
+//! the numbers of a sequence. So changes in different databases do not refuse each other.
+
+use std::ops::Range;
+
+use super::Context;
+use crate::catalog::Catalog;
+use crate::outcome::{Fail, Pause, Result};
+
+#[derive(Default)]
+pub(super) struct Numbers {
+    /// No other session has these. The catalog says how many of them are used.
+    block: Range<u32>,
+    /// How many the open transaction has asked for.
+    pub(super) asked: u32,
+}
+
+impl Context {
+    /// Runs a change that may take numbers. If the session has too few, the statement begins anew.
+    pub(super) fn with_numbers<T>(
+        &mut self,
+        catalog: &mut Catalog,
+        change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
+    ) -> Result<T> {
+        let before = catalog.next_oid;
+        // Nothing in this catalog has a number from here on, so a run that takes too many is valid.
+        let first = before.max(self.numbers.block.start);
+        catalog.next_oid = first;
+        let result = change(self, catalog)?;
+        let taken = catalog.next_oid - first;
+        if taken == 0 {
+            catalog.next_oid = before;
+        } else if catalog.next_oid > self.numbers.block.end {
+            // The blocks of a transaction double, so that a program begins anew only a few times.
+            let count = taken.max(self.numbers.asked);
+            self.numbers.asked = self.numbers.asked.saturating_add(count);
+            return Err(Fail::Pause(Pause::Numbers { least: before, count }));
+        }
+        Ok(result)
+    }
+
+    pub(crate) fn provide_numbers(&mut self, new: Range<u32>) {
+        let block = &mut self.numbers.block;
+        let start = if block.end == new.start { block.start } else { new.start };
+        *block = start..new.end;
+    }
+}

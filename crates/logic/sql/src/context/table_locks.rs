@@ -1,0 +1,339 @@
+//! Table locks: what keeps writers away from a table that a transaction changes or has locked.
+//!
+//! A lock is part of the commit. From the grant on, its holder relies on all rows of the table, and
+//! it writes the descriptor that all writers rely on. So the second one to commit is refused.
+//! Waiting only avoids refusals, and a lock that is lost loses no data. Three things make others
+//! wait:
+//!
+//! 1. The leader's lock keeps away other holders.
+//! 2. The locks of this node keep away its writers, which share them.
+//! 3. A reservation of the rows keeps away the commits of other nodes.
+//!
+//! Not here: which tables a statement locks (`ddl::locked_tables`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rows::{Span, Timestamp};
+use transactions::{Check, Patience, is_advisory};
+
+use super::{Claim, Context, Isolation};
+use crate::catalog::{Relation, SEQUENCE_STORAGE, descriptor_key, storage_prefix};
+use crate::error::{Error, state};
+use crate::limits::TABLE_LOCK_RESTARTS;
+use crate::locks::Strength;
+use crate::outcome::{Fail, Pause, Result};
+use crate::temporary;
+
+/// What a lock keeps away. Each mode includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TableMode {
+    /// Commits that change rows. Open writers are not waited for, and commit afterwards.
+    Commits,
+    /// Writers, as PostgreSQL's SHARE does.
+    Share,
+    /// Also transactions that lock rows, refer to them or copy them.
+    Exclusive,
+}
+
+/// What a statement does with a table whose lock it shares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TableUse {
+    /// PostgreSQL's ROW EXCLUSIVE.
+    Write,
+    /// ROW SHARE: it locks rows, or writes elsewhere because of them.
+    Refer,
+}
+
+#[derive(Clone)]
+pub(crate) struct TableLock {
+    pub(crate) table: Arc<Relation>,
+    pub(crate) mode: TableMode,
+}
+
+struct Grant {
+    mode: TableMode,
+    /// Where the rows lie that others could write. Views have none.
+    rows: Option<Span>,
+    /// The first view after the reservation.
+    since: Option<Timestamp>,
+}
+
+/// Of one transaction.
+#[derive(Default)]
+pub(super) struct TableLocks {
+    granted: BTreeMap<u32, Grant>,
+    /// Tables whose locks it shares.
+    used: BTreeSet<u32>,
+    /// Relations that no other transaction sees.
+    pub(super) created: BTreeSet<u32>,
+    /// How often the running statement has begun anew for a reservation.
+    restarts: u32,
+    /// Locks that the running statement takes at its end, all at once.
+    postponed: Vec<TableLock>,
+    are_skipped: bool,
+    /// A statement other than LOCK TABLE has ended with the transaction's view.
+    pub(super) is_view_used: bool,
+}
+
+impl TableLocks {
+    pub(super) fn begin_statement(&mut self) {
+        self.restarts = 0;
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.granted.is_empty()
+    }
+
+    /// The transaction has failed, and holds nothing any more.
+    pub(super) fn end_grants(&mut self) {
+        self.granted.clear();
+    }
+
+    fn lacks(&self, TableLock { table, mode }: &TableLock) -> bool {
+        let is_enough = |grant: &Grant| grant.mode >= *mode && grant.since.is_some();
+        (table.has_rows() || table.is_view())
+            && !table.is_temporary()
+            && !self.created.contains(&table.oid)
+            && !self.granted.get(&table.oid).is_some_and(is_enough)
+    }
+}
+
+impl Context {
+    /// Locks tables in this order until the transaction ends. What the statement reads afterwards
+    /// is all that they have.
+    pub(crate) fn lock_tables(&mut self, mut wanted: Vec<TableLock>, waits: bool) -> Result<()> {
+        let locks = &mut self.table_locks;
+        wanted.retain(|lock| !locks.are_skipped && locks.lacks(lock));
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        // Otherwise a program that changes n tables would run n times.
+        if locks.restarts >= TABLE_LOCK_RESTARTS && waits && self.can_unwind() {
+            self.table_locks.postponed.extend(wanted);
+            return Ok(());
+        }
+        self.take_tables(wanted, waits)
+    }
+
+    /// Must follow each run of a statement. A run that has left locks for now counts only if it had
+    /// them already.
+    pub(crate) fn lock_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
+        let wanted = std::mem::take(&mut self.table_locks.postponed);
+        if !wanted.is_empty() && !matches!(result, Err(Fail::Pause(_))) {
+            self.take_tables(wanted, true)?;
+        }
+        result
+    }
+
+    /// For changes that PostgreSQL lets writers pass. They rely on the rows that they read.
+    pub(crate) fn without_table_locks<T>(
+        &mut self,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let before = std::mem::replace(&mut self.table_locks.are_skipped, true);
+        let result = inside(self);
+        self.table_locks.are_skipped = before;
+        result
+    }
+
+    fn take_tables(&mut self, wanted: Vec<TableLock>, waits: bool) -> Result<()> {
+        if let Some(refusal) = &self.write_refusal {
+            return Err(refusal.clone().into());
+        }
+        let wanted = each_once(wanted);
+        let keys: Vec<Bytes> = wanted.iter().map(|lock| leader_lock(lock.table.oid)).collect();
+        let patience = if waits { Patience::Waits } else { Patience::Refuses };
+        self.claim_all(&keys, Strength::Exclusive, patience, usize::MAX)?;
+        let mut taken = Vec::new();
+        for (lock, key) in wanted.iter().zip(keys) {
+            if self.claimed(&key)? == Claim::Others {
+                return Err(not_available(&lock.table));
+            }
+            self.hold(&key);
+            taken.push(key);
+        }
+        for TableLock { table, mode } in &wanted {
+            // A session that shares the second lock never asks for the first one.
+            let uses =
+                [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
+            for (_, usage) in uses.into_iter().filter(|(least, _)| mode >= least) {
+                let key = self.node_lock(table.oid, usage);
+                if self.lock_here(&key, Strength::Exclusive, waits)?.is_none() {
+                    return Err(not_available(table));
+                }
+                taken.push(key);
+            }
+        }
+        taken.into_iter().for_each(|key| self.hold_to_the_end(key));
+        self.reserve_rows(&wanted)?;
+        wanted.iter().try_for_each(|lock| self.begin_relying(&lock.table))
+    }
+
+    /// Notes the grants. If one is new, the host reserves its rows, and the statement begins anew.
+    fn reserve_rows(&mut self, granted: &[TableLock]) -> Result<()> {
+        let (locks, mut is_new) = (&mut self.table_locks, false);
+        for TableLock { table, mode } in granted {
+            let rows = table.is_table().then(|| Span::prefix(&storage_prefix(table.storage)));
+            match locks.granted.get_mut(&table.oid) {
+                Some(grant) if grant.since.is_some() || grant.rows == rows => {
+                    grant.mode = grant.mode.max(*mode);
+                }
+                // The last holder may have given the table another storage.
+                _ => {
+                    locks.granted.insert(table.oid, Grant { mode: *mode, rows, since: None });
+                    is_new = true;
+                }
+            }
+        }
+        if !is_new {
+            return Ok(());
+        }
+        locks.restarts += 1;
+        let spans = locks.granted.values().filter_map(|grant| grant.rows.clone()).collect();
+        self.renew_unused_view();
+        Err(Fail::Pause(Pause::Reserve(spans)))
+    }
+
+    fn begin_relying(&mut self, table: &Relation) -> Result<()> {
+        let grant = self.table_locks.granted.get(&table.oid);
+        let Some(Grant { rows, since: None, .. }) = grant else { return Ok(()) };
+        let (rows, descriptor) = (rows.clone(), self.node_lock(table.oid, TableUse::Write));
+        let transaction = self.transaction()?;
+        transaction.get(&descriptor, Check::Never)?;
+        if let Some(rows) = rows {
+            // A group that is behind the view could still commit within it, unless it was read.
+            for (piece, _) in transaction.places(&rows)? {
+                transaction.get(&piece.start, Check::Never)?;
+            }
+        }
+        let since = Some(transaction.timestamp());
+        self.table_locks.granted.entry(table.oid).and_modify(|grant| grant.since = since);
+        Ok(())
+    }
+
+    /// Makes the locks a part of the commit. No savepoint takes that back.
+    pub(crate) fn commit_table_locks(&mut self) -> Result<()> {
+        if self.table_locks.is_empty() || !self.has_writes() {
+            return Ok(());
+        }
+        let granted = self.table_locks.granted.iter();
+        let granted: Vec<_> = granted
+            .filter_map(|(oid, grant)| Some((*oid, grant.mode, grant.rows.clone(), grant.since?)))
+            .collect();
+        for (oid, mode, rows, since) in granted {
+            let key = descriptor_key(self.known_catalog.database, oid);
+            let transaction = self.transaction()?;
+            if mode >= TableMode::Share
+                && !transaction.writes(&key)
+                && let Some(descriptor) = transaction.get(&key, Check::Never)?
+            {
+                transaction.put(key.clone(), descriptor);
+            }
+            transaction.rely_on(Span::key(&key), since);
+            rows.into_iter().for_each(|rows| transaction.rely_on(rows, since));
+        }
+        Ok(())
+    }
+
+    /// Waits for a holder at this node, and has the commit refused if one of another node comes
+    /// first.
+    pub(crate) fn use_table(&mut self, table: u32, usage: TableUse) -> Result<()> {
+        self.share_table(table, usage, true)?;
+        self.rely_on_descriptor(table)
+    }
+
+    /// Keeps holders at this node away until the transaction ends. Returns whether it does.
+    pub(crate) fn share_table(&mut self, table: u32, usage: TableUse, waits: bool) -> Result<bool> {
+        let writers = self.node_lock(table, TableUse::Write);
+        if temporary::is_number(table) || self.held.contains_key(&writers) {
+            return Ok(true);
+        }
+        let key = if usage == TableUse::Write { writers } else { self.node_lock(table, usage) };
+        if self.held.contains_key(&key) {
+            return Ok(true);
+        }
+        let Some(written) = self.lock_here(&key, Strength::Shared, false)? else {
+            if !waits {
+                return Ok(false);
+            }
+            // The holder may want what this statement has locked so far.
+            self.free_new_locks(|key| !is_advisory(key));
+            self.renew_unused_view();
+            self.lock_here(&key, Strength::Shared, true)?;
+            return Err(Fail::Pause(Pause::View));
+        };
+        self.table_locks.used.insert(table);
+        // A holder has committed since the statement got its view.
+        if self.transaction()?.timestamp() < written && self.renew_unused_view() {
+            return Err(Fail::Pause(Pause::View));
+        }
+        Ok(true)
+    }
+
+    /// Has a newer view taken, unless the isolation keeps the one that the client knows.
+    fn renew_unused_view(&mut self) -> bool {
+        let may_renew = self.may_renew_view();
+        if may_renew {
+            self.view_is_current = false;
+            self.catalog_is_current = false;
+        }
+        may_renew
+    }
+
+    pub(super) fn may_renew_view(&self) -> bool {
+        self.isolation == Isolation::ReadCommitted || !self.table_locks.is_view_used
+    }
+
+    /// Whether the transaction has locked a table.
+    pub(crate) fn holds_tables(&self) -> bool {
+        !self.table_locks.is_empty()
+    }
+
+    pub(crate) fn holds_table(&self, table: u32, mode: TableMode) -> bool {
+        self.table_locks.granted.get(&table).is_some_and(|grant| grant.mode >= mode)
+    }
+
+    /// What the leader calls the tables that the transaction uses and has not locked.
+    pub(crate) fn used_table_locks(&self) -> Vec<Bytes> {
+        let TableLocks { used, granted, .. } = &self.table_locks;
+        used.iter().filter(|oid| !granted.contains_key(oid)).map(|oid| leader_lock(*oid)).collect()
+    }
+
+    /// The lock that sessions of this node share for this use. That of writers is named after the
+    /// descriptor, so they learn when it has changed.
+    fn node_lock(&self, table: u32, usage: TableUse) -> Bytes {
+        match usage {
+            TableUse::Write => descriptor_key(self.known_catalog.database, table),
+            TableUse::Refer => [&leader_lock(table)[..], b"r"].concat().into(),
+        }
+    }
+}
+
+/// Where a sequence with the table's number would be.
+fn leader_lock(table: u32) -> Bytes {
+    crate::sequences::sequence_key(table)
+}
+
+pub(super) fn is_table_lock(key: &[u8]) -> bool {
+    key.len() == 8 && key.starts_with(&SEQUENCE_STORAGE.to_be_bytes())
+}
+
+/// Each table as it came first, with its strongest mode.
+fn each_once(wanted: Vec<TableLock>) -> Vec<TableLock> {
+    let (mut once, mut places) = (Vec::<TableLock>::new(), BTreeMap::new());
+    for lock in wanted {
+        let place = *places.entry(lock.table.oid).or_insert(once.len());
+        match once.get_mut(place) {
+            Some(known) => known.mode = known.mode.max(lock.mode),
+            None => once.push(lock),
+        }
+    }
+    once
+}
+
+pub(crate) fn not_available(table: &Relation) -> Fail {
+    let message = format!("could not obtain lock on relation \"{}\"", table.name);
+    Error::new(state::LOCK_NOT_AVAILABLE, message).into()
+}

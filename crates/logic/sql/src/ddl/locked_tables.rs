@@ -1,0 +1,171 @@
+//! Locked tables: which ones a schema change or LOCK TABLE locks, and how.
+//!
+//! The list follows from the catalog before and after a change, so that no statement can forget a
+//! table. Not here: what a lock does (`context::table_locks`).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sqlparser::ast::{self, AlterTableOperation, Lock, LockTableMode, ObjectType, Statement};
+
+use crate::bind::{is_writable, relations_of_view};
+use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
+use crate::context::{Context, TableLock, TableMode, TableUse, not_available};
+use crate::outcome::Result;
+use crate::partitions::ancestors;
+
+/// Locks each existing table or view that differs, and the tables that new foreign keys refer to.
+/// The context still knows the catalog before.
+pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Catalog) -> Result<()> {
+    let mut changed = Vec::new();
+    for (oid, old) in &before.relations {
+        let mode = match after.relation(*oid) {
+            Some(new) if Arc::ptr_eq(old, new) => continue,
+            Some(new) if has_same_rows(old, new) => TableMode::Share,
+            _ => TableMode::Exclusive,
+        };
+        changed.push(TableLock { table: old.clone(), mode });
+    }
+    for (oid, new) in &after.relations {
+        let old = before.relation(*oid);
+        if old.is_some_and(|old| Arc::ptr_eq(old, new)) {
+            continue;
+        }
+        let known = old.map_or(&[][..], |old| &old.constraints);
+        let added = new.constraints.iter().filter(|one| known.iter().all(|old| old.oid != one.oid));
+        let referred = added.filter_map(referred).filter_map(|oid| before.relation(oid).cloned());
+        changed.extend(referred.map(|table| TableLock { table, mode: TableMode::Share }));
+    }
+    // The order in which writers come to them.
+    changed.sort_by_key(|lock| (!lock.table.is_view(), ancestors(before, &lock.table).len()));
+    let mut wanted = Vec::new();
+    for lock in changed {
+        let view = lock.table.is_view().then(|| lock.table.clone());
+        add_with_partitions(before, lock, &mut wanted);
+        // The writers of a view write elsewhere, where only their commits can be kept away.
+        if let Some(view) = view.filter(|view| is_writable(view)) {
+            add_tables_behind(context, &view, TableMode::Commits, &mut wanted)?;
+        }
+    }
+    context.lock_tables(wanted, true)
+}
+
+/// Locks a table whose rows a change reads, such as the default partition beside a new one.
+pub(super) fn lock_read(context: &mut Context, table: &Relation) -> Result<()> {
+    let table = context.catalog()?.relation(table.oid).cloned();
+    let lock = table.map(|table| TableLock { table, mode: TableMode::Share });
+    context.lock_tables(lock.into_iter().collect(), true)
+}
+
+/// Locks those of these tables that refer to an exclusively locked one, before they are read. In
+/// PostgreSQL such a lock keeps new references away.
+pub(crate) fn lock_referring(context: &mut Context, tables: &[u32]) -> Result<()> {
+    if !context.holds_tables() || !context.can_unwind() {
+        return Ok(());
+    }
+    let (catalog, mut wanted) = (context.catalog()?, Vec::new());
+    for table in tables.iter().filter_map(|oid| catalog.relation(*oid)) {
+        let mut referred = table.constraints.iter().filter_map(referred);
+        if referred.any(|oid| context.holds_table(oid, TableMode::Exclusive)) {
+            let lock = TableLock { table: table.clone(), mode: TableMode::Commits };
+            add_with_partitions(&catalog, lock, &mut wanted);
+        }
+    }
+    context.lock_tables(wanted, true)
+}
+
+/// LOCK TABLE.
+pub(super) fn run(context: &mut Context, lock: &Lock) -> Result<()> {
+    let (usage, mode) = match lock.lock_mode {
+        Some(LockTableMode::AccessShare) => (None, None),
+        Some(LockTableMode::RowShare) => (Some(TableUse::Refer), None),
+        Some(LockTableMode::RowExclusive) => (Some(TableUse::Write), None),
+        Some(LockTableMode::Exclusive | LockTableMode::AccessExclusive) | None => {
+            (None, Some(TableMode::Exclusive))
+        }
+        Some(_) => (None, Some(TableMode::Share)),
+    };
+    let mut wanted = Vec::new();
+    for target in &lock.tables {
+        let table = super::find_table(context, &target.name)?;
+        if let Some(usage) = usage
+            && !context.share_table(table.oid, usage, !lock.nowait)?
+        {
+            return Err(not_available(&table));
+        }
+        let Some(mode) = mode else { continue };
+        let catalog = context.catalog()?;
+        add_with_partitions(&catalog, TableLock { table: table.clone(), mode }, &mut wanted);
+        if table.is_view() {
+            add_tables_behind(context, &table, mode, &mut wanted)?;
+        }
+    }
+    context.lock_tables(wanted, !lock.nowait)
+}
+
+/// Whether PostgreSQL lets writers pass this change.
+pub(super) fn lets_writers_pass(statement: &Statement) -> bool {
+    let passes = |operation: &AlterTableOperation| match operation {
+        AlterTableOperation::ValidateConstraint { .. } => true,
+        AlterTableOperation::DetachPartitionOf { mode, .. } => mode.is_some(),
+        _ => false,
+    };
+    match statement {
+        Statement::Comment { .. } => true,
+        Statement::CreateIndex(ast::CreateIndex { concurrently, .. }) => *concurrently,
+        // The parser's spelling of CONCURRENTLY.
+        Statement::Drop { object_type: ObjectType::Index, purge, .. } => *purge,
+        Statement::AlterTable(alter) => alter.operations.iter().all(passes),
+        _ => false,
+    }
+}
+
+fn referred(constraint: &Constraint) -> Option<u32> {
+    match &constraint.kind {
+        ConstraintKind::ForeignKey(key) => Some(key.table),
+        ConstraintKind::Check(_) => None,
+    }
+}
+
+/// Whether a table differs only in indexes, triggers and foreign keys, so that its rows can be
+/// locked and referred to meanwhile.
+fn has_same_rows(old: &Relation, new: &Relation) -> bool {
+    let form = |table: &Relation| {
+        let mut table = table.clone();
+        (table.indexes, table.triggers, table.witness) = (Vec::new(), Vec::new(), None);
+        table.constraints.retain(|constraint| referred(constraint).is_none());
+        serde_json::to_vec(&table).ok()
+    };
+    old.has_rows() && form(old) == form(new)
+}
+
+fn add_with_partitions(catalog: &Catalog, lock: TableLock, wanted: &mut Vec<TableLock>) {
+    let TableLock { table, mode } = lock.clone();
+    wanted.push(lock);
+    if table.partitioning.is_some() {
+        for table in catalog.partitions_of(table.oid) {
+            add_with_partitions(catalog, TableLock { table, mode }, wanted);
+        }
+    }
+}
+
+/// Adds all that a view reads, also through other views.
+fn add_tables_behind(
+    context: &mut Context,
+    view: &Arc<Relation>,
+    mode: TableMode,
+    wanted: &mut Vec<TableLock>,
+) -> Result<()> {
+    let catalog = context.catalog()?;
+    let (mut views, mut seen) = (vec![view.clone()], BTreeSet::from([view.oid]));
+    while let Some(view) = views.pop() {
+        // A materialized view has rows of its own.
+        let read = if view.has_rows() { Vec::new() } else { relations_of_view(context, &view)? };
+        let read = read.into_iter().filter(|oid| seen.insert(*oid));
+        for table in read.filter_map(|oid| catalog.relation(oid).cloned()) {
+            views.extend(table.is_view().then(|| table.clone()));
+            add_with_partitions(&catalog, TableLock { table, mode }, wanted);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,182 @@
+//! Locked rows: what a row lock adds to the commit, since writers of other nodes do not ask for it.
+//!
+//! The holder relies on what the excluded transactions write, and writes what they rely on:
+//!
+//! | Lock              | Relies on                     | Writes as it is         |
+//! |-------------------|-------------------------------|-------------------------|
+//! | FOR KEY SHARE     | the row's keys                |                         |
+//! | FOR SHARE         | the row                       |                         |
+//! | FOR NO KEY UPDATE | the row                       | the row                 |
+//! | FOR UPDATE        | the row, and rows that refer  | the row and its keys    |
+//!
+//! The keys are the witness and the entries of referred unique indexes: what the check of a foreign
+//! key reads. FOR SHARE writes nothing, or sharers would refuse each other.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rows::Span;
+use transactions::Check;
+
+use super::stored_row;
+use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};
+use crate::context::{Context, TableUse};
+use crate::error::{Error, state};
+use crate::outcome::Result;
+use crate::partitions::{Layout, leaves, referring};
+use crate::plan::RowLock;
+use crate::value::data_type::{is_integer, oid};
+use crate::value::datum::Datum;
+use crate::value::key_encoding::encode;
+use crate::write::witness_key;
+
+/// The rows of one table that a statement locks.
+pub(super) struct LockedRows {
+    pub(super) table: Arc<Relation>,
+    mode: RowLock,
+    /// Unique indexes that foreign keys refer to, but for the primary key.
+    referred: Vec<Entries>,
+    /// Referring tables, and where they have the rows that refer to a row.
+    referring: Vec<(u32, Entries)>,
+}
+
+/// The entries of an index that begin with values of a locked row.
+struct Entries {
+    storage: u32,
+    parts: Vec<KeyPart>,
+}
+
+struct KeyPart {
+    /// Of the locked row.
+    column: usize,
+    descending: bool,
+    nulls_first: bool,
+}
+
+impl Entries {
+    /// `place` gives the column of the locked row that a column of the index has the value of.
+    fn of(index: &Index, place: impl Fn(usize) -> Option<usize>) -> Self {
+        let part = |key: &crate::catalog::IndexKey| {
+            let (descending, nulls_first) = (key.descending, key.nulls_first);
+            Some(KeyPart { column: place(key.column?)?, descending, nulls_first })
+        };
+        Self { storage: index.storage, parts: index.keys.iter().map_while(part).collect() }
+    }
+
+    /// `None` if a value is NULL, which no row refers to.
+    fn prefix(&self, row: &[Datum]) -> Option<Vec<u8>> {
+        let mut prefix = storage_prefix(self.storage);
+        for KeyPart { column, descending, nulls_first } in &self.parts {
+            let value = row.get(*column).filter(|value| !value.is_null())?;
+            encode(value, *descending, *nulls_first, &mut prefix);
+        }
+        Some(prefix)
+    }
+}
+
+impl LockedRows {
+    /// For the table that has this row.
+    pub(super) fn of(key: &[u8], mode: RowLock, context: &mut Context) -> Result<Self> {
+        let catalog = context.catalog()?;
+        let has_it = |table: &&Arc<Relation>| table.has_rows() && has_row(table, key);
+        let Some(table) = catalog.relations.values().find(has_it).cloned() else {
+            let message = "cannot lock rows of a table that the same statement has changed";
+            return Err(Error::new(state::NOT_IN_PREREQUISITE_STATE, message).into());
+        };
+        context.use_table(table.oid, TableUse::Refer)?;
+        let mut rows = Self { table, mode, referred: Vec::new(), referring: Vec::new() };
+        if !matches!(mode, RowLock::Update | RowLock::KeyShare) {
+            return Ok(rows);
+        }
+        for (referring, constraint) in referring(&catalog, &rows.table) {
+            let ConstraintKind::ForeignKey(key) = &constraint.kind else { continue };
+            let Some(referred) = catalog.relation(key.table) else { continue };
+            let index = rows.table.indexes.iter().find(|index| index.oid == key.index);
+            let index = index.filter(|index| !index.primary);
+            rows.referred.extend(index.map(|index| Entries::of(index, Some)));
+            if mode != RowLock::Update {
+                continue;
+            }
+            let own = Layout::new(referred, &rows.table);
+            for leaf in leaves(&catalog, &referring) {
+                let theirs = Layout::new(&referring, &leaf);
+                let pairs = key.columns.iter().zip(&key.referred);
+                let pairs: Vec<_> = pairs
+                    .filter_map(|(from, to)| theirs.place(*from).zip(own.place(*to)))
+                    .collect();
+                rows.referring.push((leaf.oid, references(&leaf, &rows.table, &pairs)));
+            }
+        }
+        Ok(rows)
+    }
+
+    pub(super) fn has(&self, key: &[u8]) -> bool {
+        has_row(&self.table, key)
+    }
+
+    /// Makes the lock on a row a part of the commit, whatever the isolation.
+    pub(super) fn add(&self, key: &Bytes, context: &mut Context) -> Result<()> {
+        let witness = witness_key(&self.table, key);
+        let needs_row = self.mode != RowLock::KeyShare || witness.is_none();
+        let check = if needs_row { Check::AtCommit } else { Check::Never };
+        let Some(stored) = context.get(key, check)? else { return Ok(()) };
+        let row = match self.referred.is_empty() && self.referring.is_empty() {
+            true => Vec::new(),
+            false => stored_row(&self.table, key, &stored, context)?,
+        };
+        let entries = self.referred.iter().filter_map(|entries| entries.prefix(&row));
+        let keys = witness.into_iter().chain(entries.map(Bytes::from));
+        match self.mode {
+            RowLock::KeyShare => {
+                for key in keys {
+                    context.get(&key, Check::AtCommit)?;
+                }
+            }
+            RowLock::NoKeyUpdate if !context.read_only => rewrite(key.clone(), context)?,
+            RowLock::Update if !context.read_only => {
+                keys.chain([key.clone()]).try_for_each(|key| rewrite(key, context))?;
+                for (table, entries) in &self.referring {
+                    let Some(prefix) = entries.prefix(&row) else { continue };
+                    context.note_references(*table, Span::prefix(&prefix))?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn has_row(table: &Relation, key: &[u8]) -> bool {
+    key.starts_with(&table.storage.to_be_bytes())
+}
+
+/// Writes what is there. It changes only with the locked row, which the commit relies on.
+fn rewrite(key: Bytes, context: &mut Context) -> Result<()> {
+    let transaction = context.transaction()?;
+    if !transaction.writes(&key)
+        && let Some(value) = transaction.get(&key, Check::Never)?
+    {
+        transaction.put(key, value);
+    }
+    Ok(())
+}
+
+/// Where a table has the rows that refer to one row: in the index that begins with most of the
+/// referring columns, or anywhere. `pairs` are these columns, and those that they refer to.
+fn references(referring: &Relation, referred: &Relation, pairs: &[(usize, usize)]) -> Entries {
+    let place = |column: usize| {
+        let (_, other) = pairs.iter().find(|(own, _)| *own == column)?;
+        let types =
+            [referring.columns[column].data_type.oid, referred.columns[*other].data_type.oid];
+        let is_text = |kind: &u32| matches!(*kind, oid::TEXT | oid::VARCHAR);
+        let is_alike = types[0] == types[1]
+            || types.iter().all(|kind| is_integer(*kind))
+            || types.iter().all(is_text);
+        is_alike.then_some(*other)
+    };
+    let whole =
+        referring.indexes.iter().filter(|one| one.predicate.is_none() && !one.is_inverted());
+    let useful = whole.map(|index| Entries::of(index, place)).filter(|one| !one.parts.is_empty());
+    let best = useful.max_by_key(|entries| entries.parts.len());
+    best.unwrap_or(Entries { storage: referring.storage, parts: Vec::new() })
+}
