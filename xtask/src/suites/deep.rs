@@ -57,6 +57,7 @@ pub(super) const POSTGRES: &[Step] = &[
     ("login", postgres_clients::login),
     ("sqlalchemy", postgres_clients::sqlalchemy),
     ("django", postgres_clients::django),
+    ("migrations", postgres_clients::migrations),
     ("java-client", postgres_clients::java),
     ("javascript-client", postgres_clients::javascript),
     ("rust-client", postgres_clients::rust),

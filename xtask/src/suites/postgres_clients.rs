@@ -47,6 +47,23 @@ pub(super) fn django(context: &Context, tally: &mut Tally) {
     run(context, tally, "Django", || python_program(context, "postgres", "with_django.py"));
 }
 
+/// Schema changes while clients at all nodes write, and once more while a node is killed.
+pub(super) fn migrations(context: &Context, tally: &mut Tally) {
+    let program = || python_program(context, "postgres", "with_migrations.py");
+    run(context, tally, "migrations", program);
+    let mut run = || {
+        let mut checks = program()?;
+        let cluster = ClientCluster::start(context, "postgres-migrations")?;
+        let last = cluster.members.last().ok_or("the cluster has no node")?;
+        checks.arg("--kill").arg(&last.process_id).args(addresses(&cluster));
+        told(tally, "migrations", &mut checks)?;
+        cluster.stop()
+    };
+    if let Err(why) = run() {
+        tally.fail("migrations: the suite runs to its end", &why);
+    }
+}
+
 /// PostgreSQL's JDBC driver.
 pub(super) fn java(context: &Context, tally: &mut Tally) {
     run(context, tally, "JDBC", || {
