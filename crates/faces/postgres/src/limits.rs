@@ -41,6 +41,10 @@ pub(crate) const REPETITIONS_MAX: usize = 100;
 
 /// After so many refusals a request keeps table locks away, in case these are the reason.
 pub(crate) const REFUSALS_UNSHARED: u32 = 4;
+/// How often a commit is sent again whose wait for a table would be a deadlock …
+pub(crate) const DEADLOCK_LOOKS: u32 = 10;
+/// … and after how long each time.
+pub(crate) const DEADLOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a client may take to log in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);

@@ -302,7 +302,10 @@ impl<'a> Binder<'a> {
         let found = catalog.find_relation(&parts, &self.context.settings.search_path);
         match found.and_then(|oid| catalog.relation(oid)) {
             Some(relation) => {
-                self.context.note_resolved(relation.oid);
+                // No statement writes to one, and a refresh lets its readers pass.
+                if relation.kind != RelationKind::MaterializedView {
+                    self.context.note_resolved(relation.oid);
+                }
                 Ok(relation.clone())
             }
             None => Err(missing_relation(&parts).spotted(self.location(name.span())).into()),

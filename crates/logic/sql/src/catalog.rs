@@ -7,6 +7,7 @@ pub(crate) mod databases;
 pub(crate) mod definition;
 mod descriptor;
 pub(crate) mod extensions;
+pub(crate) mod footprint;
 pub(crate) mod operator_classes;
 pub(crate) mod partition;
 pub(crate) mod pretty;
@@ -32,8 +33,9 @@ pub(crate) use partition::{
 };
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
-    ABANDONED_STORAGE, FIRST_STORAGE, SEQUENCE_STORAGE, clear, create, descriptor_key, load,
-    next_temporary_root, save, storage_prefix,
+    ABANDONED_STORAGE, FIRST_STORAGE, Root, SEQUENCE_STORAGE, changed_descriptors, clear, create,
+    descriptor_key, differing_descriptors, load, next_temporary_root, root_key, save,
+    storage_prefix,
 };
 
 use crate::error::{Error, state};

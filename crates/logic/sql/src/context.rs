@@ -2,6 +2,7 @@
 
 mod key_locks;
 mod numbers;
+mod other_changes;
 mod reliance;
 mod savepoint;
 mod session_locks;
@@ -20,6 +21,7 @@ use transactions::{Check, Direction, RowView, Transaction};
 
 pub(crate) use self::key_locks::second_lock;
 use self::numbers::Numbers;
+use self::other_changes::Base;
 use self::reliance::Reliance;
 pub(crate) use self::savepoint::Savepoint;
 use self::session_locks::SessionLocks;
@@ -134,6 +136,7 @@ pub(crate) struct Context {
     catalog_is_current: bool,
     /// The transaction has changed the catalog, and is not committed.
     catalog_is_changed: bool,
+    base: Option<Base>,
     /// The transaction creates, renames or drops a database.
     pub(crate) changes_databases: bool,
     transaction: Option<Transaction>,
@@ -199,6 +202,7 @@ impl Context {
             known_catalog: Arc::new(catalog),
             catalog_is_current: false,
             catalog_is_changed: false,
+            base: None,
             changes_databases: false,
             transaction: None,
             view_is_current: false,
@@ -349,6 +353,7 @@ impl Context {
     /// The current catalog, own changes included.
     pub(crate) fn catalog(&mut self) -> Result<Arc<Catalog>> {
         if !self.catalog_is_current {
+            self.follow_other_changes()?;
             let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
             let has_temporary = self.catalog_is_changed || !self.temporary_rows.is_empty();
             let transaction = self.transaction()?;
@@ -382,6 +387,7 @@ impl Context {
         let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));
         self.table_locks.created.extend(created);
         self.catalog_is_changed = true;
+        self.note_own_change(&before, &after)?;
         catalog::save(self.transaction()?, &before, &mut after)?;
         self.known_catalog = Arc::new(after);
         Ok(result)
@@ -515,6 +521,7 @@ impl Context {
         self.table_locks = TableLocks::default();
         self.reliance = Reliance::default();
         self.numbers.asked = 0;
+        self.base = None;
         self.pending.clear();
         self.after.clear();
         self.deferred = Deferred::default();

@@ -1,7 +1,8 @@
 //! DDL: statements that change descriptors, and the rows that have to follow.
 //!
-//! A change is part of the client's transaction: ROLLBACK takes it back, and a concurrent one that
-//! commits first makes this one fail. It keeps writers away from the tables that it changes.
+//! A change is part of the client's transaction: ROLLBACK takes it back, and a concurrent one of
+//! related objects that commits first makes this one fail. It keeps writers away from the tables
+//! that it changes.
 
 mod alter_table;
 mod constraints;

@@ -94,6 +94,10 @@ pub const LOCKED_ROWS: usize = 10_000;
 /// How often a statement begins anew for a table lock. It takes further ones all at once.
 pub const TABLE_LOCK_RESTARTS: u32 = 8;
 
+/// How often a statement that locks several tables waits for one without the others. Then it keeps
+/// them, so that writers cannot hold them in turns for ever.
+pub const TABLE_LOCK_YIELDS: u32 = 4;
+
 /// Rounds in which foreign keys may change further rows.
 pub const CASCADES: usize = 1000;
 

@@ -136,6 +136,11 @@ impl Transaction {
         self.view = view;
     }
 
+    /// The committed rows, without its own writes.
+    pub fn view(&self) -> Arc<dyn RowView> {
+        Arc::clone(&self.view)
+    }
+
     /// When the rows were committed that it reads.
     pub fn timestamp(&self) -> Timestamp {
         self.view.timestamp()

@@ -60,6 +60,13 @@ fn writers_of_other_nodes_wait_for_a_migration() {
     assert_eq!(committed, Ok(Vec::new()));
     assert_eq!(works(&mut writer, "select * from t order by id"), "1|1 2|2 3|3");
 
+    works(&mut migration, "begin; alter sequence t_id_seq restart with 50");
+    let next = "select nextval('t_id_seq')";
+    let number = waiting(&members[1], &mut writer, next, || {
+        works(&mut migration, &format!("{next}; commit"));
+    });
+    assert_eq!(number, Ok(vec!["51".into()]));
+
     // The wait ends as other waits for locks do, and ROLLBACK TO does not end it.
     works(&mut migration, "begin; savepoint s; truncate t; rollback to s");
     let insert = "insert into t values (4, 4)";

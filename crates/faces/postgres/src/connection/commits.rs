@@ -6,18 +6,18 @@
 
 use super::Connection;
 use super::waits::Limits;
-use crate::limits::{FREED_LOCKS, REFUSALS_UNSHARED};
+use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, FREED_LOCKS, REFUSALS_UNSHARED};
 use crate::table_answers;
 use bytes::Bytes;
 use keyspace::command::PermissionKind;
 use rows::{Commit, Span, Timestamp};
 use sql::limits::LOCK_WAIT_MILLIS;
-use sql::{CommitKind, Interrupt, Outcome, Session};
+use sql::{CommitKind, Error, Interrupt, Outcome, Session, state};
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::SharedHost;
 use tasks::tables::{Attempts, LockEnding, LockWish, is_notification};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use transactions::Patience;
 
 pub(super) struct Commits {
@@ -29,6 +29,12 @@ pub(super) struct Commits {
     refusals: u32,
     /// Locks of tables that it shares at the leader.
     shared: Vec<Bytes>,
+}
+
+/// Why a session has stopped waiting for tables.
+enum NotShared {
+    Deadlock,
+    Interrupted(Box<Error>),
 }
 
 impl Commits {
@@ -56,7 +62,7 @@ impl Connection {
         let database = Some(self.database.as_str()).filter(|_| kind != CommitKind::Databases);
         let notifies = commit.writes.iter().any(|write| is_notification(&write.key));
         let outcome = match self.check_access_to(database, PermissionKind::Write) {
-            Ok(()) if session.is_on_errand() => self.commit_errand(commit).await,
+            Ok(()) if session.is_on_errand() => self.commit_errand(session, commit, ends_at).await,
             Ok(()) => self.commit_transaction(session, commit, ends_at).await,
             Err(error) => Outcome::Refused(Box::new(error)),
         };
@@ -70,9 +76,13 @@ impl Connection {
         session.provide_outcome(outcome);
     }
 
-    async fn commit_errand(&mut self, commit: Commit) -> Outcome {
-        let ending = self.shared.tables.commit(&self.host, &self.commits.errands, commit).await;
-        let outcome = table_answers::outcome(ending);
+    async fn commit_errand(
+        &mut self,
+        session: &mut Session,
+        commit: Commit,
+        ends_at: Option<Instant>,
+    ) -> Outcome {
+        let outcome = self.send(session, commit, ends_at).await;
         if outcome != Outcome::Conflict && self.commits.errands.are_used() {
             self.commits.errands = fresh(&self.host);
         }
@@ -85,17 +95,7 @@ impl Connection {
         commit: Commit,
         ends_at: Option<Instant>,
     ) -> Outcome {
-        let (tables, attempts) = (self.shared.tables.clone(), self.commits.attempts.clone());
-        let outcome = match tables.commit_unless_reserved(&self.host, &attempts, commit).await {
-            Ok(ending) => table_answers::outcome(ending),
-            Err(commit) => match self.share_tables(session, ends_at).await {
-                // What is still reserved belongs to a statement, or to a node that is gone.
-                Ok(()) => {
-                    table_answers::outcome(tables.commit(&self.host, &attempts, commit).await)
-                }
-                Err(outcome) => outcome,
-            },
-        };
+        let outcome = self.send(session, commit, ends_at).await;
         if outcome != Outcome::Conflict {
             self.unshare_tables();
             return outcome;
@@ -103,19 +103,62 @@ impl Connection {
         self.commits.refusals += 1;
         // A writer that is slower than the holders never comes as far as their reservations.
         if self.commits.refusals == REFUSALS_UNSHARED && self.commits.shared.is_empty() {
-            return self.share_tables(session, ends_at).await.err().unwrap_or(outcome);
+            let locks = session.used_table_locks();
+            if let Err(NotShared::Interrupted(error)) =
+                self.share_tables(session, locks, ends_at).await
+            {
+                return Outcome::Refused(error);
+            }
         }
         outcome
     }
 
-    /// Waits until no other transaction has locked a table that this one uses, and keeps it so.
-    /// Fails with what becomes of the commit instead.
+    async fn send(
+        &mut self,
+        session: &mut Session,
+        mut commit: Commit,
+        ends_at: Option<Instant>,
+    ) -> Outcome {
+        let (tables, attempts) = (self.shared.tables.clone(), self.commits.attempts_of(session));
+        // The lock of a sequence has the name of its row.
+        let locks = |session: &Session, commit: &Commit| match session.is_on_errand() {
+            true => commit.writes.iter().map(|write| write.key.clone()).collect(),
+            false => session.used_table_locks(),
+        };
+        for _ in 0..DEADLOCK_LOOKS {
+            commit = match tables.commit_unless_reserved(&self.host, &attempts, commit).await {
+                Ok(ending) => return table_answers::outcome(ending),
+                Err(commit) => commit,
+            };
+            let locks = locks(session, &commit);
+            match self.share_tables(session, locks, ends_at).await {
+                // What is still reserved belongs to a statement, or to a node that is gone.
+                Ok(()) => {
+                    let ending = tables.commit(&self.host, &attempts, commit).await;
+                    return table_answers::outcome(ending);
+                }
+                Err(NotShared::Interrupted(error)) => return Outcome::Refused(error),
+                // The holder may wait for this session without being the one that has reserved.
+                Err(NotShared::Deadlock) => sleep(DEADLOCK_PAUSE).await,
+            }
+        }
+        match session.is_on_errand() {
+            true => {
+                Outcome::Refused(Error::new(state::DEADLOCK_DETECTED, "deadlock detected").into())
+            }
+            // The transaction frees its locks and is repeated, so the holder can go on.
+            false => Outcome::Conflict,
+        }
+    }
+
+    /// Waits until no other transaction has one of these locks of tables alone, and keeps it so.
     async fn share_tables(
         &mut self,
         session: &mut Session,
+        all: Vec<Bytes>,
         ends_at: Option<Instant>,
-    ) -> Result<(), Outcome> {
-        let (all, number) = (session.used_table_locks(), self.registration.number);
+    ) -> Result<(), NotShared> {
+        let number = self.registration.number;
         let (mut wanted, mut since) = (all.clone(), None);
         while !wanted.is_empty() {
             self.commits.shared.extend(wanted.iter().cloned());
@@ -138,10 +181,9 @@ impl Connection {
                     self.wait(Limits::of(session, &mut since, ends_at), freed).await;
                 }
                 Some(LockEnding::Given { .. }) if wanted != all => wanted.clone_from(&all),
-                // The transaction frees its locks and is repeated, so the holder can go on.
                 Some(LockEnding::Deadlock) => {
                     self.unshare_tables();
-                    return Err(Outcome::Conflict);
+                    return Err(NotShared::Deadlock);
                 }
                 Some(_) => wanted.clear(),
                 None => {}
@@ -151,7 +193,7 @@ impl Connection {
                 session.interrupter().interrupt(Interrupt::TimedOut);
             }
             if let Some(error) = session.take_interruption() {
-                return Err(Outcome::Refused(error));
+                return Err(NotShared::Interrupted(error));
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
 use serde::{Deserialize, Serialize};
-use transactions::{Check, Direction, Transaction};
+use transactions::{Check, Direction, RowView, Transaction};
 
 use super::databases::DEFAULT_DATABASE;
 use super::{
@@ -31,13 +31,37 @@ pub(crate) const FIRST_STORAGE: u32 = 16_384;
 /// How many descriptors one read fetches.
 const LOAD_CHUNK: usize = 1000;
 
-#[derive(Default, Serialize, Deserialize)]
-struct Root {
-    version: u64,
-    next_oid: u32,
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Root {
+    pub(crate) version: u64,
+    pub(crate) next_oid: u32,
     /// The schema `public`, which every database begins with, was dropped.
     #[serde(default)]
-    lacks_public: bool,
+    pub(crate) lacks_public: bool,
+}
+
+impl Root {
+    /// As it is committed; `None` if the database was dropped.
+    pub(crate) fn of(view: &dyn RowView, database: u32) -> Result<Option<Self>> {
+        Self::decode(view.get(&root_key(database))?, database)
+    }
+
+    fn decode(stored: Option<Bytes>, database: u32) -> Result<Option<Self>> {
+        let first = Self { next_oid: FIRST_STORAGE, ..Self::default() };
+        match stored {
+            Some(value) => serde_json::from_slice(&value).map(Some).map_err(damaged),
+            None => Ok((database == DEFAULT_DATABASE).then_some(first)),
+        }
+    }
+
+    pub(crate) fn of_catalog(catalog: &Catalog) -> Self {
+        let lacks_public = !catalog.schemas.contains_key(&PUBLIC);
+        Self { version: catalog.version, next_oid: catalog.next_oid, lacks_public }
+    }
+
+    pub(crate) fn put(self, transaction: &mut Transaction, database: u32) {
+        transaction.put(root_key(database), encode(&self));
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -118,7 +142,7 @@ pub(crate) fn descriptor_key(database: u32, oid: u32) -> Bytes {
 }
 
 /// The row that every DDL changes.
-fn root_key(database: u32) -> Bytes {
+pub(crate) fn root_key(database: u32) -> Bytes {
     descriptor_key(database, 0)
 }
 
@@ -133,10 +157,9 @@ pub(crate) fn load(
     known: Option<&Arc<Catalog>>,
     has_temporary: bool,
 ) -> Result<Arc<Catalog>> {
-    let root = match transaction.get(&root_key(database), Check::Never)? {
-        Some(value) => serde_json::from_slice(&value).map_err(damaged)?,
-        None if database == DEFAULT_DATABASE => Root { next_oid: FIRST_STORAGE, ..Root::default() },
-        None => return refuse(state::INVALID_DATABASE, "the database was dropped"),
+    let stored = transaction.get(&root_key(database), Check::Never)?;
+    let Some(root) = Root::decode(stored, database)? else {
+        return refuse(state::INVALID_DATABASE, "the database was dropped");
     };
     let own = match has_temporary {
         true => transaction.get(&temporary::root_key(), Check::Never)?,
@@ -164,12 +187,40 @@ pub(crate) fn load(
         catalog.schemas.insert(PUBLIC, public);
     }
     super::system::add_schemas(&mut catalog);
-    let shared = Span { start: descriptor_key(database, 1), end: descriptor_key(database + 1, 0) };
-    load_span(transaction, shared, &mut catalog)?;
+    load_span(transaction, descriptors(database), &mut catalog)?;
     if own.version > 0 {
         load_span(transaction, temporary::descriptors(), &mut catalog)?;
     }
     Ok(Arc::new(catalog))
+}
+
+fn descriptors(database: u32) -> Span {
+    Span { start: descriptor_key(database, 1), end: descriptor_key(database + 1, 0) }
+}
+
+/// The descriptors that only one of two views has, or that it has in another form.
+pub(crate) fn differing_descriptors(
+    views: [&Arc<dyn RowView>; 2],
+    database: u32,
+) -> Result<Vec<Bytes>> {
+    let mut all = [BTreeSet::new(), BTreeSet::new()];
+    for (view, found) in views.into_iter().zip(&mut all) {
+        let mut span = descriptors(database);
+        while let Some(rows) = Some(view.scan(&span, Direction::Ascending, LOAD_CHUNK)?)
+            && let Some((last, _)) = rows.last()
+        {
+            span.start = Span::key(last).end;
+            found.extend(rows.into_iter().map(|(_, value)| value));
+        }
+    }
+    Ok(all[0].symmetric_difference(&all[1]).cloned().collect())
+}
+
+/// The same for two catalogs, without what only the session has.
+pub(crate) fn changed_descriptors(before: &Catalog, after: &Catalog) -> Vec<Bytes> {
+    let both = changes(before, after).into_iter().chain(changes(after, before));
+    let shared = both.filter(|(oid, _)| !temporary::is_number(*oid));
+    shared.filter_map(|(_, descriptor)| descriptor.as_ref().map(encode)).collect()
 }
 
 fn load_span(transaction: &mut Transaction, mut span: Span, catalog: &mut Catalog) -> Result<()> {
@@ -202,7 +253,8 @@ fn load_span(transaction: &mut Transaction, mut span: Span, catalog: &mut Catalo
     }
 }
 
-/// Writes what differs between `before` and `after`, and the roots of what has changed.
+/// Writes what differs between `before` and `after`, and the roots of what has changed. The commit
+/// has to rely on the root: see `context::other_changes`.
 pub(crate) fn save(
     transaction: &mut Transaction,
     before: &Catalog,
@@ -233,15 +285,8 @@ pub(crate) fn save(
     if !changes_shared {
         return Ok(());
     }
-    // Two changes at the same time exclude each other.
-    transaction.get(&root_key(database), Check::AtCommit)?;
     after.version = before.version + 1;
-    let root = Root {
-        version: after.version,
-        next_oid: after.next_oid,
-        lacks_public: !after.schemas.contains_key(&PUBLIC),
-    };
-    transaction.put(root_key(database), encode(&root));
+    Root::of_catalog(after).put(transaction, database);
     Ok(())
 }
 
@@ -302,8 +347,7 @@ fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
 
 /// Makes an empty catalog for a new database.
 pub(crate) fn create(transaction: &mut Transaction, database: u32) {
-    let root = Root { version: 1, next_oid: database + 1, ..Root::default() };
-    transaction.put(root_key(database), encode(&root));
+    Root { version: 1, next_oid: database + 1, ..Root::default() }.put(transaction, database);
 }
 
 /// Deletes the catalog of a database that is dropped. Transactions that use it cannot commit then.

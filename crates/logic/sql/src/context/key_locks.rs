@@ -38,8 +38,7 @@ impl Context {
                 return Ok(false);
             }
             self.lock_here(&key, strength, true)?;
-            self.renew_view();
-            return Err(Fail::Pause(Pause::View));
+            return Err(self.wait_for(&key));
         };
         let renews = !was_held && self.isolation == Isolation::ReadCommitted;
         if renews && self.transaction()?.timestamp() < written {

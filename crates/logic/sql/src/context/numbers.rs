@@ -26,7 +26,8 @@ impl Context {
     ) -> Result<T> {
         let before = catalog.next_oid;
         // Nothing in this catalog has a number from here on, so a run that takes too many is valid.
-        let first = before.max(self.numbers.block.start);
+        let least = before.max(self.next_number_of_others());
+        let first = least.max(self.numbers.block.start);
         catalog.next_oid = first;
         let result = change(self, catalog)?;
         let taken = catalog.next_oid - first;
@@ -36,7 +37,7 @@ impl Context {
             // The blocks of a transaction double, so that a program begins anew only a few times.
             let count = taken.max(self.numbers.asked);
             self.numbers.asked = self.numbers.asked.saturating_add(count);
-            return Err(Fail::Pause(Pause::Numbers { least: before, count }));
+            return Err(Fail::Pause(Pause::Numbers { least, count }));
         }
         Ok(result)
     }

@@ -9,6 +9,8 @@
 //! 2. The locks of this node keep away its writers, which share them.
 //! 3. A reservation of the rows keeps away the commits of other nodes.
 //!
+//! A sequence that is altered is locked as a table with one row, which `nextval` writes.
+//!
 //! Not here: which tables a statement locks (`ddl::locked_tables`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +21,12 @@ use rows::{Span, Timestamp};
 use transactions::{Check, Patience, is_advisory};
 
 use super::{Claim, Context, Isolation};
-use crate::catalog::{Relation, SEQUENCE_STORAGE, descriptor_key, storage_prefix};
+use crate::catalog::{Relation, RelationKind, SEQUENCE_STORAGE, descriptor_key, storage_prefix};
 use crate::error::{Error, state};
-use crate::limits::TABLE_LOCK_RESTARTS;
+use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Pause, Result};
+use crate::sequences::sequence_key;
 use crate::temporary;
 
 /// What a lock keeps away. Each mode includes those before it.
@@ -70,6 +73,8 @@ pub(super) struct TableLocks {
     pub(super) created: BTreeSet<u32>,
     /// How often the running statement has begun anew for a reservation.
     restarts: u32,
+    /// How often it has freed some tables to wait for another one.
+    yields: u32,
     /// Locks that the running statement takes at its end, all at once.
     postponed: Vec<TableLock>,
     are_skipped: bool,
@@ -79,7 +84,7 @@ pub(super) struct TableLocks {
 
 impl TableLocks {
     pub(super) fn begin_statement(&mut self) {
-        self.restarts = 0;
+        (self.restarts, self.yields) = (0, 0);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -93,7 +98,7 @@ impl TableLocks {
 
     fn lacks(&self, TableLock { table, mode }: &TableLock) -> bool {
         let is_enough = |grant: &Grant| grant.mode >= *mode && grant.since.is_some();
-        (table.has_rows() || table.is_view())
+        table.kind != RelationKind::Composite
             && !table.is_temporary()
             && !self.created.contains(&table.oid)
             && !self.granted.get(&table.oid).is_some_and(is_enough)
@@ -148,34 +153,55 @@ impl Context {
         self.claim_all(&keys, Strength::Exclusive, patience, usize::MAX)?;
         let mut taken = Vec::new();
         for (lock, key) in wanted.iter().zip(keys) {
-            if self.claimed(&key)? == Claim::Others {
+            if self.claim_of(&key) == Claim::Others {
                 return Err(not_available(&lock.table));
             }
             self.hold(&key);
             taken.push(key);
         }
-        for TableLock { table, mode } in &wanted {
-            // A session that shares the second lock never asks for the first one.
-            let uses =
-                [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
+        taken.extend(self.take_node_locks(&wanted, waits)?);
+        taken.into_iter().for_each(|key| self.hold_to_the_end(key));
+        self.reserve_rows(&wanted)?;
+        wanted.iter().try_for_each(|lock| self.begin_relying(&lock.table))
+    }
+
+    /// Waits for the writers of this node. Returns the keys of the locks.
+    fn take_node_locks(&mut self, wanted: &[TableLock], waits: bool) -> Result<Vec<Bytes>> {
+        // A session that shares the second lock never asks for the first one.
+        let uses = [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
+        let mut taken = Vec::new();
+        for TableLock { table, mode } in wanted {
+            let earlier = taken.len();
             for (_, usage) in uses.into_iter().filter(|(least, _)| mode >= least) {
                 let key = self.node_lock(table.oid, usage);
-                if self.lock_here(&key, Strength::Exclusive, waits)?.is_none() {
-                    return Err(not_available(table));
+                if self.lock_here(&key, Strength::Exclusive, false)?.is_none() {
+                    if !waits {
+                        return Err(not_available(table));
+                    }
+                    // The writer may come to the earlier tables next.
+                    if earlier > 0 && self.table_locks.yields < TABLE_LOCK_YIELDS {
+                        self.table_locks.yields += 1;
+                        let earlier: BTreeSet<&Bytes> = taken[..earlier].iter().collect();
+                        self.free_new_locks(|key| earlier.contains(key));
+                    }
+                    self.lock_here(&key, Strength::Exclusive, true)?;
+                    return Err(self.wait_for(&key));
                 }
                 taken.push(key);
             }
         }
-        taken.into_iter().for_each(|key| self.hold_to_the_end(key));
-        self.reserve_rows(&wanted)?;
-        wanted.iter().try_for_each(|lock| self.begin_relying(&lock.table))
+        Ok(taken)
     }
 
     /// Notes the grants. If one is new, the host reserves its rows, and the statement begins anew.
     fn reserve_rows(&mut self, granted: &[TableLock]) -> Result<()> {
         let (locks, mut is_new) = (&mut self.table_locks, false);
         for TableLock { table, mode } in granted {
-            let rows = table.is_table().then(|| Span::prefix(&storage_prefix(table.storage)));
+            let rows = match table.kind {
+                RelationKind::Table => Some(Span::prefix(&storage_prefix(table.storage))),
+                RelationKind::Sequence => Some(Span::key(&sequence_key(table.oid))),
+                _ => None,
+            };
             match locks.granted.get_mut(&table.oid) {
                 Some(grant) if grant.since.is_some() || grant.rows == rows => {
                     grant.mode = grant.mode.max(*mode);
@@ -262,7 +288,7 @@ impl Context {
             self.free_new_locks(|key| !is_advisory(key));
             self.renew_unused_view();
             self.lock_here(&key, Strength::Shared, true)?;
-            return Err(Fail::Pause(Pause::View));
+            return Err(self.wait_for(&key));
         };
         self.table_locks.used.insert(table);
         // A holder has committed since the statement got its view.
@@ -313,7 +339,7 @@ impl Context {
 
 /// Where a sequence with the table's number would be.
 fn leader_lock(table: u32) -> Bytes {
-    crate::sequences::sequence_key(table)
+    sequence_key(table)
 }
 
 pub(super) fn is_table_lock(key: &[u8]) -> bool {

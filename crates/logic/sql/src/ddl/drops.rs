@@ -583,15 +583,6 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
             tables.push(referring);
         }
     }
-    if truncate.identity == Some(TruncateIdentityOption::Restart) {
-        for relation in catalog.relations.values() {
-            let Some(sequence) = &relation.sequence else { continue };
-            let owner = sequence.owner.map(|(owner, _)| owner);
-            if tables.iter().any(|table| Some(table.oid) == owner) {
-                sequences::restart_at(context, relation.oid, sequence.start)?;
-            }
-        }
-    }
     for table in &tables {
         fire_for_truncate(context, table, true)?;
     }
@@ -603,6 +594,16 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
         }
         Ok(())
     })?;
+    // Writers come to the tables first, and so does the lock.
+    if truncate.identity == Some(TruncateIdentityOption::Restart) {
+        for relation in catalog.relations.values() {
+            let Some(sequence) = &relation.sequence else { continue };
+            let owner = sequence.owner.map(|(owner, _)| owner);
+            if tables.iter().any(|table| Some(table.oid) == owner) {
+                sequences::restart_at(context, relation.oid, sequence.start)?;
+            }
+        }
+    }
     for table in &tables {
         fire_for_truncate(context, table, false)?;
     }

@@ -17,10 +17,12 @@ use crate::partitions::ancestors;
 /// Locks each existing table or view that differs, and the tables that new foreign keys refer to.
 /// The context still knows the catalog before.
 pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Catalog) -> Result<()> {
-    let mut changed = Vec::new();
+    let (mut changed, mut parents) = (Vec::new(), BTreeSet::new());
     for (oid, old) in &before.relations {
         let mode = match after.relation(*oid) {
             Some(new) if Arc::ptr_eq(old, new) => continue,
+            // Its numbers stay unique whatever its name and owner are.
+            new if old.sequence.is_some() && !counts_otherwise(old, new) => continue,
             Some(new) if has_same_rows(old, new) => TableMode::Share,
             _ => TableMode::Exclusive,
         };
@@ -33,11 +35,14 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
         }
         let known = old.map_or(&[][..], |old| &old.constraints);
         let added = new.constraints.iter().filter(|one| known.iter().all(|old| old.oid != one.oid));
-        let referred = added.filter_map(referred).filter_map(|oid| before.relation(oid).cloned());
-        changed.extend(referred.map(|table| TableLock { table, mode: TableMode::Share }));
+        parents.extend(added.filter_map(referred));
     }
+    let referred = parents.iter().filter_map(|oid| before.relation(*oid).cloned());
+    changed.extend(referred.map(|table| TableLock { table, mode: TableMode::Share }));
     // The order in which writers come to them.
-    changed.sort_by_key(|lock| (!lock.table.is_view(), ancestors(before, &lock.table).len()));
+    changed.sort_by_key(|TableLock { table, .. }| {
+        (!table.is_view(), parents.contains(&table.oid), ancestors(before, table).len())
+    });
     let mut wanted = Vec::new();
     for lock in changed {
         let view = lock.table.is_view().then(|| lock.table.clone());
@@ -50,9 +55,10 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
     context.lock_tables(wanted, true)
 }
 
-/// Locks a table whose rows a change reads, such as the default partition beside a new one.
-pub(super) fn lock_read(context: &mut Context, table: &Relation) -> Result<()> {
-    let table = context.catalog()?.relation(table.oid).cloned();
+/// Locks a relation whose rows a change reads or writes, such as the default partition beside a new
+/// one, or a sequence that is restarted.
+pub(super) fn lock_rows(context: &mut Context, relation: u32) -> Result<()> {
+    let table = context.catalog()?.relation(relation).cloned();
     let lock = table.map(|table| TableLock { table, mode: TableMode::Share });
     context.lock_tables(lock.into_iter().collect(), true)
 }
@@ -88,6 +94,9 @@ pub(super) fn run(context: &mut Context, lock: &Lock) -> Result<()> {
     let mut wanted = Vec::new();
     for target in &lock.tables {
         let table = super::find_table(context, &target.name)?;
+        if table.sequence.is_some() {
+            continue;
+        }
         if let Some(usage) = usage
             && !context.share_table(table.oid, usage, !lock.nowait)?
         {
@@ -139,6 +148,14 @@ fn has_same_rows(old: &Relation, new: &Relation) -> bool {
     old.has_rows() && form(old) == form(new)
 }
 
+/// Whether a sequence stays, and gives other numbers than it would have.
+fn counts_otherwise(old: &Relation, new: Option<&Arc<Relation>>) -> bool {
+    let counting = |relation: &Relation| {
+        relation.sequence.as_ref().map(|one| (one.increment, one.least, one.greatest, one.cycle))
+    };
+    new.is_some_and(|new| counting(old) != counting(new))
+}
+
 fn add_with_partitions(catalog: &Catalog, lock: TableLock, wanted: &mut Vec<TableLock>) {
     let TableLock { table, mode } = lock.clone();
     wanted.push(lock);
@@ -162,7 +179,8 @@ fn add_tables_behind(
         // A materialized view has rows of its own.
         let read = if view.has_rows() { Vec::new() } else { relations_of_view(context, &view)? };
         let read = read.into_iter().filter(|oid| seen.insert(*oid));
-        for table in read.filter_map(|oid| catalog.relation(oid).cloned()) {
+        let read = read.filter_map(|oid| catalog.relation(oid).cloned());
+        for table in read.filter(|table| table.sequence.is_none()) {
             views.extend(table.is_view().then(|| table.clone()));
             add_with_partitions(&catalog, TableLock { table, mode }, wanted);
         }

@@ -136,7 +136,7 @@ fn each_row(
     table: &Relation,
     mut visit: impl FnMut(&mut Context, &Bytes, &Bytes) -> Result<()>,
 ) -> Result<()> {
-    super::locked_tables::lock_read(context, table)?;
+    super::locked_tables::lock_rows(context, table.oid)?;
     let mut span = Span::prefix(&storage_prefix(table.storage));
     loop {
         let rows = context.scan(&span, Direction::Ascending, CHUNK, Check::AtCommit)?;

@@ -237,6 +237,7 @@ pub(super) fn change_sequence(
 /// Makes `last` the next number, once the transaction commits.
 pub(super) fn restart_at(context: &mut Context, oid: u32, last: i64) -> Result<()> {
     context.refuse_if_read_only("DDL")?;
+    super::locked_tables::lock_rows(context, oid)?;
     let state = crate::sequences::SequenceState { last, called: false };
     state.put_own(context.transaction()?, oid);
     context.sequences.restarted(oid);

@@ -6,7 +6,7 @@ use transactions::Check;
 
 use super::{Function, function};
 use crate::catalog::{Relation, Sequence};
-use crate::context::{Context, Isolation};
+use crate::context::{Context, Isolation, TableMode, TableUse};
 use crate::error::{Error, state};
 use crate::outcome::{Fail, Pause, Result, refuse};
 use crate::plan::Signature;
@@ -71,6 +71,7 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
     let (relation, sequence) = sequence(context, value)?;
     let oid = relation.oid;
     context.refuse_if_read_only("nextval()")?;
+    share(context, oid)?;
     if context.sequences.is_own(oid) {
         // The transaction itself counts. ROLLBACK TO may have undone its restart: then others count
         // too, and the commit is refused if they did.
@@ -99,6 +100,14 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
             Err(Fail::Pause(Pause::Sequence { oid, count }))
         }
     }
+}
+
+/// Waits for a transaction that alters the sequence. That one counts by itself.
+fn share(context: &mut Context, oid: u32) -> Result<()> {
+    if context.holds_table(oid, TableMode::Share) {
+        context.sequences.created(oid);
+    }
+    context.share_table(oid, TableUse::Write, true).map(drop)
 }
 
 fn own_state(
@@ -135,6 +144,7 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
         );
         return refuse(state::NUMERIC_OUT_OF_RANGE, message);
     }
+    share(context, oid)?;
     if context.sequences.is_own(oid) {
         let state = SequenceState { last, called };
         state.put_own(context.transaction()?, oid);

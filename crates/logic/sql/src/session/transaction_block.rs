@@ -248,7 +248,8 @@ impl Session {
                 .and_then(|()| crate::write::check_deferred(&mut self.context))
                 .and_then(|()| self.context.check_guard())
                 .and_then(|()| self.context.prepare_listens())
-                .and_then(|()| self.context.commit_table_locks());
+                .and_then(|()| self.context.commit_table_locks())
+                .and_then(|()| self.context.commit_catalog());
             if let Err(fail) = checked {
                 // An error here ends the transaction, as a refused commit does.
                 if matches!(fail, Fail::Error(_)) {

@@ -9,6 +9,7 @@ mod long_rows;
 mod memory_host;
 mod migrations;
 mod notifications;
+mod other_changes;
 mod programs;
 mod row_locks;
 mod scripts;

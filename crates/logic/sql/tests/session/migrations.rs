@@ -253,6 +253,18 @@ fn a_locked_table_gets_no_new_references_once_its_holder_has_looked() {
 }
 
 #[test]
+fn a_change_of_two_tables_is_in_no_deadlock_with_a_writer_of_both() {
+    let (in_t, in_parent) = ("insert into t values (3, 3, 3)", "insert into parent values (4)");
+    for (first, second) in [(in_t, in_parent), (in_parent, in_t)] {
+        let (mut migration, mut writer) = clients(Nodes::One, SCHEMA);
+        works(&mut writer, &format!("begin; {first}"));
+        waits(&mut migration, "alter table t add foreign key (x) references parent");
+        works(&mut writer, &format!("{second}; commit"));
+        assert_eq!(migration.resume(), "ALTER TABLE\n");
+    }
+}
+
+#[test]
 fn a_replaced_view_keeps_the_commits_of_its_writers_away() {
     let (mut migration, mut writer) = clients(Nodes::Two, SCHEMA);
     works(&mut migration, "begin; create table u (like t)");
@@ -328,6 +340,29 @@ fn changes_in_two_databases_both_commit_and_share_no_storage() {
     run(&mut first, all, "sum\n6");
     run(&mut second, all, "sum\n4");
     assert_eq!(first.storages().len(), 5);
+}
+
+#[test]
+fn a_sequence_gives_no_number_while_it_is_altered() {
+    let changes = [
+        ("alter sequence s_id_seq restart with 7", 8),
+        ("alter sequence s_id_seq increment 5", 11),
+        ("truncate s restart identity", 2),
+    ];
+    let schema = "create table s (id serial); insert into s default values";
+    let next = "select nextval('s_id_seq')";
+    for (change, number) in changes {
+        let (mut migration, mut other) = clients(Nodes::One, schema);
+        works(&mut migration, &format!("begin; {change}"));
+        waits(&mut other, next);
+        works(&mut migration, &format!("{next}; commit"));
+        assert_eq!(other.resume(), format!("nextval\n{number}\n"));
+
+        let (mut migration, mut other) = clients(Nodes::Two, schema);
+        works(&mut migration, &format!("begin; {change}"));
+        works(&mut other, next);
+        fails(&migration.query("commit", ""), "40001");
+    }
 }
 
 #[test]

@@ -1,0 +1,104 @@
+//! Other changes: schema changes that others commit while a transaction has its own ones open.
+//!
+//! Each change writes the root of its database, and the commit relies on that. So that a long
+//! migration outlasts the changes of others, it looks at each new view for what they have changed.
+//! If that is independent of its own changes (`catalog::footprint`), it reads both from then on, and
+//! relies on the root from that view on. Otherwise its commit is refused.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rows::{Span, Timestamp};
+use transactions::RowView;
+
+use super::Context;
+use crate::catalog::footprint::Footprint;
+use crate::catalog::{self, Catalog, Root, root_key};
+use crate::outcome::Result;
+
+/// What the open transaction's changes are based on.
+pub(super) struct Base {
+    /// The last view whose catalog they are known to fit; `None` once a later one does not.
+    view: Option<Arc<dyn RowView>>,
+    since: Timestamp,
+    /// The root in that view, if others have changed it.
+    newer: Option<Root>,
+    /// All forms that its descriptors have had. ROLLBACK TO may bring any of them back.
+    own: BTreeSet<Bytes>,
+}
+
+impl Context {
+    /// Must come before the change is saved.
+    pub(super) fn note_own_change(&mut self, before: &Catalog, after: &Catalog) -> Result<()> {
+        let view = self.transaction()?.view();
+        if !self.writes_root() {
+            let (since, own) = (view.timestamp(), BTreeSet::new());
+            self.base = Some(Base { view: Some(view), since, newer: None, own });
+        }
+        if let Some(base) = &mut self.base {
+            base.own.extend(catalog::changed_descriptors(before, after));
+        }
+        Ok(())
+    }
+
+    fn writes_root(&self) -> bool {
+        let root = root_key(self.known_catalog.database);
+        self.transaction.as_ref().is_some_and(|transaction| transaction.writes(&root))
+    }
+
+    /// Must come before the catalog is read in a new view. The transaction's own root hides that
+    /// others have changed it.
+    pub(super) fn follow_other_changes(&mut self) -> Result<()> {
+        if self.base.is_none() || !self.writes_root() {
+            return Ok(());
+        }
+        let (database, now) = (self.known_catalog.database, self.transaction()?.view());
+        let Some(base) = &mut self.base else { return Ok(()) };
+        let Some(before) = base.view.clone().filter(|_| base.since < now.timestamp()) else {
+            return Ok(());
+        };
+        let (old, new) = (Root::of(&*before, database)?, Root::of(&*now, database)?);
+        if old != new {
+            let theirs = catalog::differing_descriptors([&before, &now], database)?;
+            let theirs = Footprint::of(theirs.iter().map(|stored| &stored[..]))?;
+            let own = Footprint::of(base.own.iter().map(|stored| &stored[..]))?;
+            let fits = old.zip(new).is_some_and(|(old, new)| old.lacks_public == new.lacks_public);
+            if !fits || own.meets(&theirs) {
+                base.view = None;
+                return Ok(());
+            }
+            base.newer = new;
+        }
+        (base.since, base.view) = (now.timestamp(), Some(now));
+        if old != new {
+            self.forget_changed_catalog();
+        }
+        Ok(())
+    }
+
+    /// No number in the catalog is as great as this one, or as its own next one.
+    pub(super) fn next_number_of_others(&self) -> u32 {
+        self.base.as_ref().and_then(|base| base.newer).map_or(0, |root| root.next_oid)
+    }
+
+    /// Has the commit refused if a change comes first that the transaction does not know.
+    pub(crate) fn commit_catalog(&mut self) -> Result<()> {
+        if self.base.is_none() || !self.writes_root() {
+            return Ok(());
+        }
+        let catalog = self.catalog()?;
+        let Some(Base { since, newer, .. }) = self.base else { return Ok(()) };
+        let transaction = self.transaction()?;
+        transaction.rely_on(Span::key(&root_key(catalog.database)), since);
+        if let Some(newer) = newer {
+            // Sessions tell catalogs apart by their versions.
+            let version = catalog.version.max(newer.version) + 1;
+            let next_oid = catalog.next_oid.max(newer.next_oid);
+            Root { version, next_oid, ..Root::of_catalog(&catalog) }
+                .put(transaction, catalog.database);
+            self.forget_changed_catalog();
+        }
+        Ok(())
+    }
+}
