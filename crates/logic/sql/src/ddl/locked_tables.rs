@@ -14,8 +14,8 @@ use crate::context::{Context, TableLock, TableMode, TableUse, not_available};
 use crate::outcome::Result;
 use crate::partitions::ancestors;
 
-/// Locks each existing table or view that differs, and the tables that new foreign keys refer to.
-/// The context still knows the catalog before.
+/// Locks each existing table or view that differs, and the tables that new or dropped foreign keys
+/// refer to. The context still knows the catalog before.
 pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Catalog) -> Result<()> {
     let (mut changed, mut parents) = (Vec::new(), BTreeSet::new());
     for (oid, old) in &before.relations {
@@ -35,7 +35,9 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
         }
         let known = old.map_or(&[][..], |old| &old.constraints);
         let added = new.constraints.iter().filter(|one| known.iter().all(|old| old.oid != one.oid));
-        parents.extend(added.filter_map(referred));
+        let dropped =
+            known.iter().filter(|old| new.constraints.iter().all(|one| one.oid != old.oid));
+        parents.extend(added.chain(dropped).filter_map(referred));
     }
     let referred = parents.iter().filter_map(|oid| before.relation(*oid).cloned());
     changed.extend(referred.map(|table| TableLock { table, mode: TableMode::Share }));

@@ -69,7 +69,8 @@ impl Session {
     }
 
     /// Gives the statement its literals as parameters. One that cannot be planned this way is
-    /// parsed as the client wrote it, now and later.
+    /// parsed as the client wrote it, now and later. Each run reads them anew: a migration may have
+    /// changed their types meanwhile.
     pub(super) fn bind_literals(&mut self, portal: &mut Portal) -> Result<()> {
         let Some(shaped) = &portal.shaped else { return Ok(()) };
         let types = match portal.statement.command.is_planned() {
@@ -91,9 +92,9 @@ impl Session {
                 let parsed = parsed.unwrap_or_else(parser::Parsed::empty);
                 let text = Arc::from(shaped.text.as_str());
                 portal.statement = Arc::new(Prepared::new(parsed, Vec::new(), text));
+                portal.shaped = None;
             }
         }
-        portal.shaped = None;
         Ok(())
     }
 

@@ -76,6 +76,7 @@ const EXCLUDED: &[(&str, &str)] = &[
     ("alter table t alter x set not null", INSERT),
     ("alter table t add check (x < 3) not valid", INSERT),
     ("alter table t add foreign key (x) references parent", "delete from parent where id = 3"),
+    ("alter table child drop constraint child_parent_fkey", "delete from parent where id = 3"),
     ("create table u (a int references parent)", "delete from parent where id = 3"),
     ("create unique index on t (x)", INSERT),
     ("drop index t_x", INSERT),
@@ -198,6 +199,20 @@ fn a_writer_that_has_waited_writes_to_the_new_table() {
         works(&mut writer, "commit");
         run(&mut writer, "select count(*) from notes", "count\n2");
     }
+}
+
+#[test]
+fn literals_of_a_writer_that_has_waited_get_the_new_types() {
+    let schema = "create type mood as enum ('a'); create table m (x mood, y text)";
+    let (mut migration, mut writer) = clients(Nodes::One, schema);
+    works(&mut migration, "begin; alter type mood rename to old");
+    works(&mut migration, "create type mood as enum ('b', 'a')");
+    works(&mut migration, "alter table m alter x type mood using x::text::mood");
+    works(&mut migration, "alter table m alter y type int using y::int; drop type old");
+    waits(&mut writer, "insert into m (x, y) values ('a', '7')");
+    works(&mut migration, "commit");
+    assert_eq!(writer.resume(), "INSERT 0 1\n");
+    run(&mut writer, "select x, y + 1 y from m", "x|y\na|8");
 }
 
 #[test]
