@@ -3,8 +3,8 @@
 //!
 //! A descriptor refers to other objects by their numbers, and by their names within SQL texts. So
 //! two sets of changes are independent if no descriptor of one, old or new, has the number or the
-//! name of an object of the other. Any number and word counts, so the answer errs towards a conflict
-//! and needs no knowledge of single fields.
+//! name of an object of the other. Any number and word counts, so the answer errs towards a
+//! conflict and needs no knowledge of single fields.
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,8 @@
 //!
 //! Each change writes the root of its database, and the commit relies on that. So that a long
 //! migration outlasts the changes of others, it looks at each new view for what they have changed.
-//! If that is independent of its own changes (`catalog::footprint`), it reads both from then on, and
-//! relies on the root from that view on. Otherwise its commit is refused.
+//! If that is independent of its own changes (`catalog::footprint`), it reads both from then on,
+//! and relies on the root from that view on. Otherwise its commit is refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

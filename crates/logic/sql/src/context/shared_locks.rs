@@ -27,6 +27,10 @@ pub(super) struct SharedLocks {
     /// Locks that it got, and rows that it has to do without.
     got: BTreeSet<Bytes>,
     refused: BTreeSet<Bytes>,
+    /// Those of the refused ones that it did not ask for, since it had enough.
+    unasked: Vec<Bytes>,
+    /// How many of the rows that it got were held by writers of this node.
+    passed: usize,
     /// Why it got none.
     failure: Option<Error>,
     /// There are no such locks now.
@@ -66,6 +70,8 @@ impl SharedLocks {
     pub(super) fn begin_statement(&mut self) {
         self.got.clear();
         self.refused.clear();
+        self.unasked.clear();
+        self.passed = 0;
         self.is_unknown = false;
         self.statement += 1;
         self.can_unwind = true;
@@ -113,6 +119,7 @@ impl Context {
         }
         if patience == Patience::Skips && has >= enough {
             // They have come since the statement asked.
+            locks.unasked.extend(unknown.iter().cloned());
             locks.refused.extend(unknown);
             return Ok(());
         }
@@ -124,7 +131,8 @@ impl Context {
         }
         // An advisory lock needs no row.
         let seen = self.transaction.as_ref().map(|transaction| transaction.timestamp());
-        let enough = enough.saturating_sub(has);
+        // More each time, or many such rows would take a request each.
+        let enough = enough.saturating_sub(has).saturating_add(self.shared_locks.passed);
         let request = LockRequest {
             strength,
             patience,
@@ -149,6 +157,17 @@ impl Context {
             self.check_seen(key, written)?;
         }
         Ok(Claim::Ours)
+    }
+
+    /// The statement skips a row that the leader has given it, and needs another one instead.
+    pub(crate) fn pass_claims(&mut self, keys: Vec<Bytes>) {
+        let locks = &mut self.shared_locks;
+        for key in std::mem::take(&mut locks.unasked) {
+            locks.refused.remove(&key);
+        }
+        locks.got.retain(|key| !keys.contains(key));
+        locks.refused.extend(keys);
+        locks.passed += 1;
     }
 
     /// What the session knows of a lock, whatever became of its row.

@@ -151,6 +151,9 @@ impl Lock {
                 }
             }
             rows.add(key, context)?;
+        } else if self.wait == Waiting::Skip {
+            context.pass_claims(claims);
+            self.read_ahead(context)?;
         }
         Ok(has)
     }

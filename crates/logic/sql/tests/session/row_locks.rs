@@ -148,3 +148,15 @@ fn a_second_claim_locks_no_row_that_it_does_not_return() {
     run(&mut first, claim, "id\n1");
     run(&mut second, claim, "id\n2");
 }
+
+#[test]
+fn a_claim_goes_on_behind_rows_that_plain_writers_hold() {
+    let (mut writer, mut worker) = clients(Nodes::One, &schema(CHILDREN[0]));
+    works(&mut writer, "insert into carts select generate_series(3, 90)");
+    works(&mut writer, "begin; insert into items values (1)");
+    works(&mut writer, "update carts set x = 1 where id between 2 and 80");
+    let claim =
+        |mode: &str| format!("select id from carts order by id limit 2 for {mode} skip locked");
+    run(&mut worker, &claim("update"), "id\n81\n82");
+    run(&mut worker, &claim("no key update"), "id\n1\n81");
+}
