@@ -73,6 +73,7 @@ pub(crate) fn initiate(
         workflow_run_timeout: command.workflow_run_timeout,
         workflow_task_timeout: command.workflow_task_timeout,
         parent_close_policy: close_policy,
+        control: command.control,
         workflow_task_completed_event_id: completed_event_id,
         workflow_id_reuse_policy: command.workflow_id_reuse_policy,
         retry_policy: command.retry_policy,
@@ -103,6 +104,7 @@ pub(crate) fn start(work: &mut Work<'_>, effect: &Effect, initiated: Initiated) 
     let reuse = initiated.workflow_id_reuse_policy;
     let (workflow_type, header) = (initiated.workflow_type.clone(), initiated.header.clone());
     let workflow = initiated.workflow_id.clone();
+    let (namespace, control) = (initiated.namespace.clone(), initiated.control.clone());
     let completed_event_id = initiated.workflow_task_completed_event_id;
     let mut beginning = beginning(&parent, effect.event_id, initiated);
     beginning.user_metadata = effect.user_metadata.clone();
@@ -136,6 +138,8 @@ pub(crate) fn start(work: &mut Work<'_>, effect: &Effect, initiated: Initiated) 
                 _ => StartChildWorkflowExecutionFailedCause::Unspecified,
             };
             StartFailed {
+                namespace,
+                control,
                 workflow_id: workflow,
                 workflow_type,
                 cause: cause as i32,

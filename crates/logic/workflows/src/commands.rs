@@ -452,6 +452,7 @@ fn signal(
         workflow_execution: command.execution,
         signal_name: command.signal_name,
         input: command.input,
+        control: command.control,
         child_workflow_only: command.child_workflow_only,
         header: command.header,
         ..SignalInitiated::default()
@@ -481,6 +482,7 @@ fn cancel_other(
         namespace: run.record.namespace.clone(),
         workflow_execution: Some(execution),
         child_workflow_only: command.child_workflow_only,
+        control: command.control,
         reason: command.reason,
         ..CancelInitiated::default()
     };

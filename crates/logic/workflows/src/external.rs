@@ -146,6 +146,7 @@ fn signal(work: &mut Work<'_>, effect: &Effect, initiated: SignalInitiated) -> R
                 initiated_event_id: effect.event_id,
                 namespace,
                 workflow_execution: Some(execution),
+                control: initiated.control,
                 ..ExternalWorkflowExecutionSignaledEventAttributes::default()
             }
             .into()
@@ -157,6 +158,7 @@ fn signal(work: &mut Work<'_>, effect: &Effect, initiated: SignalInitiated) -> R
             namespace,
             workflow_execution: Some(execution),
             initiated_event_id: effect.event_id,
+            control: initiated.control,
             ..SignalFailed::default()
         }
         .into(),
@@ -186,6 +188,7 @@ fn request_cancel(work: &mut Work<'_>, effect: &Effect, initiated: CancelInitiat
             namespace,
             workflow_execution: Some(execution),
             initiated_event_id: effect.event_id,
+            control: initiated.control,
             ..CancelFailed::default()
         }
         .into(),

@@ -3,12 +3,27 @@
 mod callers;
 mod dates;
 mod deadline_scans;
+mod histories;
 mod leftovers;
 mod odd_requests;
 mod operators;
 mod restores;
 mod server;
 mod versions;
+
+/// The attributes of all events of one type in a run's history.
+macro_rules! events_of {
+    ($server:expr, $id:expr, $variant:ident) => {{
+        use temporal_api::history::v1::history_event::Attributes;
+        let events = $server.events($id, "").into_iter();
+        let found = events.filter_map(|event| match event.attributes {
+            Some(Attributes::$variant(attributes)) => Some(attributes),
+            _ => None,
+        });
+        found.collect::<Vec<_>>()
+    }};
+}
+pub(crate) use events_of;
 
 use operators::{begin_activity, fail};
 use prost::Message;

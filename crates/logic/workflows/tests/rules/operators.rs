@@ -21,7 +21,7 @@ fn named(id: &str) -> Option<WorkflowExecution> {
     Some(WorkflowExecution { workflow_id: id.to_owned(), run_id: String::new() })
 }
 
-fn finish(server: &mut Server, attempt: &PollActivityTaskQueueResponse) {
+pub(crate) fn finish(server: &mut Server, attempt: &PollActivityTaskQueueResponse) {
     let done = RespondActivityTaskCompletedRequest {
         namespace: "default".to_owned(),
         task_token: attempt.task_token.clone(),
@@ -48,7 +48,7 @@ pub(crate) fn fail(server: &mut Server, attempt: &PollActivityTaskQueueResponse)
     server.done::<RespondActivityTaskFailedResponse>(Call::FailActivity, &failed);
 }
 
-fn reset(event: i64, request_id: &str) -> ResetWorkflowExecutionRequest {
+pub(crate) fn reset(event: i64, request_id: &str) -> ResetWorkflowExecutionRequest {
     ResetWorkflowExecutionRequest {
         namespace: "default".to_owned(),
         workflow_execution: named("a"),

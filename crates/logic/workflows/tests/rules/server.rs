@@ -48,6 +48,13 @@ impl Server {
     }
 
     pub(crate) fn on(engine: Arc<dyn Engine>) -> Server {
+        let mut server = Server::as_released(engine);
+        server.upgrade();
+        server
+    }
+
+    /// As in a rolling upgrade: the group is at feature level 4.
+    pub(crate) fn as_released(engine: Arc<dyn Engine>) -> Server {
         let kind = workflows::kind();
         let opened = StateMachine::open(Arc::clone(&engine), GROUP, kind, StoreLimits::default());
         let machine = opened.expect("it is empty");
@@ -66,6 +73,16 @@ impl Server {
             tickets,
             logged,
         }
+    }
+
+    /// All members speak feature level 5.
+    pub(crate) fn upgrade(&mut self) {
+        let command = store::FrameCommand::RaiseRules { level: 5 }.encode();
+        let envelope = Envelope { session: SessionId::LEADER, command, ..Envelope::default() };
+        let position = LogPosition::new(self.term, self.machine.applied().index + 1);
+        let entry = ToApply { position, content: Content::Command(envelope.encode()) };
+        self.machine.apply(vec![entry]).expect("the engine works");
+        assert_eq!(self.reader().feature_level(), 5);
     }
 
     /// Another leader begins, with nothing but the state. Members tell it their clocks.

@@ -1,0 +1,58 @@
+//! The order and the fields of events. Go's SDK predicts the ids of events and matches their fields.
+
+use crate::callers::{child, named};
+use crate::operators::{begin_activity, fail, finish, reset};
+use crate::server::{Server, start};
+use crate::{activity, cancel_timer, complete, events_of, seconds, signal};
+use temporal_api::command::v1::command::Attributes;
+use temporal_api::command::v1::{
+    RequestCancelActivityTaskCommandAttributes as CancelActivity,
+    RequestCancelExternalWorkflowExecutionCommandAttributes as CancelOther,
+    SignalExternalWorkflowExecutionCommandAttributes as SignalOther,
+};
+use temporal_api::common::v1::RetryPolicy;
+use temporal_api::enums::v1::{EventType, RetryState};
+use temporal_api::workflowservice::v1::*;
+use workflows::{Ask, Call};
+
+pub(crate) fn signal_other(id: &str, control: &str) -> Attributes {
+    let command = SignalOther {
+        execution: named(id),
+        signal_name: control.to_owned(),
+        control: control.to_owned(),
+        ..Default::default()
+    };
+    Attributes::SignalExternalWorkflowExecutionCommandAttributes(Box::new(command))
+}
+
+#[test]
+fn events_carry_the_control_of_their_command() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.start("b");
+    let cancel = CancelOther {
+        workflow_id: "unknown".to_owned(),
+        control: "3".to_owned(),
+        ..Default::default()
+    };
+    let cancel = Attributes::RequestCancelExternalWorkflowExecutionCommandAttributes(cancel.into());
+    let mut taken = child("b");
+    if let Attributes::StartChildWorkflowExecutionCommandAttributes(command) = &mut taken {
+        command.control = "4".to_owned();
+    }
+    let commands = vec![signal_other("b", "1"), signal_other("unknown", "2"), cancel, taken];
+    assert_eq!(server.complete(&task, commands).code, 0);
+    macro_rules! controls {
+        ($variant:ident) => {
+            events_of!(server, "a", $variant).into_iter().map(|one| one.control).collect::<String>()
+        };
+    }
+    assert_eq!(controls!(SignalExternalWorkflowExecutionInitiatedEventAttributes), "12");
+    assert_eq!(controls!(ExternalWorkflowExecutionSignaledEventAttributes), "1");
+    assert_eq!(controls!(SignalExternalWorkflowExecutionFailedEventAttributes), "2");
+    assert_eq!(controls!(RequestCancelExternalWorkflowExecutionInitiatedEventAttributes), "3");
+    assert_eq!(controls!(RequestCancelExternalWorkflowExecutionFailedEventAttributes), "3");
+    assert_eq!(controls!(StartChildWorkflowExecutionInitiatedEventAttributes), "4");
+    assert_eq!(controls!(StartChildWorkflowExecutionFailedEventAttributes), "4");
+}
