@@ -260,7 +260,7 @@ pub(crate) fn request_cancel(
     work: &mut Work<'_>,
     run: &mut Run,
     command: &RequestCancelActivityTaskCommandAttributes,
-    completed_event_id: i64,
+    (completed_event_id, identity): (i64, &str),
 ) -> Result<()> {
     let of = command.scheduled_event_id;
     if of <= 0 || of >= run.record.next_event_id {
@@ -283,9 +283,9 @@ pub(crate) fn request_cancel(
     let canceled = ActivityTaskCanceledEventAttributes {
         latest_cancel_requested_event_id: cancel_event_id,
         scheduled_event_id: of,
+        identity: identity.to_owned(),
         ..ActivityTaskCanceledEventAttributes::default()
     };
-    run.add(canceled.into(), work.now_ms);
-    run.has_news = true;
+    run.after_commands.push(canceled.into());
     Ok(())
 }

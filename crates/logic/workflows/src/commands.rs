@@ -210,7 +210,10 @@ fn go_on(
     is_forced: bool,
     own: Option<&str>,
 ) -> Result<Option<Given>> {
-    let has_news = flush(work, run)? | std::mem::take(&mut run.has_news);
+    let has_news = flush(work, run)? || !run.after_commands.is_empty();
+    for event in std::mem::take(&mut run.after_commands) {
+        run.add(event, work.now_ms);
+    }
     if end_if_too_long(work, run)? {
         return Ok(None);
     }
@@ -317,7 +320,7 @@ fn carry_out(
             return activity::schedule(work, run, *command, (event_id, identity));
         }
         Command::RequestCancelActivityTaskCommandAttributes(command) => {
-            activity::request_cancel(work, run, &command, event_id)?;
+            activity::request_cancel(work, run, &command, (event_id, identity))?;
         }
         Command::StartTimerCommandAttributes(command) => {
             timers::start(work, run, *command, event_id)?;

@@ -21,8 +21,9 @@ pub(crate) struct Run {
     new: Vec<HistoryEvent>,
     /// About the bytes of its record.
     record_bytes: usize,
-    /// Among them is one that a worker has to be told.
-    pub(crate) has_news: bool,
+    /// What a task's commands have caused at once. It follows the event of the last command, since
+    /// SDKs count on consecutive ids for those.
+    pub(crate) after_commands: Vec<Event>,
     /// What the command that is carried out says of itself. It goes with the command's first event.
     pub(crate) user_metadata: Option<UserMetadata>,
 }
@@ -40,7 +41,7 @@ impl Run {
             record,
             stored: RunRecord::default(),
             new: Vec::new(),
-            has_news: false,
+            after_commands: Vec::new(),
             user_metadata: None,
         }
     }

@@ -56,3 +56,49 @@ fn events_carry_the_control_of_their_command() {
     assert_eq!(controls!(StartChildWorkflowExecutionInitiatedEventAttributes), "4");
     assert_eq!(controls!(StartChildWorkflowExecutionFailedEventAttributes), "4");
 }
+
+/// A saga is canceled while its step waits for the next attempt.
+fn saga_with_a_waiting_step(server: &mut Server) -> (PollWorkflowTaskQueueResponse, Attributes) {
+    let attempt = begin_activity(server);
+    fail(server, &attempt);
+    server.done::<SignalWorkflowExecutionResponse>(Call::Signal, &signal("a", "1"));
+    let cancel = CancelActivity { scheduled_event_id: 5 };
+    let cancel = Attributes::RequestCancelActivityTaskCommandAttributes(cancel.into());
+    (server.poll().0.expect("the signal is news"), cancel)
+}
+
+#[test]
+fn the_events_of_a_task_s_commands_have_consecutive_ids() {
+    let mut server = Server::new();
+    let (task, cancel) = saga_with_a_waiting_step(&mut server);
+    assert_eq!(server.complete(&task, vec![cancel, activity("undo")]).code, 0);
+    let expected = [
+        "workflow_task_completed",
+        "activity_task_cancel_requested",
+        "activity_task_scheduled",
+        "activity_task_canceled",
+        "workflow_task_scheduled",
+    ];
+    assert_eq!(server.history("a", "")[8..], expected);
+}
+
+#[test]
+fn no_event_follows_the_end_of_a_run_that_cancels_its_step() {
+    let mut server = Server::new();
+    let (task, cancel) = saga_with_a_waiting_step(&mut server);
+    assert_eq!(server.complete(&task, vec![cancel, complete()]).code, 0);
+    let expected = ["activity_task_cancel_requested", "workflow_execution_completed"];
+    assert_eq!(server.history("a", "")[9..], expected);
+}
+
+/// The way out for runs whose events were stored in another order.
+#[test]
+fn a_reset_repeats_the_task_that_canceled_a_step() {
+    let mut server = Server::new();
+    let (task, cancel) = saga_with_a_waiting_step(&mut server);
+    server.complete(&task, vec![cancel.clone(), activity("undo")]);
+    server.done::<ResetWorkflowExecutionResponse>(Call::Reset, &reset(9, "reset"));
+    let task = server.poll().0.expect("the new run goes on");
+    assert_eq!(server.complete(&task, vec![cancel, activity("undo")]).code, 0);
+    assert_eq!(server.poll_activity().expect("it is scheduled").activity_id, "undo");
+}
