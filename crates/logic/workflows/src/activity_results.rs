@@ -261,13 +261,14 @@ fn time_out(work: &mut Work<'_>, attempt: Attempt, why: TimeoutType) -> Result<(
         failure_info: Some(FailureInfo::TimeoutFailureInfo(info)),
         ..Failure::default()
     };
+    let is_of_attempt = matches!(why, TimeoutType::StartToClose | TimeoutType::Heartbeat);
     let why = match again(work, &attempt, &failure) {
         Ok(at_ms) => {
             retry_at(work, attempt, at_ms, failure);
             return Ok(());
         }
         // These timeouts end the retries, so they are their reason.
-        Err(RetryState::NonRetryableFailure) => RetryState::Timeout,
+        Err(RetryState::NonRetryableFailure) if !is_of_attempt => RetryState::Timeout,
         Err(why) => why,
     };
     // What went wrong before is of more use than the time.

@@ -37,14 +37,19 @@ pub(crate) fn complete(policy: Option<RetryPolicy>) -> RetryPolicy {
 }
 
 pub(crate) fn check(policy: &RetryPolicy) -> Result<()> {
-    let (first, longest) = (&policy.initial_interval, &policy.maximum_interval);
+    // Nothing else counts for a single attempt.
+    if policy.maximum_attempts == 1 {
+        return Ok(());
+    }
+    // Go's SDK sends 0 for a pause that is not set.
+    let (first, longest) = (&policy.initial_interval, millis(policy.maximum_interval.as_ref()));
     if policy.backoff_coefficient != 0.0 && policy.backoff_coefficient < 1.0 {
         return invalid("BackoffCoefficient cannot be less than 1 on retry policy.");
     }
     if policy.maximum_attempts < 0 {
         return invalid("MaximumAttempts cannot be negative on retry policy.");
     }
-    if longest.is_some() && millis(longest.as_ref()) < millis(first.as_ref()) {
+    if longest != 0 && longest < millis(first.as_ref()) {
         return invalid("MaximumInterval cannot be less than InitialInterval on retry policy.");
     }
     Ok(())
@@ -94,10 +99,12 @@ fn is_final(policy: &RetryPolicy, failure: &Failure) -> bool {
             info.non_retryable || types.contains(&info.r#type)
         }
         Some(FailureInfo::TimeoutFailureInfo(info)) => {
-            let is_retried = [TimeoutType::StartToClose, TimeoutType::Heartbeat]
-                .iter()
-                .any(|retried| *retried as i32 == info.timeout_type);
-            !is_retried
+            let name = match info.timeout_type() {
+                TimeoutType::StartToClose => "TemporalTimeout:StartToClose",
+                TimeoutType::Heartbeat => "TemporalTimeout:Heartbeat",
+                _ => return true,
+            };
+            types.iter().any(|named| named == name)
         }
         Some(FailureInfo::ServerFailureInfo(info)) => info.non_retryable,
         Some(FailureInfo::CanceledFailureInfo(_) | FailureInfo::TerminatedFailureInfo(_)) => true,

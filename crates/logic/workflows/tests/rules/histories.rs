@@ -102,3 +102,55 @@ fn a_reset_repeats_the_task_that_canceled_a_step() {
     assert_eq!(server.complete(&task, vec![cancel, activity("undo")]).code, 0);
     assert_eq!(server.poll_activity().expect("it is scheduled").activity_id, "undo");
 }
+
+pub(crate) fn activity_with(
+    id: &str,
+    change: impl FnOnce(&mut temporal_api::command::v1::ScheduleActivityTaskCommandAttributes),
+) -> Attributes {
+    let mut attributes = activity(id);
+    if let Attributes::ScheduleActivityTaskCommandAttributes(command) = &mut attributes {
+        change(command);
+    }
+    attributes
+}
+
+#[test]
+fn a_longest_pause_of_zero_is_not_set() {
+    let mut server = Server::new();
+    let retry_policy = Some(RetryPolicy {
+        initial_interval: seconds(1),
+        maximum_interval: seconds(0),
+        ..RetryPolicy::default()
+    });
+    let start = StartWorkflowExecutionRequest { retry_policy: retry_policy.clone(), ..start("a") };
+    server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &start);
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, vec![activity_with("1", |step| step.retry_policy = retry_policy)]);
+    let policy = server.poll_activity().expect("it is scheduled").retry_policy;
+    assert_eq!(policy.expect("it has one").maximum_interval, seconds(100));
+}
+
+#[test]
+fn a_timeout_that_the_policy_names_is_final() {
+    for (named, heartbeat, is_final) in
+        [("StartToClose", 0, true), ("Heartbeat", 2, true), ("Heartbeat", 0, false)]
+    {
+        let mut server = Server::new();
+        server.start("a");
+        let task = server.poll().0.expect("it is scheduled");
+        let step = activity_with("1", |step| {
+            let non_retryable_error_types = vec![format!("TemporalTimeout:{named}")];
+            step.retry_policy =
+                Some(RetryPolicy { non_retryable_error_types, ..Default::default() });
+            step.heartbeat_timeout = seconds(heartbeat);
+        });
+        server.complete(&task, vec![step]);
+        server.poll_activity().expect("it is scheduled");
+        server.pass(if heartbeat == 0 { 6 } else { 3 });
+        server.pass(2);
+        assert_eq!(server.poll_activity().is_none(), is_final, "{named}");
+        let ends = events_of!(server, "a", ActivityTaskTimedOutEventAttributes);
+        let state = ends.first().map(|end| end.retry_state());
+        assert_eq!(state, is_final.then_some(RetryState::NonRetryableFailure));
+    }
+}
