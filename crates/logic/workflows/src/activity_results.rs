@@ -10,7 +10,7 @@ use crate::retry::{self, Tried};
 use crate::run::Run;
 use crate::signals::find_run;
 use crate::work::Work;
-use crate::workflow_task::hear;
+use crate::workflow_task::hear_dated;
 use temporal_api::common::v1::{Payloads, WorkflowExecution};
 use temporal_api::enums::v1::{RetryState, TimeoutType};
 use temporal_api::failure::v1::failure::FailureInfo;
@@ -41,6 +41,12 @@ const GONE: &str =
 
 /// Finds the attempt. The run must be kept afterwards.
 pub(crate) fn attempt(work: &mut Work<'_>, named: &Named<'_>) -> Result<Attempt> {
+    let found = open_activity(work, named)?;
+    if found.activity.started_ms == 0 { not_found(GONE) } else { Ok(found) }
+}
+
+/// As [`attempt`], but an activity that is named by its id may be waiting for its next attempt.
+pub(crate) fn open_activity(work: &mut Work<'_>, named: &Named<'_>) -> Result<Attempt> {
     let (run, of, token) = match named {
         Named::Token(token) => {
             let Some(run) = work.open(token.namespace, token.run)? else { return not_found(GONE) };
@@ -56,8 +62,7 @@ pub(crate) fn attempt(work: &mut Work<'_>, named: &Named<'_>) -> Result<Attempt>
     };
     let found = if run.is_open() { find(work, &run, of)? } else { None };
     let is_it = |activity: &ActivityRecord| {
-        let is_named = token.is_none_or(|token| token.is_of(activity.stamp, activity.started_ms));
-        activity.started_ms != 0 && is_named
+        token.is_none_or(|token| token.is_of(activity.stamp, activity.started_ms))
     };
     match found.filter(is_it) {
         Some(activity) => Ok(Attempt { run, of, activity }),
@@ -84,8 +89,9 @@ fn close(work: &mut Work<'_>, attempt: Attempt, result: Event) -> Result<()> {
     if activity.started_ms != 0 {
         work.attempt_ended(run.namespace, &activity, counts_as_failure(&result));
     }
-    let start = (activity.started_ms != 0).then(|| started(of, &activity));
-    hear(work, &mut run, start.into_iter().chain([result]).collect())?;
+    let start =
+        (activity.started_ms != 0).then(|| started(of, &activity).at(0, activity.started_ms));
+    hear_dated(work, &mut run, start.into_iter().chain([result.at(0, work.now_ms)]).collect())?;
     work.keep(run);
     Ok(())
 }
@@ -103,10 +109,15 @@ fn counts_as_failure(result: &Event) -> bool {
 
 pub(crate) fn complete(
     work: &mut Work<'_>,
-    attempt: Attempt,
+    mut attempt: Attempt,
     result: Option<Payloads>,
     identity: String,
 ) -> Result<()> {
+    // A result needs a start in history. The caller stands in for the worker.
+    if attempt.activity.started_ms == 0 {
+        attempt.activity.started_ms = work.now_ms;
+        attempt.activity.identity.clone_from(&identity);
+    }
     let completed = ActivityTaskCompletedEventAttributes {
         result,
         scheduled_event_id: attempt.of,

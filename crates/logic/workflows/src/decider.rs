@@ -525,13 +525,16 @@ macro_rules! by_token {
     }};
 }
 macro_rules! by_id {
-    ($work:ident, $request:ident) => {{
+    ($work:ident, $request:ident) => {
+        by_id!($work, $request, attempt)
+    };
+    ($work:ident, $request:ident, $find:ident) => {{
         let namespace = namespaces::number($work, &$request.namespace)?;
         let execution = WorkflowExecution {
             workflow_id: $request.workflow_id.clone(),
             run_id: $request.run_id.clone(),
         };
-        results::attempt($work, &Named::Id(namespace, &execution, &$request.activity_id))?
+        results::$find($work, &Named::Id(namespace, &execution, &$request.activity_id))?
     }};
 }
 
@@ -545,7 +548,7 @@ fn activity_call(work: &mut Work<'_>, ask: &Ask) -> Result<Answer> {
         }
         Ok(Call::CompleteActivityById) => {
             let request: RespondActivityTaskCompletedByIdRequest = read(ask)?;
-            let attempt = by_id!(work, request);
+            let attempt = by_id!(work, request, open_activity);
             results::complete(work, attempt, request.result, request.identity).map(done)
         }
         Ok(Call::FailActivity) => {

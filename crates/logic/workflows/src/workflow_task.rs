@@ -38,10 +38,19 @@ use temporal_api::taskqueue::v1::TaskQueue;
 
 /// Adds events that no worker has caused, and has a worker told of them.
 pub(crate) fn hear(work: &mut Work<'_>, run: &mut Run, events: Vec<Event>) -> Result<()> {
+    let events = events.into_iter().map(|event| event.at(0, work.now_ms)).collect();
+    hear_dated(work, run, events)
+}
+
+/// As [`hear`], for events that have their dates.
+pub(crate) fn hear_dated(
+    work: &mut Work<'_>,
+    run: &mut Run,
+    events: Vec<HistoryEvent>,
+) -> Result<()> {
     if !run.is_open() {
         return Ok(());
     }
-    let events: Vec<_> = events.into_iter().map(|event| event.at(0, work.now_ms)).collect();
     if run.record.task.as_ref().is_some_and(TaskRecord::is_started) {
         return buffer(work, run, events);
     }

@@ -154,3 +154,43 @@ fn a_timeout_that_the_policy_names_is_final() {
         assert_eq!(state, is_final.then_some(RetryState::NonRetryableFailure));
     }
 }
+
+#[test]
+fn the_start_of_an_activity_has_its_own_date() {
+    let mut server = Server::new();
+    let attempt = begin_activity(&mut server);
+    server.pass(3);
+    finish(&mut server, &attempt);
+    let events = server.events("a", "");
+    let second = |kind: EventType| {
+        let event = events.iter().find(|event| event.event_type() == kind);
+        event.and_then(|event| event.event_time).expect("it is there").seconds
+    };
+    assert_eq!(
+        second(EventType::ActivityTaskCompleted) - second(EventType::ActivityTaskStarted),
+        3
+    );
+}
+
+#[test]
+fn an_activity_that_no_worker_has_can_be_completed_by_its_id() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, vec![activity("between attempts"), activity("queued")]);
+    let attempt = server.poll_activity().expect("it is scheduled");
+    fail(&mut server, &attempt);
+    for id in ["between attempts", "queued"] {
+        let done = RespondActivityTaskCompletedByIdRequest {
+            namespace: "default".to_owned(),
+            workflow_id: "a".to_owned(),
+            activity_id: id.to_owned(),
+            ..Default::default()
+        };
+        server.done::<()>(Call::CompleteActivityById, &done);
+    }
+    let ends = events_of!(server, "a", ActivityTaskCompletedEventAttributes);
+    assert_eq!(ends.iter().map(|end| end.started_event_id).collect::<Vec<_>>(), [7, 10]);
+    server.pass(2);
+    assert_eq!(server.poll_activity(), None);
+}
