@@ -37,7 +37,8 @@ use temporal_api::enums::v1::{
     ContinueAsNewInitiator, RetryState, WorkflowExecutionStatus as Status,
     WorkflowTaskFailedCause as Cause,
 };
-use temporal_api::failure::v1::Failure as Failed;
+use temporal_api::failure::v1::failure::FailureInfo;
+use temporal_api::failure::v1::{Failure as Failed, ServerFailureInfo};
 use temporal_api::history::v1::history_event::Attributes;
 use temporal_api::history::v1::{
     History, MarkerRecordedEventAttributes,
@@ -94,11 +95,21 @@ pub(crate) fn fail(
 
 /// A command of a worker was wrong. From the second attempt on, the worker will probably repeat it,
 /// so the next one begins only when the time of this one is up.
-pub(crate) fn refuse(work: &mut Work<'_>, token: &Token, cause: i32) -> Result<()> {
+pub(crate) fn refuse(work: &mut Work<'_>, token: &Token, cause: i32, text: &str) -> Result<()> {
     let (run, task) = held(work, token)?;
     work.keep(run);
     let has_news = cause == Cause::UnhandledCommand as i32;
-    if task.attempt == 1 || has_news { fail(work, token, cause, None) } else { Ok(()) }
+    if task.attempt != 1 && !has_news {
+        return Ok(());
+    }
+    let info = ServerFailureInfo { non_retryable: false };
+    let failure = Failed {
+        message: text.to_owned(),
+        source: "Server".to_owned(),
+        failure_info: Some(FailureInfo::ServerFailureInfo(info)),
+        ..Failed::default()
+    };
+    fail(work, token, cause, Some(failure))
 }
 
 /// Carries out the commands of a workflow task.

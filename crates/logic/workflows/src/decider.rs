@@ -154,7 +154,7 @@ impl WorkflowDecider {
             // Nothing of the task counts but that it has failed.
             work = begin();
             let token = ask.map(token).transpose().ok().flatten().unwrap_or_default();
-            decided = commands::refuse(&mut work, &token, cause)
+            decided = commands::refuse(&mut work, &token, cause, &text)
                 .map(|()| Answer::refused(Refusal::new(Code::InvalidArgument, text)));
         }
         let answer = match decided.and_then(|answer| finish(&mut work).map(|()| answer)) {

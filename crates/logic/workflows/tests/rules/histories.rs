@@ -13,7 +13,7 @@ use temporal_api::command::v1::{
 use temporal_api::common::v1::RetryPolicy;
 use temporal_api::enums::v1::{EventType, RetryState};
 use temporal_api::workflowservice::v1::*;
-use workflows::{Ask, Call};
+use workflows::Call;
 
 pub(crate) fn signal_other(id: &str, control: &str) -> Attributes {
     let command = SignalOther {
@@ -193,4 +193,14 @@ fn an_activity_that_no_worker_has_can_be_completed_by_its_id() {
     assert_eq!(ends.iter().map(|end| end.started_event_id).collect::<Vec<_>>(), [7, 10]);
     server.pass(2);
     assert_eq!(server.poll_activity(), None);
+}
+
+#[test]
+fn history_says_why_a_command_was_refused() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, vec![cancel_timer("7")]);
+    let failed = events_of!(server, "a", WorkflowTaskFailedEventAttributes).remove(0);
+    assert_eq!(failed.failure.expect("it has a reason").message, "TimerId 7 does not exist.");
 }
