@@ -68,7 +68,7 @@ pub(crate) fn cluster(node: &NodeHandle) -> Bytes {
         supported_clients: clients.into_iter().map(own).collect(),
         server_version: SERVER_VERSION.to_owned(),
         cluster_id: format!("{:016x}", node.cluster_id()),
-        cluster_name: "quorate".to_owned(),
+        cluster_name: workflows::CLUSTER_NAME.to_owned(),
         history_shard_count: 1,
         persistence_store: "quorate".to_owned(),
         visibility_store: "quorate".to_owned(),

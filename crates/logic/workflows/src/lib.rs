@@ -68,4 +68,4 @@ pub use exchange::{
     Answer, Ask, Call, Given, GivenKind, Notice, QueueFlow, QueueFlows, QueueLimits, Served, Token,
 };
 pub use failure::{Code, Refusal};
-pub use namespaces::SUGGESTED_EVENTS;
+pub use namespaces::{CLUSTER_NAME, SUGGESTED_EVENTS};

@@ -11,12 +11,13 @@ use prost::Message;
 use store::{StoreFailure, after_prefix};
 use structures::Reader;
 use temporal_api::common::v1::SearchAttributes;
-use temporal_api::enums::v1::{ArchivalState, IndexedValueType, NamespaceState};
+use temporal_api::enums::v1::{ArchivalState, IndexedValueType, NamespaceState, ReplicationState};
 use temporal_api::errordetails::v1::{NamespaceAlreadyExistsFailure, NamespaceNotFoundFailure};
-use temporal_api::namespace::v1::{NamespaceConfig, NamespaceInfo, namespace_info};
+use temporal_api::namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo, namespace_info};
 use temporal_api::operatorservice::v1::{
     AddSearchAttributesRequest, RemoveSearchAttributesRequest,
 };
+use temporal_api::replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig};
 use temporal_api::workflowservice::v1::{
     DescribeNamespaceResponse, RegisterNamespaceRequest, RegisterNamespaceResponse,
     UpdateNamespaceRequest, UpdateNamespaceResponse,
@@ -29,6 +30,8 @@ use crate::limits::PAYLOAD_BYTES;
 pub const DEFAULT: &str = "default";
 /// In a namespace's data: from how many events on its workers are told to continue as new.
 pub const SUGGESTED_EVENTS: &str = "suggestContinueAsNew";
+/// What Temporal's tools call this cluster.
+pub const CLUSTER_NAME: &str = "quorate";
 /// Most namespaces of a cluster.
 const NAMESPACES_MAX: u32 = 1000;
 
@@ -151,6 +154,7 @@ pub(crate) fn update(work: &mut Work<'_>, request: UpdateNamespaceRequest) -> Re
     Ok(Answer::of(&UpdateNamespaceResponse {
         namespace_info: described.namespace_info,
         config: described.config,
+        replication_config: described.replication_config,
         ..UpdateNamespaceResponse::default()
     }))
 }
@@ -228,11 +232,22 @@ pub(crate) fn described(name: &str, record: &NamespaceRecord) -> DescribeNamespa
         workflow_execution_retention_ttl: duration(record.retention_ms),
         history_archival_state: ArchivalState::Disabled as i32,
         visibility_archival_state: ArchivalState::Disabled as i32,
+        bad_binaries: Some(BadBinaries::default()),
         ..NamespaceConfig::default()
+    };
+    // Temporal's command line relies on it.
+    let replication = NamespaceReplicationConfig {
+        active_cluster_name: CLUSTER_NAME.to_owned(),
+        clusters: vec![ClusterReplicationConfig {
+            cluster_name: CLUSTER_NAME.to_owned(),
+            ..ClusterReplicationConfig::default()
+        }],
+        state: ReplicationState::Normal as i32,
     };
     DescribeNamespaceResponse {
         namespace_info: Some(info),
         config: Some(config),
+        replication_config: Some(replication),
         ..DescribeNamespaceResponse::default()
     }
 }

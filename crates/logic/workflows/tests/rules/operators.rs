@@ -300,3 +300,11 @@ fn attributes_are_named_by_their_types_and_filter_schedules() {
     let found = info.search_attributes.expect("it has one").indexed_fields;
     assert_eq!(&found["Customer"].metadata["type"][..], b"Keyword");
 }
+
+/// Temporal's command line crashes without it.
+#[test]
+fn a_namespace_names_its_cluster() {
+    let described = workflows::reading::namespace(&Server::new().reader(), "default");
+    let replication = described.expect("it is always there").replication_config;
+    assert_eq!(replication.expect("it is set").active_cluster_name, "quorate");
+}
