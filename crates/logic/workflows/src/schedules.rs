@@ -379,7 +379,7 @@ pub(crate) fn attribute(text: &str, kind: &str) -> Payload {
         metadata.map(|(name, value)| (name.to_owned(), Bytes::copy_from_slice(value.as_bytes())));
     Payload {
         metadata: BTreeMap::from(metadata),
-        data: format!("{text:?}").into(),
+        data: serde_json::Value::from(text).to_string().into(),
         ..Payload::default()
     }
 }

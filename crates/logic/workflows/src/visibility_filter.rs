@@ -4,6 +4,8 @@
 
 use crate::records::Summary;
 use crate::run_ids::run_id;
+use serde_json::Value as Json;
+use std::collections::BTreeSet;
 use temporal_api::common::v1::Payload;
 use temporal_api::enums::v1::WorkflowExecutionStatus as Status;
 
@@ -32,12 +34,15 @@ pub(crate) enum Test {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Text(String),
+    /// An attribute of the type `Text`, which is searched by its words.
+    Prose(String),
+    Integer(i64),
     Number(f64),
     /// Milliseconds.
     Date(u64),
     Flag(bool),
     /// An attribute with several values.
-    List(Vec<String>),
+    List(Vec<Value>),
 }
 
 type Parsed<T> = Result<T, String>;
@@ -79,7 +84,12 @@ fn quoted(rest: &str, quote: char) -> Parsed<(String, &str)> {
     let (mut text, mut letters) = (String::new(), rest.char_indices().peekable());
     while let Some((at, letter)) = letters.next() {
         if letter == '\\' {
-            text.extend(letters.next().map(|(_, letter)| letter));
+            text.extend(letters.next().map(|(_, letter)| match letter {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                letter => letter,
+            }));
         } else if letter != quote {
             text.push(letter);
         } else if letters.peek().is_some_and(|(_, next)| *next == quote) {
@@ -226,9 +236,7 @@ impl Reader {
             Some(Word::Text(text)) => Ok(Value::Text(text)),
             Some(Word::Name(text)) if text.eq_ignore_ascii_case("true") => Ok(Value::Flag(true)),
             Some(Word::Name(text)) if text.eq_ignore_ascii_case("false") => Ok(Value::Flag(false)),
-            Some(Word::Name(text)) => {
-                text.parse().map(Value::Number).map_err(|_| format!("{text} is no value"))
-            }
+            Some(Word::Name(text)) => number(&text).ok_or_else(|| format!("{text} is no value")),
             other => Err(format!("a value is expected, not {other:?}")),
         }
     }
@@ -320,25 +328,39 @@ fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value> {
 
 /// The value of a search attribute, which SDKs send as JSON.
 fn of_payload(payload: &Payload) -> Option<Value> {
-    let json = str::from_utf8(&payload.data).ok()?.trim();
     let kind = payload.metadata.get("type").map(|kind| &kind[..]).unwrap_or_default();
-    let text = |json: &str| {
-        let inner = json.strip_prefix('"')?.strip_suffix('"')?;
-        Some(inner.replace("\\\"", "\"").replace("\\\\", "\\"))
-    };
-    if let Some(list) = json.strip_prefix('[').and_then(|list| list.strip_suffix(']')) {
-        return Some(Value::List(list.split(',').filter_map(|one| text(one.trim())).collect()));
-    }
+    of_json(serde_json::from_slice(&payload.data).ok()?, kind)
+}
+
+fn of_json(json: Json, kind: &[u8]) -> Option<Value> {
     match json {
-        "true" => Some(Value::Flag(true)),
-        "false" => Some(Value::Flag(false)),
-        "null" | "" => None,
-        json => match text(json) {
-            Some(found) if kind == b"Datetime" => date(&found).map(Value::Date),
-            Some(found) => Some(Value::Text(found)),
-            None => json.parse().ok().map(Value::Number),
-        },
+        Json::Bool(flag) => Some(Value::Flag(flag)),
+        Json::Number(number) => {
+            number.as_i64().map(Value::Integer).or_else(|| number.as_f64().map(Value::Number))
+        }
+        Json::String(text) if kind == b"Datetime" => date(&text).map(Value::Date),
+        Json::String(text) if kind == b"Text" => Some(Value::Prose(text)),
+        Json::String(text) => Some(Value::Text(text)),
+        // Older SDKs send every value as a list, and remove one by an empty list.
+        Json::Array(all) => {
+            let all: Vec<_> = all.into_iter().filter_map(|one| of_json(one, kind)).collect();
+            (!all.is_empty()).then_some(Value::List(all))
+        }
+        Json::Null | Json::Object(_) => None,
     }
+}
+
+fn number(text: &str) -> Option<Value> {
+    text.parse().map(Value::Integer).or_else(|_| text.parse().map(Value::Number)).ok()
+}
+
+/// Whether two texts have a word in common, whatever its case.
+fn share_a_word(one: &str, other: &str) -> bool {
+    let words = |text: &str| -> BTreeSet<String> {
+        let words = text.split(|letter: char| !letter.is_alphanumeric());
+        words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
+    };
+    !words(one).is_disjoint(&words(other))
 }
 
 /// The value of a filter as the attribute's type, if it can be one.
@@ -346,10 +368,17 @@ fn compared(value: &Value, with: &Value) -> Option<std::cmp::Ordering> {
     match (value, with) {
         (Value::Date(one), Value::Text(other)) => Some(one.cmp(&date(other)?)),
         (Value::Date(one), Value::Number(nanos)) => Some(one.cmp(&((nanos / 1e6) as u64))),
+        (Value::Date(one), Value::Integer(nanos)) => Some((*one as i64).cmp(&(nanos / 1_000_000))),
+        (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(other)),
+        (Value::Integer(one), Value::Number(other)) => (*one as f64).partial_cmp(other),
+        (Value::Number(one), Value::Integer(other)) => one.partial_cmp(&(*other as f64)),
         (Value::Number(one), Value::Number(other)) => one.partial_cmp(other),
-        (Value::Number(one), Value::Text(other)) => one.partial_cmp(&other.parse().ok()?),
-        (Value::Text(one), Value::Text(other)) => Some(one.as_str().cmp(other)),
+        (Value::Integer(_) | Value::Number(_), Value::Text(other)) => {
+            compared(value, &number(other)?)
+        }
+        (Value::Text(one) | Value::Prose(one), Value::Text(other)) => Some(one.as_str().cmp(other)),
         (Value::Flag(one), Value::Flag(other)) => Some(one.cmp(other)),
+        (Value::Flag(one), Value::Text(other)) => Some(one.cmp(&other.parse().ok()?)),
         _ => None,
     }
 }
@@ -357,15 +386,17 @@ fn compared(value: &Value, with: &Value) -> Option<std::cmp::Ordering> {
 fn fits(value: &Value, test: &Test) -> bool {
     use std::cmp::Ordering::{Equal, Greater, Less};
     match (value, test) {
-        (Value::List(all), Test::Equal(Value::Text(one))) => all.contains(one),
-        (Value::List(_), Test::OneOf(some)) => {
-            some.iter().any(|one| fits(value, &Test::Equal(one.clone())))
+        (Value::List(all), _) => all.iter().any(|one| fits(one, test)),
+        (Value::Prose(text), Test::Equal(Value::Text(other))) => {
+            text == other || share_a_word(text, other)
         }
         (_, Test::Equal(with)) => compared(value, with) == Some(Equal),
         (_, Test::Less(with)) => compared(value, with) == Some(Less),
         (_, Test::Greater(with)) => compared(value, with) == Some(Greater),
         (_, Test::OneOf(some)) => some.iter().any(|one| compared(value, one) == Some(Equal)),
-        (Value::Text(text), Test::BeginsWith(begin)) => text.starts_with(begin.as_str()),
+        (Value::Text(text) | Value::Prose(text), Test::BeginsWith(begin)) => {
+            text.starts_with(begin.as_str())
+        }
         _ => false,
     }
 }
@@ -440,6 +471,33 @@ mod tests {
             "HistoryLength NOT BETWEEN 10 AND 12",
         ] {
             assert!(!takes(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn attributes_are_read_as_json() {
+        for (kind, json, text, is_taken) in [
+            ("Keyword", r#""M\u00fcller""#, "A = 'Müller'", true),
+            ("Keyword", r#""M\u00fcller""#, "A != 'Müller'", false),
+            ("Keyword", r#""a\u0026b \ud83d\ude00""#, "A STARTS_WITH 'a&b 😀'", true),
+            ("Keyword", r#""a\\\"\nb""#, r#"A = 'a\\"\nb'"#, true),
+            ("KeywordList", r#"["a,b", "c"]"#, "A = 'a,b'", true),
+            ("KeywordList", r#"["a,b", "c"]"#, "A IN ('a', 'b')", false),
+            ("KeywordList", "[]", "A IS NULL", true),
+            ("Int", "[7]", "A > 6.5", true),
+            ("Int", "9007199254740993", "A = 9007199254740992", false),
+            ("Double", "1e3", "A = 1000", true),
+            ("Bool", "true", "A = 'true'", true),
+            ("Text", r#""Red shoes, size 9""#, "A = 'red'", true),
+            ("Text", r#""Red shoes, size 9""#, "A = 'shoe'", false),
+        ] {
+            let metadata = [("type".to_owned(), kind.into())].into();
+            let value = Payload { metadata, data: json.into(), ..Payload::default() };
+            let mut summary = summary();
+            let attributes = summary.search_attributes.get_or_insert_default();
+            attributes.indexed_fields.insert("A".to_owned(), value);
+            let (filter, _) = Filter::parse(text).expect(text);
+            assert_eq!(filter.takes(1, &summary), is_taken, "{json}: {text}");
         }
     }
 
