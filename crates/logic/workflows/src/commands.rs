@@ -340,7 +340,7 @@ fn carry_out(
             timers::cancel(work, run, *command, (event_id, identity))?;
         }
         Command::CompleteWorkflowExecutionCommandAttributes(command) => {
-            let next = follow_by_cron(work, run, command.result.clone())?;
+            let next = follow_by_cron(work, run, Ok(command.result.clone()))?;
             let is_followed = !next.is_empty();
             let completed = WorkflowExecutionCompletedEventAttributes {
                 result: command.result,
@@ -529,7 +529,7 @@ pub(crate) fn follow_failure(
     let tried = Tried { attempt: run.record.attempt, now_ms: work.now_ms, over_ms };
     let at_ms = match retry::next(run.record.retry_policy.as_ref(), &tried, failure.as_ref()) {
         Ok(at_ms) => at_ms,
-        Err(why) => return Ok((why, follow_by_cron(work, run, None)?)),
+        Err(why) => return Ok((why, follow_by_cron(work, run, Err(failure))?)),
     };
     let (mut event, user_metadata) = beginning(work, run)?;
     event.continued_execution_run_id = run.id();
@@ -542,8 +542,13 @@ pub(crate) fn follow_failure(
     starts::follow(work, run, (event, user_metadata), course).map(|id| (RetryState::InProgress, id))
 }
 
-/// The next run of a workflow with a cron schedule, which begins at its time.
-fn follow_by_cron(work: &mut Work<'_>, run: &Run, result: Option<Payloads>) -> Result<String> {
+/// The next run of a workflow with a cron schedule, which begins at its time. It is told how
+/// this one has ended.
+fn follow_by_cron(
+    work: &mut Work<'_>,
+    run: &Run,
+    end: std::result::Result<Option<Payloads>, Option<Failed>>,
+) -> Result<String> {
     if run.record.cron.is_empty() {
         return Ok(String::new());
     }
@@ -557,7 +562,10 @@ fn follow_by_cron(work: &mut Work<'_>, run: &Run, result: Option<Payloads>) -> R
     event.continued_execution_run_id = run.id();
     event.initiator = ContinueAsNewInitiator::CronSchedule as i32;
     (event.attempt, event.continued_failure, event.first_workflow_task_backoff) = (1, None, None);
-    event.last_completion_result = result.or(event.last_completion_result);
+    match end {
+        Ok(result) => event.last_completion_result = result.or(event.last_completion_result),
+        Err(failure) => event.continued_failure = failure,
+    }
     event.original_execution_run_id.clear();
     starts::follow(work, run, (event, user_metadata), Course::after(run, 0))
 }

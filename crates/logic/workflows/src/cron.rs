@@ -135,8 +135,28 @@ fn interval(text: &str) -> Parsed<IntervalSpec> {
     Ok(IntervalSpec { interval: duration(part(interval)?), phase: duration(phase) })
 }
 
-/// Adds what a cron expression says.
+/// What an expression means that names days of the month and weekdays.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Days {
+    /// In schedules.
+    Both,
+    /// In a workflow's `cron_schedule`, as in cron itself.
+    Either,
+}
+
+/// The times of a workflow's `cron_schedule`.
+pub(crate) fn of_workflow(text: &str) -> Parsed<ScheduleSpec> {
+    let mut spec = ScheduleSpec::default();
+    add_with(&mut spec, text, Days::Either)?;
+    Ok(spec)
+}
+
+/// Adds what a cron expression of a schedule says.
 pub(crate) fn add(spec: &mut ScheduleSpec, text: &str) -> Parsed<()> {
+    add_with(spec, text, Days::Both)
+}
+
+fn add_with(spec: &mut ScheduleSpec, text: &str, days: Days) -> Parsed<()> {
     let (text, comment) = text.split_once('#').unwrap_or((text, ""));
     let mut text = text.trim();
     for prefix in ["CRON_TZ=", "TZ="] {
@@ -169,7 +189,7 @@ pub(crate) fn add(spec: &mut ScheduleSpec, text: &str) -> Parsed<()> {
         [second, rest @ .., year] if rest.len() == 5 => (*second, rest, *year),
         _ => return Err(format!("{text:?} has not 5, 6 or 7 fields")),
     };
-    spec.structured_calendar.push(structured(CalendarSpec {
+    let mut calendar = structured(CalendarSpec {
         second: second.to_owned(),
         minute: rest[0].to_owned(),
         hour: rest[1].to_owned(),
@@ -178,7 +198,14 @@ pub(crate) fn add(spec: &mut ScheduleSpec, text: &str) -> Parsed<()> {
         day_of_week: rest[4].to_owned(),
         year: year.to_owned(),
         comment: comment.trim().to_owned(),
-    })?);
+    })?;
+    let is_any = |field: &str| field.split(',').any(|part| ["*", "?", "*/1"].contains(&part));
+    if days == Days::Either && !is_any(rest[2]) && !is_any(rest[4]) {
+        let day_of_month = DAY.ranges("*", "")?;
+        spec.structured_calendar.push(StructuredCalendarSpec { day_of_month, ..calendar.clone() });
+        calendar.day_of_week = WEEKDAY.ranges("*", "")?;
+    }
+    spec.structured_calendar.push(calendar);
     Ok(())
 }
 

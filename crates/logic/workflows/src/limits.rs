@@ -30,6 +30,9 @@ pub const TASK_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 pub const TASK_PATIENCE: Duration = Duration::from_secs(5);
 pub const TASK_PATIENCE_MAX: Duration = Duration::from_secs(600);
 
+/// The runs of a workflow begin at least so far apart, so that a loop by mistake stays cheap.
+pub(crate) const RUN_INTERVAL_MS: u64 = 1000;
+
 /// How long closed runs are kept, unless their namespace says otherwise.
 pub const RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 

@@ -29,6 +29,8 @@ use temporal_api::workflowservice::v1::{
 
 /// How long a question waits for a worker.
 const PATIENCE_MS: u64 = 60_000;
+/// A question waits for the first task of a run that begins within this time.
+const BEGINS_SOON_MS: u64 = 10_000;
 /// From this attempt of a workflow task on, its worker seems unable to answer.
 const FAILING: i32 = 3;
 /// Questions to one run that wait.
@@ -57,7 +59,9 @@ pub(crate) fn begin(
         let rejected = QueryWorkflowResponse { query_rejected, ..QueryWorkflowResponse::default() };
         return Ok(Answer::of(&rejected));
     }
-    let has_begun = run.record.task.is_some() || run.record.last_started_event_id != 0;
+    let begins_soon = (1..work.now_ms + BEGINS_SOON_MS).contains(&run.record.begins_ms);
+    let has_begun =
+        run.record.task.is_some() || run.record.last_started_event_id != 0 || begins_soon;
     let is_failing = run.record.task.as_ref().is_some_and(|task| task.attempt >= FAILING);
     if !has_begun || is_failing || run.record.queries >= QUERIES_MAX {
         work.keep(run);
@@ -92,7 +96,7 @@ fn due(run: &Run, at_ms: u64, id: u64) -> DueAt {
 
 /// Sends questions to workers on their own if the run has no workflow task.
 pub(crate) fn ask(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
-    if run.record.queries == 0 || run.record.task.is_some() {
+    if run.record.queries == 0 || run.record.task.is_some() || run.record.begins_ms != 0 {
         return Ok(());
     }
     for (name, mut query) in crate::closing::all::<QueryRecord>(work, run, Part::Query)? {

@@ -8,6 +8,7 @@ use crate::names::{self, Part};
 use crate::records::Current;
 use crate::run::Run;
 use crate::run_ids::parse;
+use crate::starts::end_delay;
 use crate::work::Work;
 use crate::workflow_task::{abandon, hear};
 use temporal_api::common::v1::WorkflowExecution;
@@ -144,6 +145,7 @@ pub(crate) fn cancel(
         return Ok(());
     }
     run.record.cancel_requested = true;
+    end_delay(work, run);
     hear(work, run, vec![asked.into()])
 }
 

@@ -2,11 +2,12 @@
 
 use crate::calendar::Calendar;
 use crate::closing::run_due_ms;
+use crate::commands::beginning;
 use crate::cron;
 use crate::events::{Event, duration, millis, timestamp};
 use crate::exchange::Given;
 use crate::failure::{Code, Failure, Refusal, Result, invalid, shorten};
-use crate::limits::{NAME_BYTES, TASK_TIMEOUT, TASK_TIMEOUT_MAX};
+use crate::limits::{NAME_BYTES, RUN_INTERVAL_MS, TASK_TIMEOUT, TASK_TIMEOUT_MAX};
 use crate::names::{self, Due, DueAt};
 use crate::namespaces;
 use crate::records::{Current, ParentRecord, RunRecord, VersionName};
@@ -27,7 +28,6 @@ use temporal_api::history::v1::{
     WorkflowExecutionSignaledEventAttributes, WorkflowExecutionStartedEventAttributes,
     WorkflowExecutionTerminatedEventAttributes,
 };
-use temporal_api::schedule::v1::ScheduleSpec;
 use temporal_api::sdk::v1::UserMetadata;
 use temporal_api::workflowservice::v1::{
     SignalWithStartWorkflowExecutionRequest, SignalWithStartWorkflowExecutionResponse,
@@ -211,8 +211,7 @@ fn check(beginning: &Beginning) -> Result<()> {
 
 /// When the next run of a workflow with a cron schedule begins.
 pub(crate) fn next_by_cron(text: &str, after_ms: u64) -> Result<Option<u64>> {
-    let mut spec = ScheduleSpec::default();
-    let calendar = cron::add(&mut spec, text).and_then(|()| Calendar::new(spec));
+    let calendar = cron::of_workflow(text).and_then(Calendar::new);
     let calendar = calendar.or_else(|why| invalid(format!("Invalid CronSchedule: {why}")))?;
     Ok(calendar.next(after_ms))
 }
@@ -438,6 +437,9 @@ pub(crate) fn signal_with_start(
             None => return Err(Refusal::new(Code::NotFound, signals::UNKNOWN).into()),
         },
     };
+    if !started {
+        end_start_delay(work, &mut run);
+    }
     if run.is_open() {
         signals::tell(work, &mut run, &request.request_id, signaled)?;
     }
@@ -479,6 +481,13 @@ pub(crate) fn follow(
     course: Course,
 ) -> Result<String> {
     event.eager_execution_accepted = false;
+    let delay_ms = millis(beginning(work, before)?.0.first_workflow_task_backoff.as_ref());
+    let lived_ms = work.now_ms.saturating_sub(before.record.created_ms + delay_ms);
+    let least_ms = RUN_INTERVAL_MS.saturating_sub(lived_ms);
+    // Without a pause of its own, a run with a cron schedule waits for its time.
+    if event.first_workflow_task_backoff.is_some_and(|said| millis(Some(&said)) < least_ms) {
+        event.first_workflow_task_backoff = duration(least_ms);
+    }
     // Callers whose answer was lost may repeat their requests to this run.
     let known = current(work, before.namespace, &before.record.workflow)?;
     let beginning = Beginning {
@@ -501,6 +510,24 @@ pub(crate) fn follow(
     let id = run.id();
     work.keep(run);
     Ok(id)
+}
+
+/// A run that waits for its beginning may have a workflow task from now on.
+pub(crate) fn end_delay(work: &mut Work<'_>, run: &mut Run) {
+    let begins_ms = std::mem::take(&mut run.record.begins_ms);
+    if begins_ms != 0 {
+        let due =
+            DueAt { at_ms: 0, namespace: run.namespace, run: run.number, due: Due::Begin, id: 0 };
+        work.set_due(due, begins_ms);
+        visibility::add(work, run);
+    }
+}
+
+/// As [`end_delay`], if a caller has asked for the delay. Cron schedules and retries keep theirs.
+fn end_start_delay(work: &mut Work<'_>, run: &mut Run) {
+    if run.record.cron.is_empty() && run.record.first_run_id == run.id() {
+        end_delay(work, run);
+    }
 }
 
 /// For [`Beginning`]s whose workflow may have no open run, unless `reuse` has it terminated.

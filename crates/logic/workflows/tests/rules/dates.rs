@@ -230,6 +230,7 @@ fn a_repeated_start_or_signal_is_known_in_the_next_run() {
     server.done::<SignalWorkflowExecutionResponse>(Call::Signal, &signal("a", "1"));
     let task = server.poll().0.expect("the signal is news");
     let go_on = Attributes::ContinueAsNewWorkflowExecutionCommandAttributes(Box::default());
+    server.pass(1);
     assert_eq!(server.complete(&task, vec![go_on]).code, 0);
     let next = server.current("a");
     assert_ne!(next, run);

@@ -1,5 +1,6 @@
 //! The rules of workflows, on a group with one member.
 
+mod beginnings;
 mod callers;
 mod dates;
 mod deadline_scans;

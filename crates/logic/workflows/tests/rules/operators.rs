@@ -140,6 +140,7 @@ fn signals_of_all_later_runs_are_told_again_after_a_reset() {
     for count in 0..120 {
         let told = signal("a", &count.to_string());
         server.done::<SignalWorkflowExecutionResponse>(Call::Signal, &told);
+        server.pass(1);
         let task = server.poll().0.expect("it is scheduled");
         let go_on = Command::ContinueAsNewWorkflowExecutionCommandAttributes(Box::default());
         assert_eq!(server.complete(&task, vec![go_on]).code, 0);
@@ -160,6 +161,7 @@ fn an_update_of_several_runs_comes_once_after_a_reset() {
     let first = server.start("a");
     for _ in 0..3 {
         assert_eq!(server.ask(Call::Update, &update("a", "u"), Ask::default()).code, 0);
+        server.pass(1);
         let task = server.poll().0.expect("it is scheduled");
         let go_on = Command::ContinueAsNewWorkflowExecutionCommandAttributes(Box::default());
         assert_eq!(answer_update_and(&mut server, &task, go_on).code, 0);

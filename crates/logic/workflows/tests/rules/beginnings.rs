@@ -1,0 +1,129 @@
+//! When runs begin: after a delay, by a cron schedule, or after the run before.
+
+use crate::callers::named;
+use crate::server::{Server, queue, start};
+use crate::{events_of, seconds};
+use temporal_api::command::v1::FailWorkflowExecutionCommandAttributes;
+use temporal_api::command::v1::command::Attributes;
+use temporal_api::failure::v1::Failure;
+use temporal_api::query::v1::WorkflowQuery;
+use temporal_api::workflowservice::v1::*;
+use workflows::{Ask, Call};
+
+pub(crate) fn continue_as_new() -> Attributes {
+    Attributes::ContinueAsNewWorkflowExecutionCommandAttributes(Box::default())
+}
+
+pub(crate) fn fail_run(message: &str) -> Attributes {
+    let failure = Some(Failure { message: message.to_owned(), ..Failure::default() });
+    let command = FailWorkflowExecutionCommandAttributes { failure };
+    Attributes::FailWorkflowExecutionCommandAttributes(Box::new(command))
+}
+
+pub(crate) fn query(id: &str) -> QueryWorkflowRequest {
+    QueryWorkflowRequest {
+        namespace: "default".to_owned(),
+        execution: named(id),
+        query: Some(WorkflowQuery { query_type: "items".to_owned(), ..Default::default() }),
+        ..Default::default()
+    }
+}
+
+fn has_task(server: &Server) -> bool {
+    server.describe("a").pending_workflow_task.is_some()
+}
+
+#[test]
+fn a_workflow_that_continues_at_once_has_one_run_a_second() {
+    let mut server = Server::new();
+    server.start("a");
+    for _ in 0..4 {
+        let task = server.poll().0.expect("its second has come");
+        assert_eq!(server.complete(&task, vec![continue_as_new()]).code, 0);
+        assert!(!has_task(&server));
+        server.pass(1);
+    }
+    let task = server.poll().0.expect("its second has come");
+    server.pass(1);
+    server.complete(&task, vec![continue_as_new()]);
+    assert!(has_task(&server), "that run has lived long enough");
+}
+
+#[test]
+fn a_question_waits_for_a_run_that_is_about_to_begin() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, vec![continue_as_new()]);
+    assert_eq!(server.ask(Call::Query, &query("a"), Ask::default()).code, 0);
+    server.pass(1);
+    assert_eq!(server.poll().0.expect("it has begun").queries.len(), 1);
+}
+
+#[test]
+fn a_cancellation_ends_the_wait_for_the_beginning() {
+    let delayed =
+        StartWorkflowExecutionRequest { workflow_start_delay: seconds(900), ..start("a") };
+    let by_cron = StartWorkflowExecutionRequest { cron_schedule: "@daily".into(), ..start("a") };
+    for start in [delayed, by_cron] {
+        let mut server = Server::new();
+        server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &start);
+        assert!(!has_task(&server));
+        let cancel = RequestCancelWorkflowExecutionRequest {
+            namespace: "default".to_owned(),
+            workflow_execution: named("a"),
+            ..Default::default()
+        };
+        server.done::<()>(Call::RequestCancel, &cancel);
+        let task = server.poll().0.expect("a worker is told now");
+        server.complete(&task, Vec::new());
+        server.pass(24 * 3600);
+        assert!(!has_task(&server), "it does not begin twice");
+    }
+}
+
+#[test]
+fn a_second_signal_with_start_ends_the_delay() {
+    let mut server = Server::new();
+    for (request_id, begins) in [("1", false), ("1", false), ("2", true)] {
+        let request = SignalWithStartWorkflowExecutionRequest {
+            namespace: "default".to_owned(),
+            workflow_id: "a".to_owned(),
+            workflow_type: start("a").workflow_type,
+            task_queue: queue("q"),
+            signal_name: "go".to_owned(),
+            request_id: request_id.to_owned(),
+            workflow_start_delay: seconds(900),
+            ..Default::default()
+        };
+        server.done::<SignalWithStartWorkflowExecutionResponse>(Call::SignalWithStart, &request);
+        assert_eq!(has_task(&server), begins, "{request_id}");
+    }
+}
+
+#[test]
+fn the_next_run_of_a_cron_workflow_is_told_the_failure() {
+    let mut server = Server::new();
+    let start = StartWorkflowExecutionRequest { cron_schedule: "* * * * *".into(), ..start("a") };
+    server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &start);
+    for (end, told) in [(fail_run("bad"), Some("bad")), (crate::complete(), None)] {
+        server.pass(60);
+        let task = server.poll().0.expect("its time has come");
+        server.complete(&task, vec![end]);
+        let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
+        assert_eq!(first.continued_failure.map(|failure| failure.message).as_deref(), told);
+    }
+}
+
+/// The tests begin on Tuesday, 14 November 2023.
+#[test]
+fn a_cron_schedule_needs_either_its_day_or_its_weekday() {
+    for (cron, days) in [("0 3 13 * 5", 2), ("0 3 16 * 1", 1), ("0 3 * * 5", 2), ("0 3 20 * ?", 5)]
+    {
+        let mut server = Server::new();
+        let start = StartWorkflowExecutionRequest { cron_schedule: cron.to_owned(), ..start("a") };
+        server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &start);
+        let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
+        assert_eq!(first.first_workflow_task_backoff.expect(cron).seconds / 86_400, days, "{cron}");
+    }
+}
