@@ -12,8 +12,8 @@ use crate::task_queue::{Learned, Lines, QueueMemory};
 use crate::work::Work;
 use crate::{
     activity, activity_operator, commands, deployments, external, limited_queues, multi_operation,
-    namespaces, queries, reset, routing, run_options, schedules, signals, sql_starts, starts,
-    timers, updates, workflow_task,
+    namespaces, queries, request_ids, reset, routing, run_options, schedules, signals, sql_starts,
+    starts, timers, updates, workflow_task,
 };
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
@@ -395,7 +395,7 @@ fn signal(work: &mut Work<'_>, request: SignalWorkflowExecutionRequest) -> Resul
     let mut run = signals::find_run(work, namespace, &execution)?;
     if !run.is_open() {
         // The signal may have ended it, and the answer was lost.
-        let is_known = run.record.request_ids.contains(&request.request_id);
+        let is_known = request_ids::is_known(work, &run, &request.request_id)?;
         return if is_known { Ok(()) } else { not_found(signals::CLOSED) };
     }
     let signaled = WorkflowExecutionSignaledEventAttributes {

@@ -43,6 +43,7 @@ mod queue_limits;
 pub mod queue_reading;
 pub mod reading;
 mod records;
+mod request_ids;
 mod reset;
 mod restored_runs;
 mod retry;

@@ -36,6 +36,11 @@ pub(crate) const RUN_INTERVAL_MS: u64 = 1000;
 /// How long closed runs are kept, unless their namespace says otherwise.
 pub const RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 
+/// Request ids that the record of a run or a schedule holds. Older ones are records of their own.
+pub(crate) const REQUEST_IDS: usize = 100;
+/// How long those are kept at least.
+pub(crate) const REQUEST_RETENTION_MS: u64 = 3 * 24 * 3_600_000;
+
 /// Deadlines that one decision handles; the next one goes on.
 pub(crate) const DEADLINES_AT_ONCE: usize = 200;
 /// Bytes of changes after which a decision leaves the rest to the next one.

@@ -56,6 +56,8 @@ pub(crate) enum Due {
     Queue = 10,
     /// More tasks of a deployment wait for the wrong workers.
     Deployment = 11,
+    /// The record that the deadline names is deleted once the run is gone. From feature level 5 on.
+    Expiry = 12,
 }
 
 fn named(space: Space, namespace: u32) -> BytesMut {
@@ -104,6 +106,26 @@ pub(crate) fn deployed_queue(namespace: u32, queue: &str) -> Bytes {
     let mut name = named(Space::Keys, namespace);
     name.put_u8(4);
     name.put_slice(queue.as_bytes());
+    name.freeze()
+}
+
+/// An older request to a chain of runs or to a schedule, by the number of the first run or of the
+/// schedule.
+pub(crate) fn request(namespace: u32, receiver: u64, id: &str) -> Bytes {
+    let mut name = named(Space::Keys, namespace);
+    name.put_u8(5);
+    name.put_u64(receiver);
+    name.put_slice(id.as_bytes());
+    name.freeze()
+}
+
+/// The request that has started an earlier chain of a workflow's runs.
+pub(crate) fn earlier_start(namespace: u32, workflow: &str, id: &str) -> Bytes {
+    let mut name = named(Space::Keys, namespace);
+    name.put_u8(6);
+    name.put_u16(workflow.len() as u16);
+    name.put_slice(workflow.as_bytes());
+    name.put_slice(id.as_bytes());
     name.freeze()
 }
 
@@ -190,6 +212,7 @@ impl DueAt {
             9 => Due::Schedule,
             10 => Due::Queue,
             11 => Due::Deployment,
+            12 => Due::Expiry,
             _ => return None,
         };
         Some(DueAt {

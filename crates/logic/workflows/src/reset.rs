@@ -8,8 +8,10 @@ use crate::closing::{self, all};
 use crate::commands::beginning;
 use crate::events::{Event, date_ms, duration, millis};
 use crate::failure::{Result, invalid};
+use crate::limits::NAME_BYTES;
 use crate::names::{Part, part_by_text};
 use crate::records::{ActivityRecord, RunRecord, TimerRecord, UpdateRecord};
+use crate::request_ids;
 use crate::run::Run;
 use crate::run_ids::run_id;
 use crate::signals::{current, find_run};
@@ -175,11 +177,16 @@ pub(crate) fn reset(
     namespace: u32,
     request: ResetWorkflowExecutionRequest,
 ) -> Result<ResetWorkflowExecutionResponse> {
+    if request.request_id.len() > NAME_BYTES {
+        return invalid(format!("RequestId length exceeds limit of {NAME_BYTES} bytes."));
+    }
     let execution = request.workflow_execution.clone().unwrap_or_default();
     let base = find_run(work, namespace, &execution)?;
     let known = current(work, namespace, &base.record.workflow)?;
     let is_repeated = |id: &str| !id.is_empty() && id == request.request_id;
-    if let Some(known) = known.as_ref().filter(|known| is_repeated(&known.request_id)) {
+    let earlier =
+        request_ids::earlier_start(work, namespace, &base.record.workflow, &request.request_id)?;
+    if let Some(known) = known.clone().filter(|known| is_repeated(&known.request_id)).or(earlier) {
         work.keep(base);
         return Ok(ResetWorkflowExecutionResponse { run_id: run_id(known.created_ms, known.run) });
     }
@@ -195,12 +202,16 @@ pub(crate) fn reset(
     // The last run ends, whichever was reset.
     let last = known.map_or(base.number, |known| known.run);
     work.keep(base);
+    let (signals, updates) = told_again(&request);
     if let Some(last) = work.open(namespace, last)? {
+        if signals && last.record.first_run_id == run.record.first_run_id {
+            run.record.request_ids.clone_from(&last.record.request_ids);
+        }
         end(work, last, &request)?;
     }
+    request_ids::keep_start(work, namespace, &run.record.workflow)?;
     starts::register(work, &run, request.request_id.clone());
     reopen(work, &mut run, state)?;
-    let (signals, updates) = told_again(&request);
     for event in later {
         tell_again(work, &mut run, event, (signals, updates))?;
     }

@@ -12,8 +12,8 @@ use crate::limits::{DECISION_BYTES, NAME_BYTES};
 use crate::names::{self, Due, DueAt};
 use crate::namespaces;
 use crate::records::{FiringRecord, ScheduleRecord};
+use crate::request_ids::Receiver;
 use crate::run::Run;
-use crate::signals::is_new;
 use crate::starts::{self, Begun, Policies};
 use crate::work::{Deed, Work};
 use crate::workflow_task::schedule as schedule_task;
@@ -183,7 +183,8 @@ pub(crate) fn update(
 ) -> Result<()> {
     let id = request.schedule_id;
     let mut record = find(work, namespace, &id)?;
-    if !is_new(&mut record.request_ids, &request.request_id)? {
+    let receiver = Receiver::of_schedule(namespace, record.number);
+    if !receiver.admits(work, &mut record.request_ids, &request.request_id)? {
         return Ok(());
     }
     if !request.conflict_token.is_empty() && *request.conflict_token != record.version.to_be_bytes()
@@ -217,7 +218,8 @@ pub(crate) fn patch(
     request: PatchScheduleRequest,
 ) -> Result<()> {
     let mut record = find(work, namespace, &request.schedule_id)?;
-    if !is_new(&mut record.request_ids, &request.request_id)? {
+    let receiver = Receiver::of_schedule(namespace, record.number);
+    if !receiver.admits(work, &mut record.request_ids, &request.request_id)? {
         return Ok(());
     }
     patched(work, namespace, &request.schedule_id, record, request.patch.unwrap_or_default())

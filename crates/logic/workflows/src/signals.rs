@@ -2,10 +2,10 @@
 
 use crate::closing;
 use crate::events::Event;
-use crate::failure::{Result, invalid, not_found};
-use crate::limits::NAME_BYTES;
+use crate::failure::{Result, not_found};
 use crate::names::{self, Part};
 use crate::records::Current;
+use crate::request_ids::Receiver;
 use crate::run::Run;
 use crate::run_ids::parse;
 use crate::starts::end_delay;
@@ -19,9 +19,6 @@ use temporal_api::history::v1::{
 use temporal_api::workflowservice::v1::{
     RequestCancelWorkflowExecutionRequest, TerminateWorkflowExecutionRequest,
 };
-
-/// Request ids that a run or a schedule remembers, to drop repetitions.
-const REQUEST_IDS: usize = 100;
 
 pub(crate) const UNKNOWN: &str = "workflow execution not found";
 pub(crate) const CLOSED: &str = "workflow execution already completed";
@@ -83,25 +80,6 @@ fn find_in_chain(
     Ok(run)
 }
 
-/// Whether this is the first request with this id, of those that are known.
-pub(crate) fn is_new(known: &mut Vec<String>, request_id: &str) -> Result<bool> {
-    if request_id.is_empty() {
-        return Ok(true);
-    }
-    // The record that keeps them would become too large for the log.
-    if request_id.len() > NAME_BYTES {
-        return invalid(format!("RequestId length exceeds limit of {NAME_BYTES} bytes."));
-    }
-    if known.iter().any(|id| id == request_id) {
-        return Ok(false);
-    }
-    if known.len() >= REQUEST_IDS {
-        known.remove(0);
-    }
-    known.push(request_id.to_owned());
-    Ok(true)
-}
-
 /// Adds a signal, or whatever else a caller tells the run.
 pub(crate) fn tell(
     work: &mut Work<'_>,
@@ -109,7 +87,7 @@ pub(crate) fn tell(
     request_id: &str,
     event: impl Into<Event>,
 ) -> Result<()> {
-    if is_new(&mut run.record.request_ids, request_id)? {
+    if Receiver::of_run(run).admits(work, &mut run.record.request_ids, request_id)? {
         hear(work, run, vec![event.into()])
     } else {
         Ok(())
@@ -141,7 +119,7 @@ pub(crate) fn cancel(
     asked: WorkflowExecutionCancelRequestedEventAttributes,
 ) -> Result<()> {
     let is_done = run.record.cancel_requested || !run.is_open();
-    if is_done || !is_new(&mut run.record.request_ids, request_id)? {
+    if is_done || !Receiver::of_run(run).admits(work, &mut run.record.request_ids, request_id)? {
         return Ok(());
     }
     run.record.cancel_requested = true;

@@ -11,6 +11,7 @@ use crate::limits::{NAME_BYTES, RUN_INTERVAL_MS, TASK_TIMEOUT, TASK_TIMEOUT_MAX}
 use crate::names::{self, Due, DueAt};
 use crate::namespaces;
 use crate::records::{Current, ParentRecord, RunRecord, VersionName};
+use crate::request_ids;
 use crate::retry;
 use crate::routing::{Course, version_of};
 use crate::run::Run;
@@ -230,6 +231,14 @@ pub(crate) fn begin(
         if is_repeated && !known.request_id.is_empty() {
             return Ok(Begun::Known(known));
         }
+        // Parents and schedules start nothing twice.
+        let is_by_caller = beginning.parent.is_none() && beginning.schedule.is_empty();
+        let (workflow, id) = (&beginning.workflow, &beginning.request_id);
+        if is_by_caller
+            && let Some(earlier) = request_ids::earlier_start(work, namespace, workflow, id)?
+        {
+            return Ok(Begun::Known(earlier));
+        }
         if known.status == Status::Running as i32 {
             match policies.conflict {
                 Conflict::UseExisting => return Ok(Begun::Known(known)),
@@ -242,6 +251,9 @@ pub(crate) fn begin(
             let how = if why.starts_with("allow") { "successfully" } else { "" };
             let state = format!("already finished {how}");
             return Err(taken(&known, &beginning.workflow, state.trim_end(), why));
+        }
+        if is_by_caller {
+            request_ids::keep_start(work, namespace, workflow)?;
         }
     }
     create(work, namespace, beginning).map(|run| Begun::New(Box::new(run)))
@@ -462,8 +474,7 @@ fn signaled_before(
 ) -> Result<Option<SignalWithStartWorkflowExecutionResponse>> {
     let Some(known) = current(work, namespace, &beginning.workflow)? else { return Ok(None) };
     let Some(run) = work.open(namespace, known.run)? else { return Ok(None) };
-    let id = &beginning.request_id;
-    let is_it = !id.is_empty() && run.record.request_ids.contains(id);
+    let is_it = request_ids::is_known(work, &run, &beginning.request_id)?;
     let known = SignalWithStartWorkflowExecutionResponse {
         run_id: run.id(),
         first_execution_run_id: run.record.first_run_id.clone(),

@@ -9,7 +9,7 @@ use crate::events::{Event, duration, millis};
 use crate::external;
 use crate::failure::{Failure, Result};
 use crate::limited_queues;
-use crate::limits::{DECISION_BYTES, NAME_BYTES, PENDING_MAX};
+use crate::limits::{DECISION_BYTES, NAME_BYTES, PENDING_MAX, REQUEST_RETENTION_MS};
 use crate::names::{Due, DueAt, Part, deadlines_until, part_by_text};
 use crate::queries;
 use crate::records::{Rerouting, TimerRecord};
@@ -191,6 +191,14 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
         return schedules::on_due(work, due.namespace, str::from_utf8(&value).unwrap_or_default());
     }
     let now_ms = work.now_ms;
+    if due.due == Due::Expiry {
+        if work.has_run(due.namespace, due.run)? {
+            work.expire(value, due.namespace, due.run, now_ms + REQUEST_RETENTION_MS);
+        } else {
+            work.draft.delete(value);
+        }
+        return Ok(());
+    }
     let Some(mut run) = work.open(due.namespace, due.run)? else { return Ok(()) };
     match due.due {
         Due::Task => {
@@ -213,7 +221,7 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
             return Ok(());
         }
         Due::Query => queries::on_due(work, &mut run, due.id)?,
-        Due::Effect | Due::Schedule | Due::Queue | Due::Deployment => {}
+        Due::Effect | Due::Schedule | Due::Queue | Due::Deployment | Due::Expiry => {}
     }
     work.keep(run);
     Ok(())

@@ -101,6 +101,11 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// Whether records may be written that members of feature level 4 do not know.
+    pub(crate) fn has_level_5(&self) -> bool {
+        self.draft.reader().feature_level() >= 5
+    }
+
     /// A number that is greater than all before it, in this group.
     pub(crate) fn number(&mut self) -> u64 {
         self.next += 1;
@@ -156,6 +161,19 @@ impl<'a> Work<'a> {
         if due.at_ms != 0 {
             self.draft.put(due.name(), Bytes::new());
         }
+    }
+
+    /// Has a record deleted at a date, or later if the run is still there then. Run 0 never is.
+    pub(crate) fn expire(&mut self, name: Bytes, namespace: u32, run: u64, at_ms: u64) {
+        assert!(self.has_level_5(), "members of earlier levels would leave the record");
+        let due = DueAt { at_ms, namespace, run, due: Due::Expiry, id: self.number() };
+        self.draft.put(due.name(), name);
+    }
+
+    /// Whether a run is open, or closed and not forgotten yet.
+    pub(crate) fn has_run(&self, namespace: u32, number: u64) -> Result<bool> {
+        let name = names::part(namespace, number, Part::Run, 0);
+        Ok(self.runs.contains_key(&number) || self.draft.get(&name)?.is_some())
     }
 
     /// Tells a member that its client is served.

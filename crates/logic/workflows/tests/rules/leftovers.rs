@@ -289,7 +289,7 @@ fn end_all(server: &mut Server) {
     }
 }
 
-fn records(server: &Server, space: Space) -> Vec<Bytes> {
+pub(crate) fn records(server: &Server, space: Space) -> Vec<Bytes> {
     let reader = server.reader();
     let found = reader.scan(&[space as u8], &[space as u8 + 1]);
     found.map(|pair| pair.expect("it is readable").0).collect()

@@ -8,6 +8,7 @@ mod histories;
 mod leftovers;
 mod odd_requests;
 mod operators;
+mod overflows;
 mod restores;
 mod server;
 mod versions;
