@@ -186,7 +186,8 @@ impl Shared {
         // new leader then, the time would be an old one.
         let wall_ms = if term == 0 { 0 } else { wall_now().0 };
         let (member, cluster) = (node.member_id().0, node.cluster_id());
-        Ask { term, member, face: self.face, wall_ms, cluster, ..ask }
+        let seen = self.waiting().seen;
+        Ask { term, member, face: self.face, wall_ms, cluster, seen, ..ask }
     }
 
     /// Has the leader decide a call.

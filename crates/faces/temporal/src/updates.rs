@@ -38,7 +38,7 @@ pub(crate) async fn wait(
     if served.code != 0 {
         return Err(refusals::status(served.code, served.text, served.detail));
     }
-    // After a gap in the news, nothing is known.
+    // The outcome was too large for all that wait. The SDK asks again.
     if served.message.is_empty() {
         return Ok(asked.message);
     }

@@ -88,16 +88,16 @@ impl Decider for WorkflowDecider {
         let mut deadlines = DEADLINES_AT_ONCE;
         let mut decided = self.guarded(&reader, (now_ms, now), (ask.as_ref(), deadlines))?;
         loop {
-            let (answer, changes, learned) = decided;
+            let (answer, changes, mut learned) = decided;
             // One of the deadlines cannot be carried out.
             let is_stuck = ask.is_none() && deadlines != 0 && is_dated && answer.code != 0;
             if !is_stuck {
                 let encoded = answer.encode_to_vec().into();
                 if let Some(logged) = self.decisions.log(now_ms, changes, encoded) {
+                    self.board.learn(std::mem::take(&mut learned.posted));
                     self.queues.learn(learned, &logged.changes);
                     return Ok(logged.encode());
                 }
-                self.board.take_back(self.decisions.number());
             }
             decided = if ask.is_none() && deadlines != 0 {
                 // One of them alone, and if even that does not fit, it comes later.
@@ -168,11 +168,8 @@ impl WorkflowDecider {
             }
             Err(Failure::Broken(failure)) => return Err(failure),
         };
-        let notice = std::mem::take(&mut work.notice);
-        let Work { mut draft, lines, .. } = work;
-        let learned = lines.learned;
-        self.board.post(&mut draft, number, notice);
-        Ok((answer, draft.into_changes(), learned))
+        self.board.post(&mut work, number);
+        Ok((answer, work.draft.into_changes(), work.lines.learned))
     }
 }
 

@@ -109,8 +109,13 @@ pub(crate) fn note(
     };
     let served = ServedQueue { name: queue.to_owned(), line: tasks as u32 };
     let queues = &mut deployment.versions[at].queues;
-    if queues.contains(&served) || queues.len() >= QUEUES_MAX {
+    if queues.contains(&served) {
         return Ok(());
+    }
+    // The worker would wait for tasks that go to others.
+    if queues.len() >= QUEUES_MAX {
+        let text = format!("the workers of a version serve at most {QUEUES_MAX} task queues");
+        return Err(Refusal::new(Code::ResourceExhausted, text).into());
     }
     queues.push(served);
     work.put(names::deployment(namespace, name), &deployment);

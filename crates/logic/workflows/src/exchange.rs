@@ -103,6 +103,9 @@ pub struct Ask {
     /// The cluster's id, which is another one after a restore; 0 if the member does not say.
     #[prost(uint64, tag = "12")]
     pub cluster: u64,
+    /// The member has heard the notices up to this decision; 0 if it does not say.
+    #[prost(uint64, tag = "13")]
+    pub seen: u64,
 }
 
 /// What kind of task a worker was given.

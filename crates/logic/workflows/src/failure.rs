@@ -4,6 +4,8 @@ use crate::limits::CAUSES;
 use prost::Message;
 use prost_types::Any;
 use store::{EngineError, StoreFailure};
+use temporal_api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
+use temporal_api::errordetails::v1::ResourceExhaustedFailure;
 use temporal_api::failure::v1::Failure as Failed;
 
 /// gRPC's codes, as far as they are used here.
@@ -47,6 +49,15 @@ impl Refusal {
     #[must_use]
     pub fn new(code: Code, text: impl Into<String>) -> Refusal {
         Refusal { code, text: text.into(), detail: None }
+    }
+
+    /// The workflow cannot take the request now. SDKs repeat it after a pause.
+    pub(crate) fn busy(text: impl Into<String>) -> Refusal {
+        let detail = ResourceExhaustedFailure {
+            cause: ResourceExhaustedCause::BusyWorkflow as i32,
+            scope: ResourceExhaustedScope::Namespace as i32,
+        };
+        Refusal::new(Code::ResourceExhausted, text).with("ResourceExhaustedFailure", &detail)
     }
 
     /// With a message of `temporal.api.errordetails.v1`.

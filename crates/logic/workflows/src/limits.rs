@@ -51,6 +51,8 @@ pub(crate) const EFFECTS_AT_ONCE: usize = 500;
 /// Notices that are kept for members that are behind, and their bytes.
 pub const NOTICES_KEPT: usize = 4096;
 pub const NOTICES_BYTES: usize = 16 << 20;
+/// How long the tasks of a deleted notice wait for a member that had not heard it.
+pub(crate) const UNHEARD_MS: u64 = 3_600_000;
 
 /// A member with waiting workers that was silent for so long is given no tasks.
 pub const MEMBER_SILENCE: Duration = Duration::from_secs(6);

@@ -286,6 +286,13 @@ pub(crate) fn notice(decision: u64) -> Bytes {
     [NOTICES, &decision.to_be_bytes()].concat().into()
 }
 
+/// All tasks of deleted notices that their member had not heard begin with this.
+pub(crate) const UNHEARD: &[u8] = &[Space::Counters as u8, b'u'];
+
+pub(crate) fn unheard(decision: u64) -> Bytes {
+    [UNHEARD, &decision.to_be_bytes()].concat().into()
+}
+
 /// A registered namespace.
 pub(crate) fn namespace(name: &str) -> Bytes {
     [NAMESPACES, name.as_bytes()].concat().into()

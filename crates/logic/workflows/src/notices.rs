@@ -1,23 +1,25 @@
 //! Notices: how members learn that a client who waits at them is served, or that a run has changed.
 //!
 //! They are records like all others, so a member that reads one finds what it names. Only the last
-//! ones are kept. A member that missed some has its clients ask again.
+//! ones are kept. A member that missed some has its clients ask again. Tasks for its workers would
+//! be lost until their time is up, so those are kept apart if the member has not heard them.
 
-use crate::exchange::Notice;
-use crate::limits::{NOTICES_BYTES, NOTICES_KEPT};
+use crate::exchange::{Notice, Served};
+use crate::limits::{NOTICES_BYTES, NOTICES_KEPT, UNHEARD_MS};
 use crate::names::{self, last_number};
+use crate::work::Work;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::VecDeque;
 use store::{StoreFailure, after_prefix};
-use structures::{Draft, Reader};
+use structures::Reader;
 
 /// What a member has missed or has to tell.
 #[derive(Debug, Default)]
 pub struct News {
     /// Everything up to this decision is known now.
     pub seen: u64,
-    /// Some are gone.
+    /// Some are gone, but for their tasks.
     pub missed: bool,
     pub notices: Vec<Notice>,
 }
@@ -37,6 +39,11 @@ pub fn since(reader: &Reader, seen: u64) -> Result<News, StoreFailure> {
         news.missed |= kept.forgotten > seen;
         news.notices.extend(kept.notice);
     }
+    if news.missed {
+        for pair in reader.scan(&names::unheard(seen + 1), &after_prefix(names::UNHEARD)) {
+            news.notices.push(Notice::decode(pair?.1).map_err(|_| reader.corrupt("a notice"))?);
+        }
+    }
     Ok(news)
 }
 
@@ -52,12 +59,45 @@ struct Kept {
 /// The notices that are kept, as the leader knows them.
 #[derive(Debug, Default)]
 pub(crate) struct NoticeBoard {
-    /// Decisions and the bytes of their notices, the oldest first.
-    kept: VecDeque<(u64, usize)>,
+    /// The oldest first.
+    kept: VecDeque<Entry>,
     bytes: usize,
     forgotten: u64,
-    /// What the last decision has deleted.
-    deleted: Vec<(u64, usize)>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    decision: u64,
+    bytes: usize,
+    /// What the notice gives to workers.
+    tasks: Vec<Served>,
+}
+
+/// What a decision does to the notices, if it counts.
+#[derive(Debug, Default)]
+pub(crate) struct Posted {
+    deleted: usize,
+    added: Option<Entry>,
+}
+
+impl Entry {
+    fn of(decision: u64, bytes: usize, notice: Option<Notice>) -> Entry {
+        let mut tasks = notice.unwrap_or_default().served;
+        tasks.retain(|served| served.answer.as_ref().is_some_and(|one| !one.given.is_empty()));
+        Entry { decision, bytes, tasks }
+    }
+
+    /// Deletes the notice, and keeps those of its tasks that have not been heard.
+    fn delete(&self, work: &mut Work<'_>) {
+        work.draft.delete(names::notice(self.decision));
+        let is_unheard = |task: &&Served| !work.lines.has_seen(task.face, self.decision);
+        let served: Vec<Served> = self.tasks.iter().filter(is_unheard).cloned().collect();
+        if !served.is_empty() && work.has_level_5() {
+            let name = names::unheard(self.decision);
+            work.put(name.clone(), &Notice { served, changed: Vec::new() });
+            work.expire(name, 0, 0, work.now_ms + UNHEARD_MS);
+        }
+    }
 }
 
 impl NoticeBoard {
@@ -65,43 +105,41 @@ impl NoticeBoard {
         let mut board = NoticeBoard::default();
         for pair in reader.scan(names::NOTICES, &after_prefix(names::NOTICES)) {
             let (name, record) = pair?;
-            board.add(last_number(&name), record.len());
-            board.forgotten = Kept::decode(record).map_or(0, |kept| kept.forgotten);
+            let (bytes, kept) = (record.len(), Kept::decode(record).unwrap_or_default());
+            let added = Some(Entry::of(last_number(&name), bytes, kept.notice));
+            board.learn(Posted { deleted: 0, added });
+            board.forgotten = kept.forgotten;
         }
         Ok(board)
     }
 
-    fn add(&mut self, decision: u64, bytes: usize) {
-        self.kept.push_back((decision, bytes));
-        self.bytes += bytes;
-    }
-
     /// Logs what a decision tells, and deletes the oldest notices if there are too many.
-    pub(crate) fn post(&mut self, draft: &mut Draft<'_>, decision: u64, notice: Notice) {
-        self.deleted.clear();
+    pub(crate) fn post(&self, work: &mut Work<'_>, decision: u64) {
+        let notice = std::mem::take(&mut work.notice);
         if notice == Notice::default() {
             return;
         }
-        while self.kept.len() >= NOTICES_KEPT || self.bytes > NOTICES_BYTES {
-            let Some((oldest, bytes)) = self.kept.pop_front() else { break };
-            draft.delete(names::notice(oldest));
-            (self.bytes, self.forgotten) = (self.bytes - bytes, oldest);
-            self.deleted.push((oldest, bytes));
+        let (mut deleted, mut bytes, mut forgotten) = (0, self.bytes, self.forgotten);
+        for oldest in &self.kept {
+            if self.kept.len() - deleted < NOTICES_KEPT && bytes <= NOTICES_BYTES {
+                break;
+            }
+            oldest.delete(work);
+            (deleted, bytes, forgotten) = (deleted + 1, bytes - oldest.bytes, oldest.decision);
         }
-        let kept = Kept { notice: Some(notice), forgotten: self.forgotten };
+        let kept = Kept { notice: Some(notice), forgotten };
         let record: Bytes = kept.encode_to_vec().into();
-        self.add(decision, record.len());
-        draft.put(names::notice(decision), record);
+        let added = Some(Entry::of(decision, record.len(), kept.notice));
+        work.lines.learned.posted = Posted { deleted, added };
+        work.draft.put(names::notice(decision), record);
     }
 
-    /// The last decision is not logged.
-    pub(crate) fn take_back(&mut self, decision: u64) {
-        if let Some((_, bytes)) = self.kept.pop_back_if(|(number, _)| *number == decision) {
-            self.bytes -= bytes;
+    /// The decision is logged.
+    pub(crate) fn learn(&mut self, posted: Posted) {
+        for oldest in self.kept.drain(..posted.deleted) {
+            (self.bytes, self.forgotten) = (self.bytes - oldest.bytes, oldest.decision);
         }
-        while let Some((number, bytes)) = self.deleted.pop() {
-            self.kept.push_front((number, bytes));
-            self.bytes += bytes;
-        }
+        self.bytes += posted.added.as_ref().map_or(0, |added| added.bytes);
+        self.kept.extend(posted.added);
     }
 }

@@ -5,6 +5,7 @@ use crate::exchange::{Answer, Ask, QueueLimits};
 use crate::failure::Result;
 use crate::limits::{DECISION_BYTES, MEMBER_SILENCE};
 use crate::names::{self, Line, in_line, last_number, line};
+use crate::notices::Posted;
 use crate::queue_limits::Flow;
 use crate::records::{QueuedTask, QueuedWorker, TaskRecord};
 use crate::work::Work;
@@ -31,9 +32,8 @@ const ENDED: Monotonic = Monotonic(0);
 pub(crate) struct QueueMemory {
     /// Nothing in a line has a smaller number. Passing deleted records takes long.
     fronts: BTreeMap<Bytes, u64>,
-    /// Members at which workers wait, by the numbers of their starts, and when they were heard
-    /// last.
-    faces: BTreeMap<u64, (u64, Monotonic)>,
+    /// Members at which workers wait, by the numbers of their starts.
+    faces: BTreeMap<u64, Face>,
     /// When somebody asked a line for tasks last.
     asked: BTreeMap<Bytes, Monotonic>,
     /// No deadline has a smaller name. As with `fronts`, deleted ones lie before it.
@@ -44,6 +44,15 @@ pub(crate) struct QueueMemory {
     since: Monotonic,
     /// See [`Ask::cluster`].
     cluster: u64,
+}
+
+#[derive(Debug)]
+struct Face {
+    member: u64,
+    /// When it has asked last.
+    heard: Monotonic,
+    /// See [`Ask::seen`].
+    seen: u64,
 }
 
 /// A namespace, its queue, and the type of an activity.
@@ -71,10 +80,10 @@ impl QueueMemory {
         if ask.cluster != 0 {
             self.cluster = ask.cluster;
         }
-        self.faces.retain(|_, (member, _)| !ask.absent.contains(member));
-        self.faces.insert(ask.face, (ask.member, now));
+        self.faces.retain(|_, face| !ask.absent.contains(&face.member));
+        self.faces.insert(ask.face, Face { member: ask.member, heard: now, seen: ask.seen });
         if self.faces.len() > FRONTS_MAX {
-            self.faces.retain(|_, (_, heard)| now.since(*heard) < MEMBER_SILENCE);
+            self.faces.retain(|_, face| now.since(face.heard) < MEMBER_SILENCE);
         }
     }
 
@@ -116,6 +125,7 @@ pub(crate) struct Learned {
     asked: BTreeMap<Bytes, Monotonic>,
     /// Where the next search for deadlines begins.
     pub(crate) first_due: Option<Bytes>,
+    pub(crate) posted: Posted,
     pub(crate) limits: BTreeMap<(u32, String), Option<QueueLimits>>,
     pub(crate) flows: BTreeMap<FlowName, Flow>,
 }
@@ -143,8 +153,13 @@ impl Lines<'_> {
 
     /// Whether this leader has heard a member lately.
     fn is_there(&self, face: u64) -> bool {
-        let heard = self.memory.faces.get(&face);
-        heard.is_some_and(|(_, heard)| self.now.since(*heard) < MEMBER_SILENCE)
+        let face = self.memory.faces.get(&face);
+        face.is_some_and(|face| self.now.since(face.heard) < MEMBER_SILENCE)
+    }
+
+    /// Whether a member has said that it knows the notice of a decision.
+    pub(crate) fn has_seen(&self, face: u64, decision: u64) -> bool {
+        self.memory.faces.get(&face).is_some_and(|face| face.seen >= decision)
     }
 
     fn asked(&self, line: &Bytes) -> Option<Monotonic> {

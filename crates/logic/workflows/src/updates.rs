@@ -37,6 +37,10 @@ use temporal_api::workflowservice::v1::{
 const IN_FLIGHT: u32 = 10;
 /// Updates of a run in all.
 const UPDATES_MAX: u32 = 2000;
+/// Callers that wait for one update.
+const WAITERS_MAX: usize = 100;
+/// Bytes of the answers that a decision has for the callers of one update, beside the first.
+const ANSWERS_BYTES: usize = 256 << 10;
 
 pub(crate) const TYPES: &str = "type.googleapis.com/temporal.api.update.v1.";
 
@@ -138,9 +142,11 @@ fn await_stage(
         work.keep(run);
         return not_found(CLOSED);
     }
-    // One that polls again takes the place of its earlier call.
-    if update.waiters.len() >= IN_FLIGHT as usize {
-        update.waiters.remove(0);
+    // The oldest has probably left. If not, its SDK asks again after a pause.
+    if update.waiters.len() >= WAITERS_MAX {
+        let oldest = update.waiters.remove(0);
+        let text = format!("more than {WAITERS_MAX} callers wait for this update; ask again");
+        work.serve(oldest.face, oldest.ticket, Answer::refused(Refusal::busy(text)));
     }
     update.waiters.push(UpdateWaiter { face, ticket, stage: wanted });
     work.put(name(&run, id), &update);
@@ -181,12 +187,18 @@ pub(crate) fn as_polled(message: Bytes) -> Bytes {
 
 fn serve(work: &mut Work<'_>, run: &Run, id: &str, update: &mut UpdateRecord) {
     let reached = stage(update) as i32;
-    for waiter in std::mem::take(&mut update.waiters) {
-        if waiter.stage <= reached {
-            work.serve(waiter.face, waiter.ticket, answer(run, id, update));
-        } else {
-            update.waiters.push(waiter);
-        }
+    let waiters = std::mem::take(&mut update.waiters).into_iter();
+    let (served, others): (Vec<_>, _) = waiters.partition(|waiter| waiter.stage <= reached);
+    update.waiters = others;
+    let answer = answer(run, id, update);
+    for (before, waiter) in served.iter().rev().enumerate() {
+        // After an empty answer, a caller asks again and gets the outcome from the record.
+        let fits = before * answer.message.len() <= ANSWERS_BYTES;
+        work.serve(
+            waiter.face,
+            waiter.ticket,
+            if fits { answer.clone() } else { Answer::default() },
+        );
     }
 }
 

@@ -19,7 +19,7 @@ use temporal_api::workflow::v1::NewWorkflowExecutionInfo;
 use temporal_api::workflowservice::v1::*;
 use workflows::{Ask, Call};
 
-fn payload(bytes: usize) -> Option<Payloads> {
+pub(crate) fn payload(bytes: usize) -> Option<Payloads> {
     let data = vec![7; bytes].into();
     Some(Payloads { payloads: vec![Payload { data, ..Payload::default() }] })
 }

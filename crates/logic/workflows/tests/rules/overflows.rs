@@ -1,16 +1,20 @@
 //! A bounded memory that is full falls back on stored state, or says so.
 
-use crate::beginnings::continue_as_new;
-use crate::dates::{every_ten_seconds, patch};
+use crate::beginnings::{continue_as_new, query};
+use crate::callers::update;
+use crate::dates::{every_ten_seconds, patch, payload};
 use crate::leftovers::records;
 use crate::operators::reset;
 use crate::server::{Server, start};
-use crate::{complete, events_of, signal};
+use crate::{activity, complete, events_of, signal};
+use prost::Message;
 use std::sync::Arc;
 use store::MemEngine;
 use structures::Space;
 use temporal_api::enums::v1::ScheduleOverlapPolicy;
+use temporal_api::protocol::v1::Message as ProtocolMessage;
 use temporal_api::schedule::v1::SchedulePatch;
+use temporal_api::update::v1::{Outcome, Response, outcome};
 use temporal_api::workflowservice::v1::*;
 use workflows::{Ask, Call, schedule_reading};
 
@@ -100,4 +104,72 @@ fn repeated_requests_are_known_after_a_reset() {
     assert_eq!(server.start("a"), first);
     send_signals(&mut server, 0..1);
     assert_eq!(signals(&server), 1);
+}
+
+/// Has notices deleted by their bytes: each answer to a question is one.
+fn displace_notices(server: &mut Server, seen: u64) {
+    for _ in 0..7 {
+        server.ask(Call::Query, &query("a"), Ask { seen, ..Ask::default() });
+        let answer = RespondQueryTaskCompletedRequest {
+            task_token: server.poll().0.expect("it is asked").task_token,
+            completed_type: 1,
+            query_result: payload(3 << 20),
+            ..Default::default()
+        };
+        assert_eq!(server.ask(Call::AnswerQuery, &answer, Ask { seen, ..Ask::default() }).code, 0);
+    }
+}
+
+#[test]
+fn a_member_that_has_missed_notices_still_gets_the_tasks_of_its_workers() {
+    for has_heard in [false, true] {
+        let mut server = Server::new();
+        server.start("a");
+        let task = server.poll().0.expect("it is scheduled");
+        assert_eq!(server.poll_activity(), None, "it waits");
+        let before = server.reader().progress().number;
+        server.complete(&task, vec![activity("1")]);
+        let seen = if has_heard { server.reader().progress().number } else { before };
+        server.change_leader();
+        displace_notices(&mut server, seen);
+        assert!(
+            workflows::notices::since(&server.reader(), before).expect("it is readable").missed
+        );
+        let tasks =
+            |server: &Server| server.served(before).into_iter().flat_map(|one| one.given).count();
+        assert_eq!(tasks(&server), usize::from(!has_heard));
+        server.pass(3601);
+        assert_eq!(tasks(&server), 0, "they expire");
+    }
+}
+
+#[test]
+fn all_callers_of_an_update_hear_its_outcome_or_ask_again() {
+    let mut server = Server::new();
+    server.start("a");
+    for ticket in 0..101 {
+        server.ask(Call::Update, &update("a", "u"), Ask { ticket, ..Ask::default() });
+    }
+    assert_eq!(server.served(0).iter().map(|answer| answer.code).collect::<Vec<_>>(), [8]);
+    let task = server.poll().0.expect("it is scheduled");
+    let value = payload(1 << 20).map(Box::new).map(outcome::Value::Success);
+    let response = Response { outcome: Some(Outcome { value }), ..Response::default() };
+    let message = |kind: &str, value| ProtocolMessage {
+        protocol_instance_id: "u".to_owned(),
+        body: Some(prost_types::Any { type_url: format!("update.v1.{kind}"), value }),
+        ..ProtocolMessage::default()
+    };
+    let done = RespondWorkflowTaskCompletedRequest {
+        task_token: task.task_token,
+        messages: vec![
+            message("Acceptance", Vec::new()),
+            message("Response", response.encode_to_vec()),
+        ],
+        ..Default::default()
+    };
+    let seen = server.reader().progress().number;
+    server.done::<()>(Call::CompleteWorkflowTask, &done);
+    assert_eq!(server.served(seen).len(), 100);
+    let again: UpdateWorkflowExecutionResponse = server.done(Call::Update, &update("a", "u"));
+    assert_eq!(again.outcome, response.outcome);
 }
