@@ -128,7 +128,8 @@ pub(crate) fn complete(
         return Ok(Answer::refused(Refusal::new(Code::NotFound, GONE)));
     }
     check_closing(work, &run, &task, &request)?;
-    take(work, &mut run);
+    take(work, &mut run)?;
+    run.record.has_tried_to_close = false;
     if vanishes(&run, &task, &request)? {
         return drop_speculative(work, run, &task, &request);
     }

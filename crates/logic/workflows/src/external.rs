@@ -4,6 +4,7 @@
 use crate::children;
 use crate::events::Event;
 use crate::failure::{Failure, Result};
+use crate::held_signals;
 use crate::run::Run;
 use crate::schedules;
 use crate::signals::{cancel, find_open, find_run, tell, terminate_run};
@@ -126,11 +127,17 @@ fn answer(work: &mut Work<'_>, effect: &Effect, event: Event) -> Result<()> {
 
 fn signal(work: &mut Work<'_>, effect: &Effect, initiated: SignalInitiated) -> Result<()> {
     let execution = initiated.workflow_execution.clone().unwrap_or_default();
-    let namespace = initiated.namespace;
     let mut found = target(work, effect, &execution, initiated.child_workflow_only)?;
     if let Some(run) = found.take_if(|run| !run.is_open()) {
         work.keep(run);
     }
+    if let Some(mut run) = found.take_if(|run| held_signals::is_closing(run)) {
+        let deed = Some(Deed::Signal(initiated.encode_to_vec().into()));
+        held_signals::hold(work, &mut run, &Effect { deed, ..effect.clone() })?;
+        work.keep(run);
+        return Ok(());
+    }
+    let namespace = initiated.namespace;
     let event: Event = match found {
         Some(mut run) => {
             let signaled = WorkflowExecutionSignaledEventAttributes {

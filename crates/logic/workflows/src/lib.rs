@@ -31,6 +31,7 @@ mod events;
 mod exchange;
 mod external;
 mod failure;
+mod held_signals;
 mod limited_queues;
 pub mod limits;
 mod multi_operation;

@@ -29,6 +29,8 @@ pub(crate) enum Part {
     ActivityId = 7,
     /// By the update's id, as text.
     Update = 8,
+    /// Signals of other runs that are held back, by their order. From feature level 5 on.
+    Held = 9,
 }
 
 /// What a deadline is for.

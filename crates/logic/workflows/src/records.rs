@@ -143,6 +143,12 @@ pub(crate) struct RunRecord {
     pub(crate) forgotten_by: Vec<u64>,
     #[prost(uint64, tag = "46")]
     pub(crate) forgotten_in: u64,
+    /// Its last task could not close it, because news had come (`held_signals`).
+    #[prost(bool, tag = "47")]
+    pub(crate) has_tried_to_close: bool,
+    /// Bytes of the signals of other runs that wait for the end of the next task.
+    #[prost(uint32, tag = "48")]
+    pub(crate) held_bytes: u32,
 }
 
 /// The last workflow task that a worker has completed.

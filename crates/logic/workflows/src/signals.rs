@@ -3,6 +3,7 @@
 use crate::closing;
 use crate::events::Event;
 use crate::failure::{Result, not_found};
+use crate::held_signals;
 use crate::names::{self, Part};
 use crate::records::Current;
 use crate::request_ids::Receiver;
@@ -88,6 +89,7 @@ pub(crate) fn tell(
     event: impl Into<Event>,
 ) -> Result<()> {
     if Receiver::of_run(run).admits(work, &mut run.record.request_ids, request_id)? {
+        held_signals::check(run)?;
         hear(work, run, vec![event.into()])
     } else {
         Ok(())

@@ -6,6 +6,7 @@
 use crate::closing::all;
 use crate::exchange::Answer;
 use crate::failure::{Code, Failure, Refusal, Result, invalid, not_found, shorten};
+use crate::held_signals;
 use crate::limits::NAME_BYTES;
 use crate::names::{Part, part_by_text};
 use crate::records::{UpdateRecord, UpdateWaiter};
@@ -110,6 +111,7 @@ pub(crate) fn begin(
         work.keep(run);
         return not_found(CLOSED);
     }
+    held_signals::check(&run)?;
     if run.record.updates_open >= IN_FLIGHT || run.record.updates >= UPDATES_MAX {
         work.keep(run);
         let text = format!("a run takes {IN_FLIGHT} updates at a time and {UPDATES_MAX} in all");

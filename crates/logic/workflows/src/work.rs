@@ -227,6 +227,12 @@ impl<'a> Work<'a> {
         });
     }
 
+    /// An effect that comes before those that are known.
+    pub(crate) fn next_of_all(&mut self, effect: Effect) {
+        self.effect_bytes += effect.encoded_len();
+        self.effects.push_front(effect);
+    }
+
     fn add_effect(&mut self, effect: Effect) {
         self.effect_bytes += effect.encoded_len();
         self.effects.push_back(effect);

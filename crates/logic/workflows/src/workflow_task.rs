@@ -9,6 +9,7 @@ use crate::closing;
 use crate::events::{Event, duration};
 use crate::exchange::{Answer, Given, GivenKind};
 use crate::failure::Result;
+use crate::held_signals;
 use crate::limits::{
     BUFFERED_BYTES, BUFFERED_EVENTS, BYTES_SUGGESTED, HISTORY_BYTES, HISTORY_EVENTS, TASK_PATIENCE,
     TASK_PATIENCE_MAX,
@@ -396,11 +397,12 @@ pub(crate) fn start(work: &mut Work<'_>, run: &mut Run, identity: &str) -> Resul
 }
 
 /// Takes the task from its run, its queue and its deadline.
-pub(crate) fn take(work: &mut Work<'_>, run: &mut Run) -> Option<TaskRecord> {
+pub(crate) fn take(work: &mut Work<'_>, run: &mut Run) -> Result<Option<TaskRecord>> {
     set_due(work, run, 0);
-    let task = run.record.task.take()?;
+    let Some(task) = run.record.task.take() else { return Ok(None) };
     work.unqueue((run.namespace, task.line()), Line::WorkflowTasks, task.place);
-    Some(task)
+    held_signals::release(work, run)?;
+    Ok(Some(task))
 }
 
 /// Writes that a task has started, which is known for good now. Returns the event's id.
@@ -424,7 +426,9 @@ pub(crate) enum Reason {
 /// Ends the task without a result, writes what has waited for its end, and schedules the next
 /// attempt. Only the first attempt leaves events.
 pub(crate) fn fail(work: &mut Work<'_>, run: &mut Run, why: Reason) -> Result<()> {
-    let Some(task) = take(work, run) else { return Ok(()) };
+    let Some(task) = take(work, run)? else { return Ok(()) };
+    let has_tried = matches!(why, Reason::Failed(WorkflowTaskFailedCause::UnhandledCommand, _));
+    run.record.has_tried_to_close = has_tried && work.has_level_5();
     if task.attempt == 1 {
         let (scheduled_event_id, started_event_id) = write_start(work, run, &task);
         let event: Event = match why {
@@ -462,7 +466,7 @@ pub(crate) fn fail(work: &mut Work<'_>, run: &mut Run, why: Reason) -> Result<()
 /// The worker has left before it began, or its own queue is served no more: others may have the
 /// task.
 pub(crate) fn give_back(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
-    let Some(task) = take(work, run) else { return Ok(()) };
+    let Some(task) = take(work, run)? else { return Ok(()) };
     run.record.sticky = None;
     let version = routing::of_workflow(work, run)?;
     run.record.task = Some(TaskRecord {
@@ -490,7 +494,7 @@ pub(crate) fn on_due(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
 
 /// The run closes from outside. What its worker was told, and what waited, stays in history.
 pub(crate) fn abandon(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
-    let Some(task) = take(work, run) else { return Ok(()) };
+    let Some(task) = take(work, run)? else { return Ok(()) };
     if task.is_started() && !task.is_transient() {
         write_start(work, run, &task);
     }

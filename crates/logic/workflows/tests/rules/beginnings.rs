@@ -1,8 +1,9 @@
 //! When runs begin: after a delay, by a cron schedule, or after the run before.
 
-use crate::callers::named;
+use crate::callers::{named, update};
+use crate::histories::signal_other;
 use crate::server::{Server, queue, start};
-use crate::{events_of, seconds};
+use crate::{events_of, seconds, signal};
 use temporal_api::command::v1::FailWorkflowExecutionCommandAttributes;
 use temporal_api::command::v1::command::Attributes;
 use temporal_api::failure::v1::Failure;
@@ -126,4 +127,43 @@ fn a_cron_schedule_needs_either_its_day_or_its_weekday() {
         let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
         assert_eq!(first.first_workflow_task_backoff.expect(cron).seconds / 86_400, days, "{cron}");
     }
+}
+
+/// A signal keeps a run from closing. Returns the next task.
+fn try_to_continue(server: &mut Server) -> PollWorkflowTaskQueueResponse {
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.done::<()>(Call::Signal, &signal("a", "1"));
+    assert_eq!(server.complete(&task, vec![continue_as_new()]).text, "UnhandledCommand");
+    server.done::<()>(Call::Signal, &signal("a", "2"));
+    server.poll().0.expect("another one")
+}
+
+#[test]
+fn a_busy_run_gets_a_task_without_signals_to_continue_as_new() {
+    let mut server = Server::new();
+    let task = try_to_continue(&mut server);
+    let refused = server.ask(Call::Signal, &signal("a", "3"), Ask::default());
+    assert_eq!((refused.code, refused.detail.is_some()), (8, true));
+    assert_eq!(server.ask(Call::Update, &update("a", "u"), Ask::default()).code, 8);
+    server.done::<()>(Call::Signal, &signal("a", "2"));
+    server.start("b");
+    let other = server.poll().0.expect("it is scheduled");
+    server.complete(&other, vec![signal_other("a", "x"), signal_other("a", "y")]);
+    server.change_leader();
+
+    assert_eq!(server.complete(&task, vec![continue_as_new()]).code, 0);
+    server.done::<()>(Call::Signal, &signal("a", "3"));
+    let signals = events_of!(server, "a", WorkflowExecutionSignaledEventAttributes);
+    assert_eq!(signals.iter().map(|one| &one.signal_name).collect::<Vec<_>>(), ["x", "y", "go"]);
+    assert_eq!(events_of!(server, "b", ExternalWorkflowExecutionSignaledEventAttributes).len(), 2);
+}
+
+#[test]
+fn signals_are_held_back_for_one_task_only() {
+    let mut server = Server::new();
+    try_to_continue(&mut server);
+    server.pass(11);
+    server.poll().0.expect("its worker has died");
+    server.done::<()>(Call::Signal, &signal("a", "3"));
 }
