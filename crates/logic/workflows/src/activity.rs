@@ -48,7 +48,7 @@ pub(crate) fn schedule(
     count(work, run, scheduled_event_id, &activity);
     let version = routing::of_activity(work, run, &activity.queue)?;
     let is_for_own = is_eager && version == run.record.version;
-    if is_for_own && (version.is_some() || work.may_start(run.namespace, &activity)) {
+    if is_for_own && work.may_start(run.namespace, &activity) {
         return start(work, run, scheduled_event_id, activity, identity).map(Some);
     }
     offer(work, run, scheduled_event_id, activity).map(|()| None)
@@ -199,9 +199,9 @@ pub(crate) fn offer(
     activity.line = line_of(&activity.queue, version.as_ref());
     let queue = (run.namespace, activity.line.clone());
     let queue = (queue.0, queue.1.as_str());
-    // The limits of a queue are for workers without a version.
-    let may_start = version.is_some() || work.may_start(run.namespace, &activity);
-    if may_start && let Some(worker) = work.next_worker(queue, Line::ActivityWorkers)? {
+    if work.may_start(run.namespace, &activity)
+        && let Some(worker) = work.next_worker(queue, Line::ActivityWorkers)?
+    {
         let given = start(work, run, of, activity, &worker.identity)?;
         workflow_task::give(work, &worker, given);
         return Ok(());
@@ -238,9 +238,9 @@ pub(crate) fn start(
     identity: &str,
 ) -> Result<Given> {
     let stamp = work.number();
-    work.attempt_began(run.namespace, &activity);
     (activity.started_ms, activity.stamp, activity.place) = (work.now_ms, stamp, 0);
     (activity.heard_ms, activity.retried_ms) = (0, 0);
+    work.attempt_began(run.namespace, &activity);
     activity.identity = identity.to_owned();
     activity.request_id = format!("{stamp:x}");
     keep(work, run, of, activity);

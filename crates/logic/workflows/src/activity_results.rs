@@ -5,6 +5,7 @@ use crate::events::{Event, as_people_write};
 use crate::exchange::Token;
 use crate::failure::{Result, not_found, shorten};
 use crate::names::{Part, part_by_text};
+use crate::queue_limits::Verdict;
 use crate::records::ActivityRecord;
 use crate::retry::{self, Tried};
 use crate::run::Run;
@@ -87,7 +88,7 @@ fn close(work: &mut Work<'_>, attempt: Attempt, result: Event) -> Result<()> {
     let Attempt { mut run, of, activity } = attempt;
     remove(work, &mut run, of, &activity);
     if activity.started_ms != 0 {
-        work.attempt_ended(run.namespace, &activity, counts_as_failure(&result));
+        work.attempt_ended(&activity, verdict(&result, &activity, work.now_ms));
     }
     let start =
         (activity.started_ms != 0).then(|| started(of, &activity).at(0, activity.started_ms));
@@ -96,14 +97,22 @@ fn close(work: &mut Work<'_>, attempt: Attempt, result: Event) -> Result<()> {
     Ok(())
 }
 
-/// What the business refuses for good says nothing of the service behind it.
-fn counts_as_failure(result: &Event) -> bool {
+fn verdict(result: &Event, activity: &ActivityRecord, now_ms: u64) -> Verdict {
     match &result.attributes {
-        Attributes::ActivityTaskTimedOutEventAttributes(_) => true,
-        Attributes::ActivityTaskFailedEventAttributes(failed) => {
-            failed.retry_state != RetryState::NonRetryableFailure as i32
+        Attributes::ActivityTaskTimedOutEventAttributes(_) => {
+            let waited_ms = activity.started_ms.saturating_sub(activity.first_scheduled_ms);
+            let ran_ms = now_ms.saturating_sub(activity.started_ms);
+            let is_over = (1..=waited_ms + ran_ms).contains(&activity.schedule_to_close_ms);
+            if is_over && waited_ms > ran_ms { Verdict::Late } else { Verdict::Failing }
         }
-        _ => false,
+        // What the business refuses for good is no failure of the service.
+        Attributes::ActivityTaskFailedEventAttributes(failed)
+            if failed.retry_state != RetryState::NonRetryableFailure as i32 =>
+        {
+            Verdict::Failing
+        }
+        Attributes::ActivityTaskCanceledEventAttributes(_) => Verdict::Withdrawn,
+        _ => Verdict::Well,
     }
 }
 
@@ -163,7 +172,7 @@ fn again(
 
 fn retry_at(work: &mut Work<'_>, attempt: Attempt, at_ms: u64, failure: Failure) {
     let Attempt { run, of, mut activity } = attempt;
-    work.attempt_ended(run.namespace, &activity, true);
+    work.attempt_ended(&activity, Verdict::Failing);
     activity.attempt = activity.attempt.saturating_add(1);
     if std::mem::take(&mut activity.is_reset) {
         (activity.attempt, activity.first_scheduled_ms) = (1, work.now_ms);

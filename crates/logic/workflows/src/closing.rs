@@ -8,6 +8,7 @@ use crate::failure::{Code, Refusal, Result};
 use crate::limits::RETENTION;
 use crate::names::{self, Due, DueAt, Part, last_number, parts};
 use crate::queries;
+use crate::queue_limits::Verdict;
 use crate::records::{ActivityRecord, NamespaceRecord, QueryRecord, TimerRecord};
 use crate::run::Run;
 use crate::signals::{UNKNOWN, current};
@@ -101,7 +102,7 @@ fn drop_activities(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
     for (name, record) in all::<ActivityRecord>(work, run, Part::Activity)? {
         activity::remove(work, run, last_number(&name) as i64, &record);
         if record.started_ms != 0 {
-            work.attempt_ended(run.namespace, &record, false);
+            work.attempt_ended(&record, Verdict::Withdrawn);
         }
     }
     Ok(())

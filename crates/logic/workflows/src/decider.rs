@@ -7,6 +7,7 @@ use crate::failure::{Code, Failure, Refusal, Result, invalid, not_found};
 use crate::limits::DEADLINES_AT_ONCE;
 use crate::names::Line;
 use crate::notices::NoticeBoard;
+use crate::queue_limits::Verdict;
 use crate::records::QueuedWorker;
 use crate::task_queue::{Learned, Lines, QueueMemory};
 use crate::work::Work;
@@ -95,7 +96,7 @@ impl Decider for WorkflowDecider {
                 let encoded = answer.encode_to_vec().into();
                 if let Some(logged) = self.decisions.log(now_ms, changes, encoded) {
                     self.board.learn(std::mem::take(&mut learned.posted));
-                    self.queues.learn(learned, &logged.changes);
+                    self.queues.learn(learned, &logged.changes, now);
                     return Ok(logged.encode());
                 }
             }
@@ -181,7 +182,7 @@ fn finish(work: &mut Work<'_>) -> Result<()> {
         done += 1;
     }
     for (namespace, queue) in std::mem::take(&mut work.freed) {
-        limited_queues::dispatch(work, (namespace, &queue))?;
+        limited_queues::dispatch_all(work, namespace, &queue)?;
     }
     work.finish();
     Ok(())
@@ -407,15 +408,26 @@ fn signal(work: &mut Work<'_>, request: SignalWorkflowExecutionRequest) -> Resul
     Ok(())
 }
 
-/// Which queue a worker asks: its namespace, the name of its line for such workers, and who the
-/// worker is.
-fn asked(work: &mut Work<'_>, ask: &Ask) -> Result<(u32, String, String)> {
+/// What a worker asks for.
+struct Asked {
+    namespace: u32,
+    queue: String,
+    /// The queue's line for workers of its version.
+    line: String,
+    identity: String,
+    /// Activities a second for the whole queue.
+    rate: Option<f64>,
+}
+
+fn asked(work: &mut Work<'_>, ask: &Ask) -> Result<Asked> {
+    let mut rate = None;
     let is_workflow = ask.call == Call::PollWorkflowTask as i32;
     let (namespace, queue, identity, options) = if is_workflow {
         let request: PollWorkflowTaskQueueRequest = read(ask)?;
         (request.namespace, request.task_queue, request.identity, request.deployment_options)
     } else {
         let request: PollActivityTaskQueueRequest = read(ask)?;
+        rate = request.task_queue_metadata.and_then(|metadata| metadata.max_tasks_per_second);
         (request.namespace, request.task_queue, request.identity, request.deployment_options)
     };
     let queue = queue.unwrap_or_default();
@@ -430,20 +442,25 @@ fn asked(work: &mut Work<'_>, ask: &Ask) -> Result<(u32, String, String)> {
         let tasks = if is_workflow { Line::WorkflowTasks } else { Line::ActivityTasks };
         deployments::note(work, namespace, version, &queue.name, tasks)?;
     }
-    Ok((namespace, routing::line_of(&queue.name, version.as_ref()), identity))
+    let line = routing::line_of(&queue.name, version.as_ref());
+    Ok(Asked { namespace, queue: queue.name, line, identity, rate })
 }
 
 /// Gives a worker the first task of its queue, or has it wait.
 fn poll(work: &mut Work<'_>, ask: &Ask) -> Result<Answer> {
-    let (namespace, queue, identity) = asked(work, ask)?;
+    let Asked { namespace, queue, line, identity, rate } = asked(work, ask)?;
     let is_workflow = ask.call == Call::PollWorkflowTask as i32;
     let (tasks, workers) = if is_workflow {
         (Line::WorkflowTasks, Line::WorkflowWorkers)
     } else {
         (Line::ActivityTasks, Line::ActivityWorkers)
     };
-    let queue = (namespace, queue.as_str());
-    if !is_workflow && work.has_limits(queue) {
+    if let Some(rate) = rate {
+        work.hear_rate(namespace, &queue, rate);
+    }
+    let has_limits = !is_workflow && work.has_limits(namespace, &queue);
+    let queue = (namespace, line.as_str());
+    if has_limits {
         let given = limited_queues::poll(work, queue, &identity)?;
         if let Some(given) = given {
             return Ok(Answer { given: vec![given], ..Answer::default() });
@@ -480,9 +497,9 @@ fn leave(work: &mut Work<'_>, ask: &Ask) -> Result<()> {
         call: if is_workflow { Call::PollWorkflowTask } else { Call::PollActivityTask } as i32,
         ..ask.clone()
     };
-    let (namespace, queue, _) = asked(work, &ask)?;
+    let Asked { namespace, line, .. } = asked(work, &ask)?;
     let workers = if is_workflow { Line::WorkflowWorkers } else { Line::ActivityWorkers };
-    work.unqueue((namespace, &queue), workers, ask.place);
+    work.unqueue((namespace, &line), workers, ask.place);
     Ok(())
 }
 
@@ -503,7 +520,7 @@ fn give_back(work: &mut Work<'_>, given: &Given) -> Result<()> {
                 && given.is_of(found.stamp, found.started_ms)
                 && found.started_ms != 0
             {
-                work.attempt_ended(run.namespace, &found, false);
+                work.attempt_ended(&found, Verdict::Withdrawn);
                 (found.started_ms, found.stamp) = (0, 0);
                 activity::offer(work, &mut run, of, found)?;
             }

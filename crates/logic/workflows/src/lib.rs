@@ -32,6 +32,7 @@ mod exchange;
 mod external;
 mod failure;
 mod held_signals;
+mod limit_memory;
 mod limited_queues;
 pub mod limits;
 mod multi_operation;

@@ -2,24 +2,27 @@
 
 use crate::activity;
 use crate::calendar::hash;
+use crate::deployments;
 use crate::exchange::{Answer, Given, QueueFlow, QueueFlows, QueueLimits};
 use crate::failure::{Result, invalid};
-use crate::names::{self, Due, DueAt, Line, in_line, last_number, line};
+use crate::limits::NAME_BYTES;
+use crate::names::{self, Due, DueAt, Line, Part, in_line, last_number, line};
 use crate::queue_limits::{Flow, Held};
-use crate::records::{ActivityRecord, QueuedTask};
-use crate::task_queue::FlowName;
+use crate::records::{ActivityRecord, FlowName, QueuedTask, VersionName};
+use crate::routing::line_of;
 use crate::work::Work;
 use crate::workflow_task::give;
 use bytes::Bytes;
 use std::time::Duration;
-use store::after_prefix;
+use store::{Pair, after_prefix};
 
 /// Tasks that are passed because their type of activity has to wait.
 const PASSED_MAX: usize = 200;
 
 /// Sets what a queue allows. Without any limit, it is as every other one.
 pub(crate) fn set(work: &mut Work<'_>, namespace: u32, limits: QueueLimits) -> Result<Answer> {
-    if limits.queue.is_empty() || limits.breaker > 100 || !(0.0..1e9).contains(&limits.rate) {
+    let has_name = (1..=NAME_BYTES).contains(&limits.queue.len());
+    if !has_name || limits.breaker > 100 || !(0.0..1e9).contains(&limits.rate) {
         return invalid("a queue has a name, a rate of at least 0, and a breaker of 0 to 100 %");
     }
     let queue = (namespace, limits.queue.clone());
@@ -31,10 +34,10 @@ pub(crate) fn set(work: &mut Work<'_>, namespace: u32, limits: QueueLimits) -> R
     let name = names::limits(namespace, &limits.queue);
     if limits == plain {
         work.draft.delete(name);
-        work.lines.learned.limits.insert(queue.clone(), None);
+        work.set_limits(namespace, &queue.1, None);
     } else {
         work.put(name, &limits);
-        work.lines.learned.limits.insert(queue.clone(), Some(limits));
+        work.set_limits(namespace, &queue.1, Some(limits));
     }
     work.freed.insert(queue);
     Ok(Answer::default())
@@ -43,14 +46,9 @@ pub(crate) fn set(work: &mut Work<'_>, namespace: u32, limits: QueueLimits) -> R
 /// What was given out of a queue since this leader began.
 pub(crate) fn describe(work: &Work<'_>, (namespace, queue): (u32, &str)) -> Answer {
     let now = work.lines.now;
-    let of_queue = work
-        .lines
-        .memory
-        .flows
-        .iter()
-        .filter(|(name, _)| (name.0, name.1.as_str()) == (namespace, queue));
-    let flow = |((_, _, activity_type), flow): (&FlowName, &Flow)| QueueFlow {
-        activity_type: activity_type.clone(),
+    let of_queue = work.lines.memory.limits.flows_of(namespace, queue);
+    let flow = |(name, flow): (&FlowName, &Flow)| QueueFlow {
+        activity_type: name.activity_type.clone(),
         in_flight: flow.in_flight(),
         failed_percent: flow.failed_percent(),
         is_open: flow.is_open(now),
@@ -58,39 +56,67 @@ pub(crate) fn describe(work: &Work<'_>, (namespace, queue): (u32, &str)) -> Answ
     Answer::of(&QueueFlows { flows: of_queue.map(flow).collect() })
 }
 
-/// Gives a worker the first task that may go.
+/// An activity in a line.
+struct Waiting {
+    place: u64,
+    task: QueuedTask,
+    activity: ActivityRecord,
+}
+
+/// Gives a worker the next task that may go.
 pub(crate) fn poll(
     work: &mut Work<'_>,
     queue: (u32, &str),
     identity: &str,
 ) -> Result<Option<Given>> {
-    let Some((place, task)) = first(work, queue)? else { return Ok(None) };
-    work.unqueue(queue, Line::ActivityTasks, place);
-    let Some(run) = work.open(queue.0, task.run)? else { return Ok(None) };
-    let given = activity::start_queued(work, &run, task.scheduled_event_id, identity);
-    work.keep(run);
-    given
+    let Some(waiting) = next(work, queue)? else { return Ok(None) };
+    start(work, queue, waiting, identity)
 }
 
-/// The first task that may go, and its place. If all have to wait for some time, the queue is
-/// looked at again then.
-fn first(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<(u64, QueuedTask)>> {
+fn start(
+    work: &mut Work<'_>,
+    queue: (u32, &str),
+    waiting: Waiting,
+    identity: &str,
+) -> Result<Option<Given>> {
+    let Waiting { place, task, activity } = waiting;
+    work.unqueue(queue, Line::ActivityTasks, place);
+    let Some(run) = work.open(queue.0, task.run)? else { return Ok(None) };
+    let given = activity::start(work, &run, task.scheduled_event_id, activity, identity);
+    work.keep(run);
+    given.map(Some)
+}
+
+/// The activity of a task, if it still waits.
+fn waiting(work: &Work<'_>, namespace: u32, (name, record): Pair) -> Result<Option<Waiting>> {
+    let task: QueuedTask = work.decode(record, "a task in a queue")?;
+    let of = names::part(namespace, task.run, Part::Activity, task.scheduled_event_id as u64);
+    let Some(record) = work.draft.get(&of)? else { return Ok(None) };
+    let activity: ActivityRecord = work.decode(record, "an activity")?;
+    let place = last_number(&name);
+    Ok((activity.place == place).then_some(Waiting { place, task, activity }))
+}
+
+/// The next task that may go. If all have to wait for some time, the queue is looked at again then.
+fn next(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<Waiting>> {
     let tasks = line(queue.0, queue.1, Line::ActivityTasks);
-    let (from, to) = (in_line(&tasks, 0), after_prefix(&tasks));
-    let found: Vec<_> = work.draft.scan(&from, &to).take(PASSED_MAX).collect();
+    let Some((front, _)) = work.first(&tasks)? else { return Ok(None) };
+    let (from, to) = (in_line(&tasks, front), after_prefix(&tasks));
     let mut soonest: Option<Duration> = None;
-    for pair in found {
-        let (name, record) = pair?;
-        let task: QueuedTask = work.decode(record, "a task in a queue")?;
-        let Some(run) = work.open(queue.0, task.run)? else { continue };
-        let activity = activity::find(work, &run, task.scheduled_event_id)?;
-        work.keep(run);
-        let Some(activity) = activity.filter(|activity| activity.started_ms == 0) else { continue };
-        match work.allowed(queue.0, &activity) {
-            Ok(()) => return Ok(Some((last_number(&name), task))),
+    for pair in work.draft.scan(&from, &to).take(PASSED_MAX) {
+        let Some(found) = waiting(work, queue.0, pair?)? else { continue };
+        match work.allowed(queue.0, &found.activity) {
+            Ok(()) if work.prefers_newest(queue.0, &found.activity) => {
+                return newest_like(work, queue.0, &tasks, found).map(Some);
+            }
+            Ok(()) => return Ok(Some(found)),
             Err(Held::Full) => {}
             Err(Held::For(time)) => {
                 soonest = Some(soonest.map_or(time, |soonest| soonest.min(time)));
+            }
+            Err(Held::AllFor(time)) => {
+                soonest = Some(time);
+                break;
             }
         }
     }
@@ -100,92 +126,58 @@ fn first(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<(u64, QueuedT
     Ok(None)
 }
 
+/// The last task of a line that has the type of this one and may go. Those of decisions that are not
+/// applied yet are left out.
+fn newest_like(work: &Work<'_>, namespace: u32, tasks: &Bytes, oldest: Waiting) -> Result<Waiting> {
+    let (from, to) = (in_line(tasks, oldest.place), after_prefix(tasks));
+    for pair in work.draft.reader().scan_back(&from, &to).take(PASSED_MAX) {
+        let Some(found) = waiting(work, namespace, pair?)? else { continue };
+        let is_alike = found.activity.activity_type == oldest.activity.activity_type;
+        if is_alike && work.allowed(namespace, &found.activity).is_ok() {
+            return Ok(found);
+        }
+    }
+    Ok(oldest)
+}
+
 fn look_again(work: &mut Work<'_>, (namespace, queue): (u32, &str), time: Duration) {
     let at_ms = work.now_ms + (time.as_millis() as u64).max(1);
     let due = DueAt { at_ms, namespace, run: 0, due: Due::Queue, id: hash(queue.bytes()) };
     work.draft.put(due.name(), Bytes::copy_from_slice(queue.as_bytes()));
 }
 
-/// Gives tasks to workers that wait, as far as the limits go.
+/// Gives tasks of a line to workers that wait, as far as the limits go.
 pub(crate) fn dispatch(work: &mut Work<'_>, queue: (u32, &str)) -> Result<()> {
-    while first(work, queue)?.is_some() {
+    while let Some(waiting) = next(work, queue)? {
         let Some(worker) = work.next_worker(queue, Line::ActivityWorkers)? else { break };
-        if let Some(given) = poll(work, queue, &worker.identity)? {
-            give(work, &worker, given);
+        match start(work, queue, waiting, &worker.identity)? {
+            Some(given) => give(work, &worker, given),
+            None => work.serve(worker.face, worker.ticket, Answer::default()),
         }
     }
     Ok(())
 }
 
+/// As [`dispatch`], for the lines of all versions of workers.
+pub(crate) fn dispatch_all(work: &mut Work<'_>, namespace: u32, queue: &str) -> Result<()> {
+    dispatch(work, (namespace, queue))?;
+    let Some(name) = deployments::queue_s_deployment(work, namespace, queue)? else {
+        return Ok(());
+    };
+    for version in deployments::find(work, namespace, &name)?.unwrap_or_default().versions {
+        let version = VersionName { deployment: name.clone(), build: version.build };
+        dispatch(work, (namespace, &line_of(queue, Some(&version))))?;
+    }
+    Ok(())
+}
+
 impl Work<'_> {
-    pub(crate) fn has_limits(&self, (namespace, queue): (u32, &str)) -> bool {
-        let no_limits = self.lines.memory.limits.is_empty() && self.lines.learned.limits.is_empty();
-        !no_limits && self.limits(namespace, queue).is_some()
-    }
-
-    fn limits(&self, namespace: u32, queue: &str) -> Option<QueueLimits> {
-        let name = (namespace, queue.to_owned());
-        match self.lines.learned.limits.get(&name) {
-            Some(learned) => learned.clone(),
-            None => self.lines.memory.limits.get(&name).cloned(),
-        }
-    }
-
-    fn flow(&self, namespace: u32, activity: &ActivityRecord) -> Flow {
-        let name = (namespace, activity.queue.clone(), activity.activity_type.clone());
-        let known = self.lines.learned.flows.get(&name);
-        known.or_else(|| self.lines.memory.flows.get(&name)).cloned().unwrap_or_default()
-    }
-
-    fn allowed(&self, namespace: u32, activity: &ActivityRecord) -> std::result::Result<(), Held> {
-        let Some(limits) = self.limits(namespace, &activity.queue) else { return Ok(()) };
-        let flow = self.flow(namespace, activity);
-        flow.allows(&limits, activity.attempt > 1, self.lines.now)
-    }
-
-    /// Whether an attempt may be given out now. If not, its queue is looked at again in time.
+    /// Whether an attempt may be given out now. If not, its line is looked at again in time.
     pub(crate) fn may_start(&mut self, namespace: u32, activity: &ActivityRecord) -> bool {
-        if !self.has_limits((namespace, &activity.queue)) {
-            return true;
-        }
         let allowed = self.allowed(namespace, activity);
-        if let Err(Held::For(time)) = allowed {
-            look_again(self, (namespace, &activity.queue), time);
+        if let Err(Held::For(time) | Held::AllFor(time)) = allowed {
+            look_again(self, (namespace, activity.line()), time);
         }
         allowed.is_ok()
-    }
-
-    fn change_flow(
-        &mut self,
-        namespace: u32,
-        activity: &ActivityRecord,
-        change: impl FnOnce(&mut Flow, &QueueLimits),
-    ) {
-        if !self.has_limits((namespace, &activity.queue)) {
-            return;
-        }
-        let Some(limits) = self.limits(namespace, &activity.queue) else { return };
-        let mut flow = self.flow(namespace, activity);
-        change(&mut flow, &limits);
-        let name = (namespace, activity.queue.clone(), activity.activity_type.clone());
-        self.lines.learned.flows.insert(name, flow);
-    }
-
-    pub(crate) fn attempt_began(&mut self, namespace: u32, activity: &ActivityRecord) {
-        let (now, is_retry) = (self.lines.now, activity.attempt > 1);
-        self.change_flow(namespace, activity, |flow, limits| flow.began(limits, is_retry, now));
-    }
-
-    pub(crate) fn attempt_ended(
-        &mut self,
-        namespace: u32,
-        activity: &ActivityRecord,
-        has_failed: bool,
-    ) {
-        let now = self.lines.now;
-        self.change_flow(namespace, activity, |flow, limits| flow.ended(limits, has_failed, now));
-        if self.has_limits((namespace, &activity.queue)) {
-            self.freed.insert((namespace, activity.queue.clone()));
-        }
     }
 }

@@ -138,6 +138,13 @@ pub(crate) fn limits(namespace: u32, queue: &str) -> Bytes {
     [LIMITS, &namespace.to_be_bytes(), queue.as_bytes()].concat().into()
 }
 
+/// The attempts that are in flight at queues with limits begin with this.
+pub(crate) const IN_FLIGHT: &[u8] = &[Space::Counters as u8, b'f'];
+
+pub(crate) fn in_flight(stamp: u64) -> Bytes {
+    [IN_FLIGHT, &stamp.to_be_bytes()].concat().into()
+}
+
 /// All records of one kind of a run begin with this.
 pub(crate) fn parts(namespace: u32, run: u64, part: Part) -> Bytes {
     let mut name = named(Space::Elements, namespace);

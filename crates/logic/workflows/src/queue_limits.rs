@@ -1,8 +1,8 @@
 //! Limits of task queues: for each type of activity a bulkhead, a rate, a circuit breaker and a
 //! retry budget. They protect the service behind the activities from all workflows together.
 //!
-//! Tasks that may not be given out wait in their queue, within their own time limits. Each leader
-//! counts anew.
+//! Tasks that may not be given out wait in their queue, within their own time limits. A new leader
+//! knows which attempts are in flight (`limit_memory`), and counts all else anew.
 
 use crate::exchange::QueueLimits;
 use clocks::Monotonic;
@@ -20,6 +20,10 @@ const OPEN: Duration = Duration::from_secs(60);
 const PROBES: u32 = 10;
 /// Retries that are always allowed, for each second.
 const FREE_RETRIES: f64 = 10.0;
+/// Go's workers send this rate if none is set.
+const UNLIMITED_RATE: f64 = 100_000.0;
+/// A rate of workers ends if none has named it for so long. One that waits does every 20 s.
+const RATE_TIME: Duration = Duration::from_secs(45);
 
 /// What was given out lately of one type of activity.
 #[derive(Clone, Debug, Default)]
@@ -34,9 +38,68 @@ pub(crate) struct Flow {
     /// Attempts that have begun since a moment while none had succeeded.
     unproven: Option<(u32, Monotonic)>,
     open_until: Option<Monotonic>,
+    /// Attempts that began earlier are no probes.
+    probing_from: Monotonic,
     /// Given out since then, and how many attempts have succeeded.
     probes: u32,
     proved: u32,
+    /// The last attempt was [`Verdict::Late`].
+    is_behind: bool,
+}
+
+/// What the end of an attempt says of the service behind it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It has answered, if only to refuse for good.
+    Well,
+    Failing,
+    /// Nothing: the activity's time was up, and mostly spent before this attempt.
+    Late,
+    /// Nothing: the attempt was canceled, or its worker never saw it.
+    Withdrawn,
+}
+
+/// The rate that workers have asked for, for all types of activities of their queue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WorkerRate {
+    per_second: f64,
+    tokens: Option<(f64, Monotonic)>,
+    /// When a worker has said so last.
+    said: Monotonic,
+}
+
+impl WorkerRate {
+    /// The rate after a poll that names one. The last poll counts, as at Temporal.
+    pub(crate) fn after_poll(
+        known: Option<WorkerRate>,
+        per_second: f64,
+        now: Monotonic,
+    ) -> Option<WorkerRate> {
+        if per_second > 0.0 && per_second < UNLIMITED_RATE {
+            let tokens = known.and_then(|known| known.tokens);
+            return Some(WorkerRate { per_second, tokens, said: now });
+        }
+        // What was given out still counts if another worker names a rate again.
+        known.map(|known| WorkerRate { per_second: UNLIMITED_RATE, ..known })
+    }
+
+    pub(crate) fn is_current(&self, now: Monotonic) -> bool {
+        now.since(self.said) < RATE_TIME
+    }
+
+    fn left(&self, now: Monotonic) -> f64 {
+        left(self.tokens, self.per_second, self.per_second.max(1.0), now)
+    }
+
+    /// How long the next task has to wait, if it has to.
+    pub(crate) fn pause(&self, now: Monotonic) -> Option<Duration> {
+        let left = self.left(now);
+        (left < 1.0).then(|| until_one(left, self.per_second))
+    }
+
+    pub(crate) fn began(&mut self, now: Monotonic) {
+        self.tokens = Some((self.left(now) - 1.0, now));
+    }
 }
 
 /// Why a task has to wait.
@@ -46,6 +109,8 @@ pub(crate) enum Held {
     Full,
     /// For so long.
     For(Duration),
+    /// For so long, and so do all other tasks of its queue.
+    AllFor(Duration),
 }
 
 /// What is left of an allowance that grows by `rate` a second up to `most`.
@@ -132,21 +197,45 @@ impl Flow {
         self.retries = Some((if is_retry { left - 1.0 } else { (left + share).min(most) }, now));
     }
 
-    /// An attempt has ended. What the business refused is no failure of the service.
-    pub(crate) fn ended(&mut self, limits: &QueueLimits, has_failed: bool, now: Monotonic) {
+    /// An attempt of an earlier leader is in flight.
+    pub(crate) fn inherit(&mut self) {
+        self.in_flight += 1;
+    }
+
+    /// Whether new tasks go first. The oldest have little time left, and prove nothing.
+    pub(crate) fn prefers_newest(&self, limits: &QueueLimits) -> bool {
+        limits.breaker != 0 && (self.open_until.is_some() || self.is_behind)
+    }
+
+    /// An attempt has ended that was given out at `began`.
+    pub(crate) fn ended(
+        &mut self,
+        limits: &QueueLimits,
+        verdict: Verdict,
+        began: Monotonic,
+        now: Monotonic,
+    ) {
         self.in_flight = self.in_flight.saturating_sub(1);
-        if limits.breaker == 0 {
+        if limits.breaker == 0 || began < self.probing_from {
             return;
         }
-        if self.open_until.is_some_and(|until| now >= until) {
-            // A probe: one failure opens it again, and enough successes close it. Attempts from
-            // before can still take hours.
+        if matches!(verdict, Verdict::Late | Verdict::Withdrawn) {
+            // Another attempt takes its place.
+            self.is_behind |= verdict == Verdict::Late;
+            self.probes = self.probes.saturating_sub(1);
+            self.unproven = self.unproven.map(|(count, since)| (count.saturating_sub(1), since));
+            return;
+        }
+        self.is_behind = false;
+        let has_failed = verdict == Verdict::Failing;
+        if self.open_until.is_some() {
+            // A probe: one failure opens it again, and enough successes close it.
             self.proved += 1;
             if has_failed {
                 self.open(now);
             } else if self.proved >= PROBES {
-                let Flow { in_flight, tokens, retries, .. } = *self;
-                *self = Flow { in_flight, tokens, retries, ..Flow::default() };
+                (self.open_until, self.probes) = (None, 0);
+                self.ended = vec![false; PROBES as usize].into();
             }
             return;
         }
@@ -163,6 +252,7 @@ impl Flow {
 
     fn open(&mut self, now: Monotonic) {
         (self.open_until, self.probes, self.proved) = (Some(now.after(OPEN)), 0, 0);
+        (self.probing_from, self.unproven) = (now.after(OPEN), None);
     }
 
     pub(crate) fn in_flight(&self) -> u32 {
@@ -197,7 +287,7 @@ mod tests {
             flow.began(&limits, false, at(0));
         }
         assert_eq!(flow.allows(&limits, false, at(9)), Err(Held::Full));
-        flow.ended(&limits, false, at(9));
+        flow.ended(&limits, Verdict::Well, at(9), at(9));
         assert_eq!(flow.allows(&limits, false, at(9)), Ok(()));
     }
 
@@ -223,13 +313,13 @@ mod tests {
         let mut attempts = 0;
         while flow.allows(&limits, false, at(0)).is_ok() {
             flow.began(&limits, false, at(0));
-            flow.ended(&limits, true, at(0));
+            flow.ended(&limits, Verdict::Failing, at(0), at(0));
             attempts += 1;
         }
         assert_eq!(attempts, LEAST);
         assert!(flow.is_open(at(59)));
         flow.began(&limits, false, at(61));
-        flow.ended(&limits, true, at(61));
+        flow.ended(&limits, Verdict::Failing, at(61), at(61));
         assert!(flow.is_open(at(120)), "a probe has failed");
         for _ in 0..PROBES {
             assert_eq!(flow.allows(&limits, false, at(122)), Ok(()));
@@ -237,7 +327,7 @@ mod tests {
         }
         assert!(flow.allows(&limits, false, at(122)).is_err());
         for _ in 0..PROBES {
-            flow.ended(&limits, false, at(123));
+            flow.ended(&limits, Verdict::Well, at(123), at(123));
         }
         assert_eq!(flow.allows(&limits, false, at(123)), Ok(()));
         assert!(flow.open_until.is_none());
@@ -253,14 +343,14 @@ mod tests {
             flow.began(&limits, false, at(0));
             for _ in 0..LEAST {
                 flow.began(&limits, false, at(0));
-                flow.ended(&limits, true, at(0));
+                flow.ended(&limits, Verdict::Failing, at(0), at(0));
             }
             assert!(flow.is_open(at(59)));
             (0..PROBES).for_each(|_| flow.began(&limits, false, at(61)));
             flow
         };
         let mut proved = opened();
-        (0..PROBES).for_each(|_| proved.ended(&limits, false, at(62)));
+        (0..PROBES).for_each(|_| proved.ended(&limits, Verdict::Well, at(62), at(62)));
         assert_eq!(proved.allows(&limits, false, at(62)), Ok(()));
         let mut silent = opened();
         let Err(Held::For(time)) = silent.allows(&limits, false, at(62)) else {
@@ -287,11 +377,31 @@ mod tests {
         let mut flow = Flow::default();
         assert_eq!(fill(&mut flow, at(0)), UNPROVEN);
         assert_eq!(fill(&mut flow, at(60)), UNPROVEN, "none has failed");
-        (0..LEAST).for_each(|_| flow.ended(&limits, true, at(61)));
+        (0..LEAST).for_each(|_| flow.ended(&limits, Verdict::Failing, at(61), at(61)));
         assert!(flow.is_open(at(120)));
         assert_eq!(fill(&mut flow, at(121)), PROBES);
-        (0..PROBES).for_each(|_| flow.ended(&limits, false, at(122)));
-        assert_eq!(fill(&mut flow, at(122)), UNPROVEN);
+        (0..PROBES).for_each(|_| flow.ended(&limits, Verdict::Well, at(122), at(122)));
+        (0..2 * UNPROVEN).for_each(|_| flow.began(&limits, false, at(122)));
+        assert_eq!(flow.allows(&limits, false, at(122)), Ok(()), "the probes have proved it");
+    }
+
+    #[test]
+    fn only_probes_that_had_their_time_count() {
+        let limits = QueueLimits { breaker: 50, ..QueueLimits::default() };
+        let mut flow = Flow::default();
+        (0..LEAST).for_each(|_| flow.ended(&limits, Verdict::Failing, at(0), at(0)));
+        // Attempts from before neither prolong the minute nor begin another one.
+        (0..LEAST).for_each(|_| flow.ended(&limits, Verdict::Failing, at(0), at(50)));
+        flow.ended(&limits, Verdict::Failing, at(0), at(61));
+        for verdict in [Verdict::Late, Verdict::Withdrawn, Verdict::Well] {
+            assert!(flow.prefers_newest(&limits));
+            for _ in 0..PROBES {
+                assert_eq!(flow.allows(&limits, false, at(61)), Ok(()));
+                flow.began(&limits, false, at(61));
+            }
+            (0..PROBES).for_each(|_| flow.ended(&limits, verdict, at(61), at(61)));
+        }
+        assert!(!flow.prefers_newest(&limits));
     }
 
     #[test]

@@ -451,6 +451,17 @@ pub(crate) struct QueuedTask {
     pub(crate) query: u64,
 }
 
+/// The activities of one type in a queue, for which its limits hold.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub(crate) struct FlowName {
+    #[prost(uint32, tag = "1")]
+    pub(crate) namespace: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) queue: String,
+    #[prost(string, tag = "3")]
+    pub(crate) activity_type: String,
+}
+
 /// A worker that waits for a task.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct QueuedWorker {

@@ -1,18 +1,17 @@
 //! Task Queue: tasks that wait for workers, and workers that wait for tasks, both in the order in
 //! which they came. Both are records, so a new leader knows them.
 
-use crate::exchange::{Answer, Ask, QueueLimits};
+use crate::exchange::{Answer, Ask};
 use crate::failure::Result;
+use crate::limit_memory::{LimitChanges, LimitMemory};
 use crate::limits::{DECISION_BYTES, MEMBER_SILENCE};
-use crate::names::{self, Line, in_line, last_number, line};
+use crate::names::{Line, in_line, last_number, line};
 use crate::notices::Posted;
-use crate::queue_limits::Flow;
 use crate::records::{QueuedTask, QueuedWorker, TaskRecord};
 use crate::work::Work;
 use crate::workflow_task;
 use bytes::Bytes;
 use clocks::Monotonic;
-use prost::Message;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store::{StoreFailure, after_prefix};
@@ -38,9 +37,7 @@ pub(crate) struct QueueMemory {
     asked: BTreeMap<Bytes, Monotonic>,
     /// No deadline has a smaller name. As with `fronts`, deleted ones lie before it.
     first_due: Bytes,
-    /// Queues with limits, and what was given out of them by types of activities.
-    pub(crate) limits: BTreeMap<(u32, String), QueueLimits>,
-    pub(crate) flows: BTreeMap<FlowName, Flow>,
+    pub(crate) limits: LimitMemory,
     since: Monotonic,
     /// See [`Ask::cluster`].
     cluster: u64,
@@ -55,24 +52,14 @@ struct Face {
     seen: u64,
 }
 
-/// A namespace, its queue, and the type of an activity.
-pub(crate) type FlowName = (u32, String, String);
-
 impl QueueMemory {
     pub(crate) fn begin(
         &mut self,
         reader: &Reader,
         now: Monotonic,
     ) -> std::result::Result<(), StoreFailure> {
-        *self = QueueMemory { since: now, cluster: self.cluster, ..QueueMemory::default() };
-        for pair in reader.scan(names::LIMITS, &after_prefix(names::LIMITS)) {
-            let (name, record) = pair?;
-            let limits = QueueLimits::decode(record);
-            let limits = limits.map_err(|_| reader.corrupt("limits of a queue"))?;
-            let namespace =
-                name[names::LIMITS.len()..].first_chunk().map(|n| u32::from_be_bytes(*n));
-            self.limits.insert((namespace.unwrap_or_default(), limits.queue.clone()), limits);
-        }
+        let limits = LimitMemory::open(reader, now)?;
+        *self = QueueMemory { limits, since: now, cluster: self.cluster, ..QueueMemory::default() };
         Ok(())
     }
 
@@ -88,7 +75,7 @@ impl QueueMemory {
     }
 
     /// Learns from a decision that is logged, and from what it changes.
-    pub(crate) fn learn(&mut self, learned: Learned, changes: &[Change]) {
+    pub(crate) fn learn(&mut self, learned: Learned, changes: &[Change], now: Monotonic) {
         if let Some(first) = learned.first_due {
             self.first_due = first;
         }
@@ -105,16 +92,7 @@ impl QueueMemory {
         }
         self.fronts.extend(learned.fronts);
         self.asked.extend(learned.asked);
-        self.flows.extend(learned.flows);
-        for (queue, limits) in learned.limits {
-            match limits {
-                Some(limits) => drop(self.limits.insert(queue, limits)),
-                None => {
-                    self.flows.retain(|flow, _| (flow.0, &flow.1) != (queue.0, &queue.1));
-                    self.limits.remove(&queue);
-                }
-            }
-        }
+        self.limits.learn(learned.limits, now);
     }
 }
 
@@ -126,8 +104,7 @@ pub(crate) struct Learned {
     /// Where the next search for deadlines begins.
     pub(crate) first_due: Option<Bytes>,
     pub(crate) posted: Posted,
-    pub(crate) limits: BTreeMap<(u32, String), Option<QueueLimits>>,
-    pub(crate) flows: BTreeMap<FlowName, Flow>,
+    pub(crate) limits: LimitChanges,
 }
 
 pub(crate) struct Lines<'a> {
@@ -174,7 +151,8 @@ impl Lines<'_> {
 }
 
 impl Work<'_> {
-    fn first(&mut self, line: &Bytes) -> Result<Option<(u64, Bytes)>> {
+    /// The first record of a line, and its place.
+    pub(crate) fn first(&mut self, line: &Bytes) -> Result<Option<(u64, Bytes)>> {
         let from = in_line(line, self.lines.front(line));
         let found = self.draft.scan(&from, &after_prefix(line)).next().transpose()?;
         let found = found.map(|(name, record)| (last_number(&name), record));

@@ -6,6 +6,7 @@ mod dates;
 mod deadline_scans;
 mod histories;
 mod leftovers;
+mod limited_queues;
 mod odd_requests;
 mod operators;
 mod overflows;
@@ -370,7 +371,7 @@ fn a_queue_with_a_limit_gives_out_no_more_at_a_time() {
     assert_eq!(served.iter().map(|served| served.given.len()).sum::<usize>(), 1, "now it may go");
     server.change_leader();
     let flows: workflows::QueueFlows = server.done(Call::DescribeQueue, &limits);
-    assert!(flows.flows.is_empty(), "each leader counts anew");
+    assert_eq!(flows.flows[0].in_flight, 1, "the next leader knows it");
 }
 
 #[test]
