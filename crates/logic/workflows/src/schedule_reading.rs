@@ -46,12 +46,9 @@ fn find(reader: &Reader, namespace: &str, id: &str) -> Result<ScheduleRecord> {
 }
 
 fn future(record: &ScheduleRecord, schedule: &Schedule) -> Vec<prost_types::Timestamp> {
-    let Ok(calendar) = Calendar::new(schedule.spec.clone().unwrap_or_default()) else {
-        return Vec::new();
-    };
-    let times =
-        std::iter::successors(calendar.next(record.fired_until_ms), |at| calendar.next(*at));
-    times.take(FUTURE).filter_map(timestamp).collect()
+    let Some(Ok(calendar)) = schedule.spec.as_ref().map(Calendar::new) else { return Vec::new() };
+    let times = calendar.times(record.fired_until_ms).take(FUTURE);
+    times.filter_map(timestamp).collect()
 }
 
 /// A schedule, and what it has done.
@@ -155,11 +152,15 @@ pub fn matching_times(
     let record = find(reader, &request.namespace, &request.schedule_id)?;
     let spec = record.schedule.unwrap_or_default().spec.unwrap_or_default();
     let refused = |why: String| ReadError::Refused(Refusal::new(Code::InvalidArgument, why));
-    let calendar = Calendar::new(spec).map_err(refused)?;
+    let calendar = Calendar::new(&spec).map_err(refused)?;
     let from = second_ms(request.start_time.as_ref());
     let to = second_ms(request.end_time.as_ref());
-    let first = calendar.next(from.saturating_sub(1));
-    let times = std::iter::successors(first, |at| calendar.next(*at));
-    let times = times.take_while(|at| *at <= to).take(MATCHING_MAX);
-    Ok(ListScheduleMatchingTimesResponse { start_time: times.filter_map(timestamp).collect() })
+    let (mut after_ms, mut times) = (from.saturating_sub(1), Vec::new());
+    while times.len() < MATCHING_MAX
+        && let Some(next_ms) = calendar.next_until(after_ms, to).map_err(refused)?
+    {
+        times.extend(timestamp(next_ms));
+        after_ms = next_ms;
+    }
+    Ok(ListScheduleMatchingTimesResponse { start_time: times })
 }

@@ -3,9 +3,9 @@
 //! A firing is one decision: the schedule moves on, and the run exists. So no change of the leader
 //! loses or repeats one. The run's id contains the time, which nothing else can take.
 
-use crate::calendar::{Calendar, jitter_ms};
+use crate::calendar::{Calendar, Next, STEPS_MAX, jitter_ms};
 use crate::cron;
-use crate::events::{millis, second_ms, timestamp};
+use crate::events::{date_ms, millis, second_ms, timestamp};
 use crate::exchange::Answer;
 use crate::failure::{Code, Failure, Refusal, Result, invalid};
 use crate::limits::{DECISION_BYTES, NAME_BYTES};
@@ -27,7 +27,10 @@ use temporal_api::enums::v1::{
 use temporal_api::history::v1::HistoryEvent;
 use temporal_api::history::v1::history_event::Attributes;
 use temporal_api::schedule::v1::schedule_action::Action;
-use temporal_api::schedule::v1::{Schedule, ScheduleActionResult, SchedulePatch, ScheduleState};
+use temporal_api::schedule::v1::{
+    BackfillRequest, Schedule, ScheduleActionResult, SchedulePatch, SchedulePolicies, ScheduleSpec,
+    ScheduleState,
+};
 use temporal_api::workflow::v1::NewWorkflowExecutionInfo;
 use temporal_api::workflowservice::v1::{
     CreateScheduleRequest, CreateScheduleResponse, PatchScheduleRequest,
@@ -75,25 +78,38 @@ fn keep(work: &mut Work<'_>, namespace: u32, id: &str, mut record: ScheduleRecor
 }
 
 fn calendar(schedule: &Schedule) -> Result<Calendar> {
-    let calendar = Calendar::new(schedule.spec.clone().unwrap_or_default());
+    let calendar = Calendar::new(schedule.spec.as_ref().unwrap_or(&ScheduleSpec::default()));
     calendar.or_else(|why| invalid(format!("Invalid schedule spec: {why}")))
 }
 
-/// When it fires next: the time that the calendar says, and that time with its jitter.
-fn next(calendar: &Calendar, schedule: &Schedule, id: &str, after_ms: u64) -> Option<(u64, u64)> {
-    let nominal_ms = calendar.next(after_ms)?;
-    let spec = schedule.spec.clone().unwrap_or_default();
-    let following_ms =
-        if millis(spec.jitter.as_ref()) == 0 { None } else { calendar.next(nominal_ms) };
-    Some((nominal_ms, nominal_ms + jitter_ms(&spec, id, nominal_ms, following_ms)))
+/// When it fires at a time of its calendar: later by its jitter.
+fn jittered(calendar: &Calendar, record: &ScheduleRecord, id: &str, nominal_ms: u64) -> u64 {
+    let spec = record.schedule.as_ref().and_then(|schedule| schedule.spec.as_ref());
+    let Some(spec) = spec.filter(|spec| millis(spec.jitter.as_ref()) != 0) else {
+        return nominal_ms;
+    };
+    let following_ms = match calendar.next(nominal_ms) {
+        Next::At(at_ms) | Next::After(at_ms) => Some(at_ms),
+        Next::Never => None,
+    };
+    nominal_ms + jitter_ms(spec, id, nominal_ms, following_ms)
 }
 
-fn next_due(schedule: &Schedule, id: &str, after_ms: u64) -> Result<u64> {
-    let state = schedule.state.clone().unwrap_or_default();
+/// When it fires next, or when the search for that goes on; 0 for never.
+fn next_due(calendar: &Calendar, record: &mut ScheduleRecord, id: &str) -> u64 {
+    let state = state(record);
     if state.limited_actions && state.remaining_actions <= 0 {
-        return Ok(0);
+        return 0;
     }
-    Ok(next(&calendar(schedule)?, schedule, id, after_ms).map_or(0, |(_, at_ms)| at_ms))
+    match calendar.next(record.fired_until_ms) {
+        Next::At(nominal_ms) => jittered(calendar, record, id, nominal_ms),
+        Next::After(passed_ms) => passed_ms,
+        Next::Never => 0,
+    }
+}
+
+fn policies(record: &ScheduleRecord) -> SchedulePolicies {
+    record.schedule.as_ref().and_then(|schedule| schedule.policies).unwrap_or_default()
 }
 
 /// A schedule in the form in which it is described.
@@ -102,7 +118,7 @@ fn checked(work: &Work<'_>, namespace: &str, schedule: Option<Schedule>) -> Resu
     let spec = cron::compile(schedule.spec.take().unwrap_or_default());
     schedule.spec = Some(spec.or_else(|why| invalid(format!("Invalid schedule spec: {why}")))?);
     calendar(&schedule)?;
-    let info = action(&schedule);
+    let info = action(Some(&schedule));
     if info.workflow_id.is_empty() || info.workflow_type.is_none() || info.task_queue.is_none() {
         return invalid("a schedule starts a workflow with an id, a type and a task queue");
     }
@@ -119,8 +135,8 @@ fn checked(work: &Work<'_>, namespace: &str, schedule: Option<Schedule>) -> Resu
     Ok(schedule)
 }
 
-fn action(schedule: &Schedule) -> NewWorkflowExecutionInfo {
-    match schedule.action.clone().unwrap_or_default().action {
+fn action(schedule: Option<&Schedule>) -> NewWorkflowExecutionInfo {
+    match schedule.and_then(|schedule| schedule.action.clone()?.action) {
         Some(Action::StartWorkflow(info)) => info,
         None => NewWorkflowExecutionInfo::default(),
     }
@@ -194,7 +210,7 @@ pub(crate) fn update(
     let schedule = checked(work, &record.namespace, request.schedule)?;
     (record.version, record.updated_ms) = (work.number(), work.now_ms);
     // If it fires as before, what is due now or delayed by its jitter is still to come.
-    let before = record.schedule.clone().unwrap_or_default();
+    let before = record.schedule.take().unwrap_or_default();
     let was_paused = before.state.is_some_and(|state| state.paused);
     if record.due_ms == 0 || was_paused || before.spec != schedule.spec {
         record.fired_until_ms = record.fired_until_ms.max(work.now_ms);
@@ -206,8 +222,9 @@ pub(crate) fn update(
     if request.memo.is_some() {
         record.memo = request.memo;
     }
-    let at_ms = next_due(&schedule, &id, record.fired_until_ms)?;
+    let calendar = calendar(&schedule)?;
     record.schedule = Some(schedule);
+    let at_ms = next_due(&calendar, &mut record, &id);
     keep(work, namespace, &id, record, at_ms);
     Ok(())
 }
@@ -232,7 +249,7 @@ fn patched(
     mut record: ScheduleRecord,
     patch: SchedulePatch,
 ) -> Result<()> {
-    let schedule = record.schedule.clone().unwrap_or_default();
+    let calendar = calendar(record.schedule.get_or_insert_default())?;
     let state = state(&mut record);
     if !patch.pause.is_empty() {
         (state.paused, state.notes) = (true, patch.pause);
@@ -246,31 +263,39 @@ fn patched(
         let firing = FiringRecord { nominal_ms, overlap: trigger.overlap_policy, is_manual: true };
         fire(work, namespace, id, &mut record, firing)?;
     }
-    let calendar = calendar(&schedule)?;
-    for backfill in patch.backfill_request {
-        let mut at_ms = second_ms(backfill.start_time.as_ref());
-        let end_ms = second_ms(backfill.end_time.as_ref());
-        for _ in 0..WAITING_MAX {
-            let Some(nominal_ms) = calendar.next(at_ms).filter(|next_ms| *next_ms <= end_ms) else {
-                break;
-            };
-            at_ms = nominal_ms;
-            let overlap = backfill.overlap_policy;
-            let firing = FiringRecord { nominal_ms, overlap, is_manual: true };
-            fire(work, namespace, id, &mut record, firing)?;
-            // The log would refuse them all, but not before they have taken the leader's memory.
-            if work.changed_bytes() > structures::limits::DECISION_BYTES {
-                return invalid("the workflows of a backfill are too large; ask for less at once");
-            }
-        }
-        if calendar.next(at_ms).is_some_and(|next_ms| next_ms <= end_ms) {
+    for request in &patch.backfill_request {
+        backfill(work, (namespace, id), &mut record, &calendar, request)?;
+    }
+    let at_ms = next_due(&calendar, &mut record, id);
+    keep(work, namespace, id, record, at_ms);
+    Ok(())
+}
+
+/// Fires at the calendar's times from one date to another, both included.
+fn backfill(
+    work: &mut Work<'_>,
+    (namespace, id): (u32, &str),
+    record: &mut ScheduleRecord,
+    calendar: &Calendar,
+    request: &BackfillRequest,
+) -> Result<()> {
+    let start_ms = date_ms(request.start_time.as_ref());
+    let end_ms = date_ms(request.end_time.as_ref());
+    let (mut after_ms, mut count) = (start_ms.saturating_sub(1), 0);
+    while let Some(nominal_ms) = calendar.next_until(after_ms, end_ms).or_else(invalid)? {
+        (after_ms, count) = (nominal_ms, count + usize::from(nominal_ms > start_ms));
+        if count > WAITING_MAX {
             return invalid(format!(
                 "a backfill starts at most {WAITING_MAX} workflows; ask for less time at once"
             ));
         }
+        let firing = FiringRecord { nominal_ms, overlap: request.overlap_policy, is_manual: true };
+        fire(work, namespace, id, record, firing)?;
+        // The log would refuse them all, but not before they have taken the leader's memory.
+        if work.changed_bytes() > structures::limits::DECISION_BYTES {
+            return invalid("the workflows of a backfill are too large; ask for less at once");
+        }
     }
-    let at_ms = next_due(&schedule, id, record.fired_until_ms)?;
-    keep(work, namespace, id, record, at_ms);
     Ok(())
 }
 
@@ -296,21 +321,28 @@ pub(crate) fn on_due(work: &mut Work<'_>, namespace: u32, id: &str) -> Result<()
     };
     // This deadline is gone already.
     record.due_ms = 0;
-    let schedule = record.schedule.clone().unwrap_or_default();
-    let calendar = calendar(&schedule)?;
-    let window_ms = match millis(schedule.policies.as_ref().and_then(|p| p.catchup_window.as_ref()))
-    {
+    let calendar = calendar(record.schedule.get_or_insert_default())?;
+    let window_ms = match millis(policies(&record).catchup_window.as_ref()) {
         0 => CATCH_UP_MS,
         said_ms => said_ms.max(CATCH_UP_MIN_MS),
     };
     let mut at_ms = 0;
     for count in 0.. {
-        let Some((nominal_ms, due_ms)) = next(&calendar, &schedule, id, record.fired_until_ms)
-        else {
-            break;
+        let nominal_ms = match calendar.next(record.fired_until_ms) {
+            Next::At(nominal_ms) => nominal_ms,
+            Next::After(passed_ms) => {
+                // An update may still bring earlier times than those that are to come.
+                record.fired_until_ms = record.fired_until_ms.max(passed_ms.min(work.now_ms));
+                at_ms = passed_ms.max(work.now_ms);
+                break;
+            }
+            Next::Never => break,
         };
+        let due_ms = jittered(&calendar, &record, id, nominal_ms);
         // The next firing takes as much space as the last one, and this record comes on top.
-        let is_full = count == AT_ONCE || work.changed_bytes() > DECISION_BYTES / 2;
+        let is_full = count == AT_ONCE
+            || work.changed_bytes() > DECISION_BYTES / 2
+            || count != 0 && calendar.steps() > STEPS_MAX;
         if due_ms > work.now_ms || is_full {
             at_ms = due_ms;
             break;
@@ -346,9 +378,8 @@ fn fire(
     record: &mut ScheduleRecord,
     firing: FiringRecord,
 ) -> Result<()> {
-    let schedule = record.schedule.clone().unwrap_or_default();
     let overlap = match Overlap::try_from(firing.overlap).unwrap_or_default() {
-        Overlap::Unspecified => schedule.policies.map_or(0, |policies| policies.overlap_policy),
+        Overlap::Unspecified => policies(record).overlap_policy,
         said => said as i32,
     };
     let overlap = Overlap::try_from(overlap).unwrap_or(Overlap::Skip);
@@ -401,8 +432,8 @@ fn workflow_id(
     let at_ms = firing.nominal_ms / 1000 * 1000;
     let mut is_taken = crate::signals::current(work, namespace, &id)?.is_some();
     if at_ms > record.fired_until_ms {
-        let calendar = calendar(&record.schedule.clone().unwrap_or_default())?;
-        is_taken |= calendar.next(at_ms - 1) == Some(at_ms);
+        let calendar = record.schedule.as_ref().map(calendar).transpose()?;
+        is_taken |= calendar.is_some_and(|calendar| calendar.next(at_ms - 1) == Next::At(at_ms));
     }
     Ok(if is_taken { format!("{id}-{:x}", work.number()) } else { id })
 }
@@ -414,10 +445,8 @@ fn start(
     record: &mut ScheduleRecord,
     firing: &FiringRecord,
 ) -> Result<()> {
-    let schedule = record.schedule.clone().unwrap_or_default();
-    let keeps_id =
-        schedule.policies.as_ref().is_some_and(|policies| policies.keep_original_workflow_id);
-    let info = action(&schedule);
+    let keeps_id = policies(record).keep_original_workflow_id;
+    let info = action(record.schedule.as_ref());
     let at = jiff::Timestamp::from_second((firing.nominal_ms / 1000) as i64).unwrap_or_default();
     let mut workflow = info.workflow_id.clone();
     if !keeps_id {
@@ -527,8 +556,7 @@ pub(crate) fn on_closed(
             recent.start_workflow_status = status as i32;
         }
     }
-    let policies = record.schedule.clone().unwrap_or_default().policies.unwrap_or_default();
-    if has_failed && policies.pause_on_failure {
+    if has_failed && policies(&record).pause_on_failure {
         let state = state(&mut record);
         state.paused = true;
         state.notes = format!("paused due to workflow failure: {workflow}");

@@ -212,9 +212,9 @@ fn check(beginning: &Beginning) -> Result<()> {
 
 /// When the next run of a workflow with a cron schedule begins.
 pub(crate) fn next_by_cron(text: &str, after_ms: u64) -> Result<Option<u64>> {
-    let calendar = cron::of_workflow(text).and_then(Calendar::new);
+    let calendar = cron::of_workflow(text).and_then(|spec| Calendar::new(&spec));
     let calendar = calendar.or_else(|why| invalid(format!("Invalid CronSchedule: {why}")))?;
-    Ok(calendar.next(after_ms))
+    Ok(calendar.times(after_ms).next())
 }
 
 /// Begins a run if the workflow's last one allows it. Its first workflow task is still to be

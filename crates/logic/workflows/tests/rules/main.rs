@@ -11,6 +11,7 @@ mod odd_requests;
 mod operators;
 mod overflows;
 mod restores;
+mod schedules;
 mod server;
 mod versions;
 
