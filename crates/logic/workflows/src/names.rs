@@ -131,6 +131,14 @@ pub(crate) fn earlier_start(namespace: u32, workflow: &str, id: &str) -> Bytes {
     name.freeze()
 }
 
+/// How the last runs of a schedule have ended, by its number. From feature level 5 on.
+pub(crate) fn last_outcome(namespace: u32, schedule: u64) -> Bytes {
+    let mut name = named(Space::Keys, namespace);
+    name.put_u8(7);
+    name.put_u64(schedule);
+    name.freeze()
+}
+
 /// The limits of all task queues begin with this.
 pub(crate) const LIMITS: &[u8] = &[Space::Counters as u8, b'q'];
 

@@ -613,6 +613,7 @@ pub(crate) struct ScheduleRecord {
     pub(crate) waiting: Vec<FiringRecord>,
     #[prost(message, repeated, tag = "16")]
     pub(crate) recent: Vec<ScheduleActionResult>,
+    /// Until it has a [`LastOutcome`].
     #[prost(message, optional, tag = "17")]
     pub(crate) last_result: Option<Payloads>,
     #[prost(string, tag = "18")]
@@ -623,6 +624,17 @@ pub(crate) struct ScheduleRecord {
     /// Of changes, the last ones.
     #[prost(string, repeated, tag = "20")]
     pub(crate) request_ids: Vec<String>,
+}
+
+/// What the next run of a schedule is told.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LastOutcome {
+    /// Of the last run that has completed.
+    #[prost(message, optional, tag = "1")]
+    pub(crate) result: Option<Payloads>,
+    /// Of the last run that has failed since.
+    #[prost(message, optional, tag = "2")]
+    pub(crate) failure: Option<Failure>,
 }
 
 #[derive(Clone, PartialEq, Message)]

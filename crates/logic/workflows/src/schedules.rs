@@ -8,22 +8,24 @@ use crate::cron;
 use crate::events::{date_ms, millis, second_ms, timestamp};
 use crate::exchange::Answer;
 use crate::failure::{Code, Failure, Refusal, Result, invalid};
-use crate::limits::{DECISION_BYTES, NAME_BYTES};
+use crate::limits::{DECISION_BYTES, NAME_BYTES, PAYLOAD_BYTES};
 use crate::names::{self, Due, DueAt};
 use crate::namespaces;
-use crate::records::{FiringRecord, ScheduleRecord};
+use crate::records::{FiringRecord, LastOutcome, ScheduleRecord};
 use crate::request_ids::Receiver;
 use crate::run::Run;
 use crate::starts::{self, Begun, Policies};
 use crate::work::{Deed, Work};
 use crate::workflow_task::schedule as schedule_task;
 use bytes::Bytes;
+use prost::Message;
 use std::collections::BTreeMap;
-use temporal_api::common::v1::{Payload, SearchAttributes, WorkflowExecution};
+use temporal_api::common::v1::{Payload, Payloads, SearchAttributes, WorkflowExecution};
 use temporal_api::enums::v1::{
     ScheduleOverlapPolicy as Overlap, WorkflowExecutionStatus as Status, WorkflowIdConflictPolicy,
     WorkflowIdReusePolicy,
 };
+use temporal_api::failure::v1::Failure as Failed;
 use temporal_api::history::v1::HistoryEvent;
 use temporal_api::history::v1::history_event::Attributes;
 use temporal_api::schedule::v1::schedule_action::Action;
@@ -47,7 +49,7 @@ const RECENT: usize = 10;
 /// How late a firing may come if nothing is said, and at least.
 const CATCH_UP_MS: u64 = 365 * 24 * 3_600_000;
 const CATCH_UP_MIN_MS: u64 = 10_000;
-/// Most bytes of a result that the next run is told.
+/// Most bytes of a result that the schedule's own record holds, below feature level 5.
 const RESULT_BYTES: usize = 64 << 10;
 
 const UNKNOWN: &str = "schedule not found";
@@ -309,6 +311,9 @@ pub(crate) fn delete(work: &mut Work<'_>, namespace: u32, id: &str) -> Result<()
         work.draft.delete(due(namespace, &record, record.due_ms).name());
     }
     work.draft.delete(names::schedule(namespace, id));
+    if work.has_level_5() {
+        work.draft.delete(names::last_outcome(namespace, record.number));
+    }
     Ok(())
 }
 
@@ -458,6 +463,7 @@ fn start(
         ("TemporalScheduledStartTime", attribute(&at.to_string(), "Datetime")),
     ];
     attributes.indexed_fields.extend(own.map(|(name, value)| (name.to_owned(), value)));
+    let outcome = last_outcome(work, namespace, record)?;
     let request = StartWorkflowExecutionRequest {
         namespace: record.namespace.clone(),
         workflow_id: workflow.clone(),
@@ -472,7 +478,8 @@ fn start(
         memo: info.memo,
         search_attributes: Some(SearchAttributes { indexed_fields: attributes.indexed_fields }),
         header: info.header,
-        last_completion_result: record.last_result.clone(),
+        last_completion_result: outcome.result,
+        continued_failure: outcome.failure,
         priority: info.priority,
         user_metadata: info.user_metadata,
         ..StartWorkflowExecutionRequest::default()
@@ -520,6 +527,34 @@ fn note_start(record: &mut ScheduleRecord, run: &Run, firing: &FiringRecord, now
     });
 }
 
+fn last_outcome(work: &Work<'_>, namespace: u32, record: &ScheduleRecord) -> Result<LastOutcome> {
+    match work.draft.get(&names::last_outcome(namespace, record.number))? {
+        Some(outcome) => work.decode(outcome, "the last outcome of a schedule"),
+        None => Ok(LastOutcome { result: record.last_result.clone(), failure: None }),
+    }
+}
+
+fn keep_outcome(
+    work: &mut Work<'_>,
+    namespace: u32,
+    record: &mut ScheduleRecord,
+    mut outcome: LastOutcome,
+) {
+    if !work.has_level_5() {
+        let bytes = |all: &Payloads| all.payloads.iter().map(|one| one.data.len()).sum::<usize>();
+        record.last_result = outcome.result.filter(|result| bytes(result) <= RESULT_BYTES);
+        return;
+    }
+    // The log could not hold the next start.
+    if outcome.encoded_len() > PAYLOAD_BYTES {
+        let message = format!("the last result and failure have more than {PAYLOAD_BYTES} bytes");
+        outcome =
+            LastOutcome { result: None, failure: Some(Failed { message, ..Failed::default() }) };
+    }
+    record.last_result = None;
+    work.put(names::last_outcome(namespace, record.number), &outcome);
+}
+
 /// A run of a schedule has ended: the next one that waits may begin.
 pub(crate) fn on_closed(
     work: &mut Work<'_>,
@@ -536,16 +571,16 @@ pub(crate) fn on_closed(
     record.running.retain(|running| running.workflow != workflow);
     let (status, has_failed) = match &event.attributes {
         Some(Attributes::WorkflowExecutionCompletedEventAttributes(end)) => {
-            let result = end.result.as_ref();
-            let is_small = result.is_none_or(|all| {
-                all.payloads.iter().map(|one| one.data.len()).sum::<usize>() <= RESULT_BYTES
-            });
-            if is_small {
-                record.last_result = end.result.clone();
-            }
+            let outcome = LastOutcome { result: end.result.clone(), failure: None };
+            keep_outcome(work, namespace, &mut record, outcome);
             (Status::Completed, false)
         }
-        Some(Attributes::WorkflowExecutionFailedEventAttributes(_)) => (Status::Failed, true),
+        Some(Attributes::WorkflowExecutionFailedEventAttributes(end)) => {
+            let result = last_outcome(work, namespace, &record)?.result;
+            let outcome = LastOutcome { result, failure: end.failure.clone() };
+            keep_outcome(work, namespace, &mut record, outcome);
+            (Status::Failed, true)
+        }
         Some(Attributes::WorkflowExecutionTimedOutEventAttributes(_)) => (Status::TimedOut, true),
         Some(Attributes::WorkflowExecutionCanceledEventAttributes(_)) => (Status::Canceled, false),
         _ => (Status::Terminated, false),

@@ -1,8 +1,12 @@
 //! Schedules: what a search for their times may cost, and what their runs are told.
 
-use crate::dates::{every_ten_seconds, patch};
+use crate::beginnings::fail_run;
+use crate::dates::{every_ten_seconds, patch, payload};
+use crate::events_of;
 use crate::server::Server;
 use prost_types::Timestamp;
+use temporal_api::command::v1::CompleteWorkflowExecutionCommandAttributes as Complete;
+use temporal_api::command::v1::command::Attributes;
 use temporal_api::enums::v1::ScheduleOverlapPolicy;
 use temporal_api::schedule::v1::{BackfillRequest, CalendarSpec, SchedulePatch};
 use temporal_api::workflowservice::v1::*;
@@ -59,4 +63,31 @@ fn a_backfill_includes_both_of_its_ends() {
     assert_eq!(firings(&server), 3);
     server.done::<()>(Call::PatchSchedule, &backfill(1_600_000_050, 1_600_000_050));
     assert_eq!(firings(&server), 4);
+}
+
+#[test]
+fn a_run_is_told_the_last_result_and_a_failure_since() {
+    let mut server = Server::new();
+    server.done::<()>(Call::CreateSchedule, &every_ten_seconds(ScheduleOverlapPolicy::Skip));
+    let result = |bytes| {
+        let command = Complete { result: payload(bytes) };
+        Attributes::CompleteWorkflowExecutionCommandAttributes(Box::new(command))
+    };
+    let too_large = "the last result and failure have more than 2097152 bytes";
+    server.pass(10);
+    let mut task = server.poll().0.expect("it has fired");
+    for (end, bytes, failure) in [
+        (result(5), Some(5), None),
+        (fail_run("bad"), Some(5), Some("bad")),
+        (result(100_000), Some(100_000), None),
+        (result(3 << 20), None, Some(too_large)),
+    ] {
+        assert_eq!(server.complete(&task, vec![end]).code, 0);
+        server.pass(10);
+        task = server.poll().0.expect("it has fired");
+        let id = task.workflow_execution.clone().expect("it is named").workflow_id;
+        let first = events_of!(server, &id, WorkflowExecutionStartedEventAttributes).remove(0);
+        assert_eq!(first.last_completion_result.map(|all| all.payloads[0].data.len()), bytes);
+        assert_eq!(first.continued_failure.map(|failure| failure.message).as_deref(), failure);
+    }
 }
