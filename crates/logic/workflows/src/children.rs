@@ -9,7 +9,9 @@ use crate::records::ChildRecord;
 use crate::routing::Course;
 use crate::run::Run;
 use crate::run_ids::run_id;
+use crate::signals::current;
 use crate::starts::{Beginning, Begun, begin, policies_of};
+use crate::visibility;
 use crate::work::{Deed, Effect, Work};
 use crate::workflow_task::{hear, schedule};
 use prost::Message;
@@ -305,6 +307,27 @@ fn set_start(attributes: &mut Attributes, child: &ChildRecord) {
         ChildWorkflowExecutionTimedOutEventAttributes,
         ChildWorkflowExecutionTerminatedEventAttributes
     );
+}
+
+/// Hands the child of this event from a run that is reset to the new one. Returns whether there was
+/// such a child, and it is open.
+pub(crate) fn adopt(work: &mut Work<'_>, old: &mut Run, new: &mut Run, of: i64) -> Result<bool> {
+    let name = old.part(Part::Child, of as u64);
+    let Some(record) = work.draft.get(&name)? else { return Ok(false) };
+    let record: ChildRecord = work.decode(record, "a child")?;
+    let Some(last) = current(work, old.namespace, &record.workflow)? else { return Ok(false) };
+    let Some(mut child) = work.open(old.namespace, last.run)? else { return Ok(false) };
+    let is_it = child.is_open() && child.record.parent == Some(old.as_parent(of));
+    if is_it {
+        work.draft.delete(name);
+        work.put(new.part(Part::Child, of as u64), &record);
+        old.record.children = old.record.children.saturating_sub(1);
+        new.record.children += 1;
+        child.record.parent = Some(new.as_parent(of));
+        visibility::add(work, &child);
+    }
+    work.keep(child);
+    Ok(is_it)
 }
 
 /// A run closes: its children end with it, are asked to, or go on.

@@ -1,9 +1,11 @@
 //! Reset: a workflow goes on from an earlier workflow task, in a new run with a copy of the history
-//! up to there. Signals and updates that came later are told again.
+//! up to there. Signals and updates that came later are told again, and so are the answers
+//! of other workflows. Children that are still open become those of the new run.
 //!
 //! What was open at that point is found by reading the copied events.
 
 use crate::activity;
+use crate::children;
 use crate::closing::{self, all};
 use crate::commands::beginning;
 use crate::events::{Event, date_ms, duration, millis};
@@ -18,7 +20,7 @@ use crate::signals::{current, find_run};
 use crate::starts::{self, Beginning};
 use crate::timers;
 use crate::work::Work;
-use crate::workflow_task::{abandon, buffered, schedule};
+use crate::workflow_task::{self, abandon, buffered, schedule};
 use std::collections::{BTreeMap, BTreeSet};
 use temporal_api::common::v1::Payload;
 use temporal_api::enums::v1::{
@@ -52,6 +54,50 @@ struct State {
     last_started_event_id: i64,
     memo: BTreeMap<String, Payload>,
     search_attributes: BTreeMap<String, Payload>,
+}
+
+/// An event in which another workflow answers a command.
+struct Reply {
+    /// The event of the command.
+    of: i64,
+    is_last: bool,
+}
+
+impl Reply {
+    fn of(attributes: &Attributes) -> Option<Reply> {
+        macro_rules! replies {
+            ($($variant:ident $is_last:literal),*) => {
+                match attributes {
+                    $(Attributes::$variant(reply) => {
+                        Some(Reply { of: reply.initiated_event_id, is_last: $is_last })
+                    })*
+                    _ => None,
+                }
+            };
+        }
+        replies!(
+            ChildWorkflowExecutionStartedEventAttributes false,
+            StartChildWorkflowExecutionFailedEventAttributes true,
+            ChildWorkflowExecutionCompletedEventAttributes true,
+            ChildWorkflowExecutionFailedEventAttributes true,
+            ChildWorkflowExecutionCanceledEventAttributes true,
+            ChildWorkflowExecutionTimedOutEventAttributes true,
+            ChildWorkflowExecutionTerminatedEventAttributes true,
+            SignalExternalWorkflowExecutionFailedEventAttributes true,
+            ExternalWorkflowExecutionSignaledEventAttributes true,
+            RequestCancelExternalWorkflowExecutionFailedEventAttributes true,
+            ExternalWorkflowExecutionCancelRequestedEventAttributes true
+        )
+    }
+}
+
+/// A history, divided at the point of a reset.
+struct Split {
+    copied: Vec<HistoryEvent>,
+    /// Later answers of other workflows to commands among those events.
+    replies: Vec<HistoryEvent>,
+    /// Later signals and updates of the whole chain.
+    later: Vec<HistoryEvent>,
 }
 
 impl State {
@@ -145,19 +191,7 @@ impl State {
         if let Some(of) = ended {
             self.activities.remove(&of);
         }
-        let answered = by!(
-            StartChildWorkflowExecutionFailedEventAttributes initiated_event_id,
-            ChildWorkflowExecutionCompletedEventAttributes initiated_event_id,
-            ChildWorkflowExecutionFailedEventAttributes initiated_event_id,
-            ChildWorkflowExecutionCanceledEventAttributes initiated_event_id,
-            ChildWorkflowExecutionTimedOutEventAttributes initiated_event_id,
-            ChildWorkflowExecutionTerminatedEventAttributes initiated_event_id,
-            SignalExternalWorkflowExecutionFailedEventAttributes initiated_event_id,
-            ExternalWorkflowExecutionSignaledEventAttributes initiated_event_id,
-            RequestCancelExternalWorkflowExecutionFailedEventAttributes initiated_event_id,
-            ExternalWorkflowExecutionCancelRequestedEventAttributes initiated_event_id
-        );
-        if let Some(of) = answered {
+        if let Some(Reply { of, is_last: true }) = Reply::of(attributes) {
             self.asked.remove(&of);
         }
         let asks = matches!(
@@ -181,7 +215,7 @@ pub(crate) fn reset(
         return invalid(format!("RequestId length exceeds limit of {NAME_BYTES} bytes."));
     }
     let execution = request.workflow_execution.clone().unwrap_or_default();
-    let base = find_run(work, namespace, &execution)?;
+    let mut base = find_run(work, namespace, &execution)?;
     let known = current(work, namespace, &base.record.workflow)?;
     let is_repeated = |id: &str| !id.is_empty() && id == request.request_id;
     let earlier =
@@ -190,14 +224,18 @@ pub(crate) fn reset(
         work.keep(base);
         return Ok(ResetWorkflowExecutionResponse { run_id: run_id(known.created_ms, known.run) });
     }
-    let (copied, later) = split(work, &base, request.workflow_task_finish_event_id)?;
+    let Split { copied, replies, later } =
+        split(work, &base, request.workflow_task_finish_event_id)?;
     let mut state = State::default();
-    copied.iter().for_each(|event| state.read(event, work.now_ms));
-    if !state.asked.is_empty() {
-        work.keep(base);
-        return invalid("children of the workflow are open at this event; reset to another one");
-    }
+    copied.iter().chain(&replies).for_each(|event| state.read(event, work.now_ms));
     let mut run = copy(work, &base, copied, &request)?;
+    for of in &state.asked {
+        if !children::adopt(work, &mut base, &mut run, *of)? {
+            let text = "has no result and can get none; reset to an earlier event";
+            return invalid(format!("the child or signal of event {of} {text}"));
+        }
+    }
+    workflow_task::append(work, &mut run, replies)?;
     state.describe(&mut run.record);
     // The last run ends, whichever was reset.
     let last = known.map_or(base.number, |known| known.run);
@@ -221,12 +259,8 @@ pub(crate) fn reset(
     Ok(response)
 }
 
-/// The events of a run before the end of a workflow task, and all later ones of its chain.
-fn split(
-    work: &mut Work<'_>,
-    base: &Run,
-    finish_event_id: i64,
-) -> Result<(Vec<HistoryEvent>, Vec<HistoryEvent>)> {
+/// Divides a run's history before the end of a workflow task.
+fn split(work: &mut Work<'_>, base: &Run, finish_event_id: i64) -> Result<Split> {
     let events = |work: &Work<'_>, run: &Run| -> Result<Vec<HistoryEvent>> {
         let stored = all::<History>(work, run, Part::Events)?;
         let waiting = buffered(work, run)?.into_iter().map(|(_, event)| event);
@@ -242,6 +276,14 @@ fn split(
             "event {finish_event_id} is not the start or end of a workflow task"
         ));
     }
+    let is_reply = |event: &&HistoryEvent| {
+        event
+            .attributes
+            .as_ref()
+            .and_then(Reply::of)
+            .is_some_and(|reply| reply.of < finish_event_id)
+    };
+    let replies = later.iter().filter(is_reply).cloned().collect();
     let mut bytes = 0;
     loop {
         let next = later.last().and_then(|event| match &event.attributes {
@@ -260,7 +302,7 @@ fn split(
         later.extend(events(work, &next)?);
         work.keep(next);
     }
-    Ok((copied, later))
+    Ok(Split { copied, replies, later })
 }
 
 fn may_be_told_again(event: &HistoryEvent) -> bool {

@@ -152,7 +152,7 @@ pub(crate) fn flush(work: &mut Work<'_>, run: &mut Run) -> Result<bool> {
 }
 
 /// Appends events. Results learn here which event says that their activity or child has started.
-fn append(work: &mut Work<'_>, run: &mut Run, events: Vec<HistoryEvent>) -> Result<()> {
+pub(crate) fn append(work: &mut Work<'_>, run: &mut Run, events: Vec<HistoryEvent>) -> Result<()> {
     let mut started = BTreeMap::new();
     for mut event in events {
         let Some(attributes) = &mut event.attributes else { continue };

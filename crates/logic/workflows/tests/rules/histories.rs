@@ -204,3 +204,28 @@ fn history_says_why_a_command_was_refused() {
     let failed = events_of!(server, "a", WorkflowTaskFailedEventAttributes).remove(0);
     assert_eq!(failed.failure.expect("it has a reason").message, "TimerId 7 does not exist.");
 }
+
+#[test]
+fn a_run_that_is_reset_keeps_its_children() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, vec![child("ended"), child("open"), signal_other("open", "1")]);
+    let tasks: Vec<_> = (0..3).map(|_| server.poll().0.expect("it is scheduled")).collect();
+    let task_of = |id: &str| {
+        let is_it = |task: &&PollWorkflowTaskQueueResponse| {
+            task.workflow_execution.as_ref().is_some_and(|one| one.workflow_id == id)
+        };
+        tasks.iter().find(is_it).expect(id)
+    };
+    server.complete(task_of("ended"), vec![complete()]);
+    // The parent's second task was scheduled when its first child had started.
+    server.done::<ResetWorkflowExecutionResponse>(Call::Reset, &reset(10, "reset"));
+    assert_eq!(server.describe("a").pending_children.len(), 1);
+    assert_eq!(server.complete(task_of("open"), vec![complete()]).code, 0, "it goes on");
+    let starts = events_of!(server, "a", ChildWorkflowExecutionStartedEventAttributes);
+    let ends = events_of!(server, "a", ChildWorkflowExecutionCompletedEventAttributes);
+    assert_eq!(starts.len(), 2);
+    assert_eq!(ends.iter().map(|end| end.started_event_id).collect::<Vec<_>>(), [8, 12]);
+    assert_eq!(events_of!(server, "a", ExternalWorkflowExecutionSignaledEventAttributes).len(), 1);
+}
