@@ -170,6 +170,7 @@ func main() {
 	works.RegisterWorkflow(Saga)
 	works.RegisterActivity(Greet)
 	works.RegisterActivity(trip)
+	registerCommands(works)
 	if err := works.Start(); err != nil {
 		fmt.Println("FAIL start a worker:", err)
 		os.Exit(1)
@@ -181,6 +182,12 @@ func main() {
 	}{
 		{"a workflow greets", func() error { return hello(ctx, last) }},
 		{"a saga undoes its steps in reverse", func() error { return saga(ctx, last, trip) }},
+		{"a workflow signals and cancels others", func() error {
+			return endsAndReplays(ctx, last, "go-messenger", Messenger)
+		}},
+		{"a saga cancels a waiting step and goes on", func() error {
+			return endsAndReplays(ctx, last, "go-compensator", Compensator)
+		}},
 		{"a schedule fires", func() error { return schedule(ctx, last) }},
 	}
 	for _, check := range checks {
