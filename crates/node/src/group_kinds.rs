@@ -14,7 +14,16 @@ pub(crate) fn fixed() -> Vec<(GroupId, Kind)> {
 
 /// The kinds whose groups are founded while a cluster runs.
 pub(crate) fn founded() -> Vec<Kind> {
-    vec![topics::kind(), rows::kind(), structures::kind(decider), workflows::kind()]
+    vec![
+        topics::kind(),
+        rows::kind(),
+        structures::kind(decider),
+        workflows::kind_with(workflow_decider),
+    ]
+}
+
+fn workflow_decider() -> Box<dyn Decider> {
+    workflows::decider_with_clock(processor_time)
 }
 
 fn decider() -> Box<dyn Decider> {

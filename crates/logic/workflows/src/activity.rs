@@ -225,7 +225,7 @@ pub(crate) fn start_queued(
     of: i64,
     identity: &str,
 ) -> Result<Option<Given>> {
-    let found = find(work, run, of)?.filter(|found| found.started_ms == 0);
+    let found = find(work, run, of)?.filter(|found| found.started_ms == 0 && run.is_open());
     found.map(|found| start(work, run, of, found, identity)).transpose()
 }
 

@@ -7,6 +7,7 @@ use crate::calendar::hash;
 use crate::closing::all;
 use crate::events::{duration, millis};
 use crate::failure::{Result, invalid, not_found};
+use crate::limits::NAME_BYTES;
 use crate::names::{Part, last_number};
 use crate::records::{ActivityRecord, PauseRecord};
 use crate::retry;
@@ -15,6 +16,8 @@ use crate::signals::find_open;
 use crate::work::Work;
 use crate::workflow_task::queue_named;
 use prost_types::{Duration, FieldMask};
+use std::collections::BTreeMap;
+use structures::frame;
 use temporal_api::activity::v1::ActivityOptions;
 use temporal_api::common::v1::WorkflowExecution;
 use temporal_api::history::v1::History;
@@ -156,12 +159,14 @@ pub(crate) fn reset(
         Activity::MatchAll(_) => Chosen::All,
     });
     let (mut run, found) = find(work, namespace, request.execution, chosen)?;
+    let mut first =
+        request.restore_original_options.then(|| as_scheduled(work, &run)).transpose()?;
     for (of, mut activity) in found {
         if !request.keep_paused {
             activity.pause = None;
         }
-        if request.restore_original_options {
-            activity = with_first_options(work, &run, of, activity)?;
+        if let Some(first) = &mut first {
+            activity = with_first_options(work, &run, first.remove(&of), activity)?;
         }
         if activity.started_ms != 0 {
             (activity.is_reset, activity.forgets_heartbeat) = (true, request.reset_heartbeat);
@@ -178,20 +183,27 @@ pub(crate) fn reset(
     Ok(())
 }
 
+/// The run's activities as its workflow has scheduled them, by their events.
+fn as_scheduled(work: &Work<'_>, run: &Run) -> Result<BTreeMap<i64, ActivityRecord>> {
+    let events = all::<History>(work, run, Part::Events)?;
+    let events = events.into_iter().flat_map(|(_, history)| history.events);
+    let activities = events.filter_map(|event| match event.attributes? {
+        Attributes::ActivityTaskScheduledEventAttributes(one) => {
+            Some((event.event_id, scheduled(&one, work.now_ms)))
+        }
+        _ => None,
+    });
+    Ok(activities.collect())
+}
+
 /// The activity with the options that its workflow has given it.
 fn with_first_options(
     work: &mut Work<'_>,
     run: &Run,
-    of: i64,
+    first: Option<ActivityRecord>,
     mut activity: ActivityRecord,
 ) -> Result<ActivityRecord> {
-    let events = all::<History>(work, run, Part::Events)?;
-    let mut events = events.into_iter().flat_map(|(_, history)| history.events);
-    let event = events.find(|event| event.event_id == of).and_then(|event| event.attributes);
-    let Some(Attributes::ActivityTaskScheduledEventAttributes(event)) = event else {
-        return Err(work.draft.reader().corrupt("the event of an activity").into());
-    };
-    let first = scheduled(&event, work.now_ms);
+    let first = first.ok_or_else(|| work.draft.reader().corrupt("the event of an activity"))?;
     withdraw(work, run, &mut activity);
     Ok(ActivityRecord {
         queue: first.queue,
@@ -232,11 +244,12 @@ pub(crate) fn update_options(
     let mask = request.update_mask.unwrap_or_default();
     let (mut run, found) = find(work, namespace, request.execution, chosen)?;
     let mut response = UpdateActivityOptionsResponse::default();
+    let mut first = request.restore_original.then(|| as_scheduled(work, &run)).transpose()?;
     for (of, mut activity) in found {
         let waits = activity.place != 0;
         withdraw(work, &run, &mut activity);
-        if request.restore_original {
-            activity = with_first_options(work, &run, of, activity)?;
+        if let Some(first) = &mut first {
+            activity = with_first_options(work, &run, first.remove(&of), activity)?;
         } else {
             change(&mut activity, &said, &mask)?;
         }
@@ -256,11 +269,12 @@ fn change(activity: &mut ActivityRecord, said: &ActivityOptions, mask: &FieldMas
     let mut policy = activity.retry_policy.clone().unwrap_or_default();
     let new = said.retry_policy.clone().unwrap_or_default();
     for path in &mask.paths {
+        frame::burn(path.len())?;
         match path.replace('_', "").to_lowercase().as_str() {
             "taskqueue" | "taskqueue.name" => {
                 let name = said.task_queue.clone().unwrap_or_default().name;
-                if name.is_empty() {
-                    return invalid("TaskQueue is not set on request.");
+                if name.is_empty() || name.len() > NAME_BYTES {
+                    return invalid("TaskQueue is not set on request, or too long.");
                 }
                 activity.queue = name;
             }

@@ -238,7 +238,7 @@ pub(crate) fn heartbeat(
 
 /// One of its deadlines has come.
 pub(crate) fn on_due(work: &mut Work<'_>, run: Run, of: i64) -> Result<()> {
-    let Some(mut activity) = find(work, &run, of)? else {
+    let Some(mut activity) = find(work, &run, of)?.filter(|_| run.is_open()) else {
         work.keep(run);
         return Ok(());
     };

@@ -11,13 +11,16 @@ use crate::events::millis;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, ToSpan};
+use prost::Message;
 use std::cell::Cell;
+use structures::frame;
 use temporal_api::schedule::v1::{IntervalSpec, Range, ScheduleSpec, StructuredCalendarSpec};
 
 /// Years that are looked through for the next match. The same weekday of a leap day takes 40.
 const YEARS_MAX: usize = 41;
 /// Steps after which a search passes no further excluded time. One takes about 100 ns.
 pub(crate) const STEPS_MAX: usize = 200_000;
+const STEP_FUEL: usize = 8;
 /// Searches of that length for the times within a range of dates.
 const SEARCHES_MAX: usize = 15;
 
@@ -147,7 +150,7 @@ impl Calendar {
         } else {
             TimeZone::get(name).map_err(|_| format!("there is no time zone {name:?}"))?
         };
-        Ok(Calendar {
+        let calendar = Calendar {
             included: spec.structured_calendar.iter().map(Pattern::of).collect(),
             excluded: spec.exclude_structured_calendar.iter().map(Pattern::of).collect(),
             intervals: spec.interval.clone(),
@@ -155,7 +158,9 @@ impl Calendar {
             ends_ms: bound(spec.end_time.as_ref()).unwrap_or(u64::MAX),
             zone,
             steps: Cell::new(0),
-        })
+        };
+        calendar.count(spec.encoded_len() / STEP_FUEL);
+        Ok(calendar)
     }
 
     /// The steps of all searches so far.
@@ -165,6 +170,10 @@ impl Calendar {
 
     fn count(&self, steps: usize) {
         self.steps.set(self.steps.get() + steps);
+        // The frame drops the result of a request that it has ended. Searches only have to end.
+        if frame::burn(steps * STEP_FUEL).is_err() {
+            self.steps.set(self.steps.get() + STEPS_MAX * SEARCHES_MAX);
+        }
     }
 
     /// Searches the first time after this date.

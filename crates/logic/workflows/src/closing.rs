@@ -5,16 +5,17 @@ use crate::children;
 use crate::events::Event;
 use crate::exchange::Answer;
 use crate::failure::{Code, Refusal, Result};
-use crate::limits::RETENTION;
+use crate::limits::DECISION_BYTES;
 use crate::names::{self, Due, DueAt, Part, last_number, parts};
+use crate::namespaces;
 use crate::queries;
 use crate::queue_limits::Verdict;
-use crate::records::{ActivityRecord, NamespaceRecord, QueryRecord, TimerRecord};
+use crate::records::{ActivityRecord, QueryRecord, RunRecord, TimerRecord};
 use crate::run::Run;
 use crate::signals::{UNKNOWN, current};
 use crate::updates;
 use crate::visibility;
-use crate::work::Work;
+use crate::work::{Work, refund};
 use bytes::Bytes;
 use prost::Message;
 use store::after_prefix;
@@ -30,6 +31,7 @@ pub(crate) fn all<M: Message + Default>(
     let mut found = Vec::new();
     for pair in work.draft.scan(&prefix, &after_prefix(&prefix)) {
         let (name, record) = pair?;
+        refund(&record);
         found.push((name, work.decode(record, "what belongs to a run")?));
     }
     Ok(found)
@@ -65,7 +67,7 @@ pub(crate) fn close(
     }
     // Any worker can still answer them from history.
     queries::ask(work, run)?;
-    let at_ms = work.now_ms.saturating_add(retention_ms(work, run.namespace)?);
+    let at_ms = work.now_ms.saturating_add(namespaces::retention_ms(work, &run.record.namespace)?);
     work.set_due(due(run, Due::Forget, at_ms), 0);
     Ok(())
 }
@@ -84,26 +86,40 @@ pub(crate) fn set_run_due(work: &mut Work<'_>, run: &Run, at_ms: u64) {
     work.set_due(due(run, Due::Run, at_ms), run_due_ms(run));
 }
 
-/// How long closed runs of a namespace are kept.
-fn retention_ms(work: &Work<'_>, namespace: u32) -> Result<u64> {
-    for pair in work.draft.scan(names::NAMESPACES, &after_prefix(names::NAMESPACES)) {
-        let record: NamespaceRecord = work.decode(pair?.1, "a namespace")?;
-        if record.number == namespace {
-            return Ok(record.retention_ms);
+/// Removes the activities of a run that closes. With their heartbeats and failures, they can be too
+/// large for one decision. Then the next ones go on.
+fn drop_activities(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
+    let prefix = parts(run.namespace, run.number, Part::Activity);
+    let (mut from, to, mut bytes) = (prefix.clone(), after_prefix(&prefix), 0);
+    while run.record.activities != 0 {
+        if bytes > DECISION_BYTES && work.has_level_5() {
+            work.set_due(due(run, Due::Leftovers, work.now_ms), 0);
+            return Ok(());
         }
+        let Some((name, record)) = work.draft.scan(&from, &to).next().transpose()? else { break };
+        refund(&record);
+        bytes += record.len();
+        let record: ActivityRecord = work.decode(record, "an activity")?;
+        activity::remove(work, run, last_number(&name) as i64, &record);
+        work.attempt_ended(&record, Verdict::Withdrawn);
+        from = name;
     }
-    Ok(RETENTION.as_millis() as u64)
+    run.record.activities = 0;
+    Ok(())
 }
 
-fn drop_activities(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
-    if run.record.activities == 0 {
+/// Goes on with the activities of a closed run, which may have been forgotten meanwhile.
+pub(crate) fn drop_leftovers(work: &mut Work<'_>, namespace: u32, number: u64) -> Result<()> {
+    if let Some(mut run) = work.open(namespace, number)? {
+        drop_activities(work, &mut run)?;
+        work.keep(run);
         return Ok(());
     }
-    for (name, record) in all::<ActivityRecord>(work, run, Part::Activity)? {
-        activity::remove(work, run, last_number(&name) as i64, &record);
-        if record.started_ms != 0 {
-            work.attempt_ended(&record, Verdict::Withdrawn);
-        }
+    let uncounted = RunRecord { activities: u32::MAX, ..RunRecord::default() };
+    let mut run = Run::opened(namespace, number, uncounted);
+    drop_activities(work, &mut run)?;
+    if run.record.activities == 0 {
+        work.draft.put(names::deleted(namespace, number), Bytes::new());
     }
     Ok(())
 }
@@ -139,6 +155,10 @@ pub(crate) fn forget(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
     if current(work, run.namespace, &run.record.workflow)?.is_some_and(|c| c.run == run.number) {
         work.draft.delete(name);
     }
-    work.draft.put(names::deleted(run.namespace, run.number), Bytes::new());
+    // The background must not take activities that still have a place in a queue: `drop_leftovers`
+    // hands the run over when they are gone.
+    if run.record.activities == 0 || !work.has_level_5() {
+        work.draft.put(names::deleted(run.namespace, run.number), Bytes::new());
+    }
     Ok(())
 }

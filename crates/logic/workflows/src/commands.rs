@@ -6,7 +6,7 @@ use crate::closing;
 use crate::events::{duration, millis};
 use crate::exchange::{Answer, Given, Token};
 use crate::failure::{Code, Failure, Refusal, Result, not_found, shorten};
-use crate::limits::NAME_BYTES;
+use crate::limits::{EAGER_ACTIVITIES, NAME_BYTES};
 use crate::namespaces;
 use crate::queries;
 use crate::records::{AnsweredTask, StickyRecord, TaskRecord, VersionName};
@@ -24,6 +24,7 @@ use crate::workflow_task::{
     write_start,
 };
 use prost::Message;
+use structures::frame;
 use temporal_api::command::v1::command::Attributes as Command;
 use temporal_api::command::v1::{
     ContinueAsNewWorkflowExecutionCommandAttributes, FailWorkflowExecutionCommandAttributes,
@@ -138,7 +139,11 @@ pub(crate) fn complete(
     let mut given = Vec::new();
     let mut messages = request.messages;
     for command in request.commands {
-        let Some(attributes) = command.attributes else { continue };
+        frame::burn(messages.len())?;
+        let Some(mut attributes) = command.attributes else { continue };
+        if let Command::ScheduleActivityTaskCommandAttributes(command) = &mut attributes {
+            command.request_eager_execution &= given.len() < EAGER_ACTIVITIES;
+        }
         if let Command::ProtocolMessageCommandAttributes(command) = &attributes {
             let at = messages.iter().position(|message| message.id == command.message_id);
             let Some(at) = at else {

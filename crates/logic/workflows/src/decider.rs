@@ -1,8 +1,13 @@
 //! Decides requests at the leader, one after the other.
+//!
+//! Each runs in a frame (`structures::frame`), which ends one that takes too much, or panics. It then
+//! changes nothing, so neither this leader nor the next one suffers from it.
 
 use crate::activity_results::{self as results, Named};
 use crate::dates::DateKeeper;
-use crate::exchange::{Answer, Ask, Call, EndingWorker, Given, GivenKind, QueueLimits, Token};
+use crate::exchange::{
+    Answer, Ask, Call, EndingWorker, Given, GivenKind, QueueLimits, TaskEnd, Token,
+};
 use crate::failure::{Code, Failure, Refusal, Result, invalid, not_found};
 use crate::limits::DEADLINES_AT_ONCE;
 use crate::names::Line;
@@ -19,11 +24,11 @@ use crate::{
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
 use prost::Message;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use store::{Decider, Kind, Shortage, StateView, StoreFailure};
+use structures::frame::{Budget, Clock};
 use structures::{Command, Decisions, Draft, Reader};
 use temporal_api::common::v1::WorkflowExecution;
-use temporal_api::enums::v1::TaskQueueKind;
+use temporal_api::enums::v1::{TaskQueueKind, WorkflowTaskFailedCause};
 use temporal_api::history::v1::WorkflowExecutionSignaledEventAttributes;
 use temporal_api::workflowservice::v1::*;
 
@@ -35,7 +40,19 @@ pub const FEATURE_LEVEL: u32 = 4;
 /// The kind of groups that hold workflows.
 #[must_use]
 pub fn kind() -> Kind {
+    kind_with(decider)
+}
+
+/// As [`kind`], with a host's decider.
+#[must_use]
+pub fn kind_with(decider: fn() -> Box<dyn Decider>) -> Kind {
     structures::kind_with(CODE, Shortage::Tables, decider)
+}
+
+/// As [`decider`], with a limit on the processor time of each decision.
+#[must_use]
+pub fn decider_with_clock(clock: Clock) -> Box<dyn Decider> {
+    Box::new(WorkflowDecider { clock: Some(clock), ..WorkflowDecider::default() })
 }
 
 #[must_use]
@@ -51,6 +68,7 @@ struct WorkflowDecider {
     dates: DateKeeper,
     queues: QueueMemory,
     board: NoticeBoard,
+    clock: Option<Clock>,
 }
 
 impl Decider for WorkflowDecider {
@@ -70,6 +88,7 @@ impl Decider for WorkflowDecider {
             self.queues.begin(&reader, now)?;
             self.board = NoticeBoard::open(&reader)?;
         }
+        let budget = Budget::of_decision(&request, self.clock);
         let ask = match Command::decode(request) {
             // An empty one says that deadlines have come.
             Ok(Command::Request(request)) if request.body.is_empty() => None,
@@ -86,91 +105,133 @@ impl Decider for WorkflowDecider {
         // are noticed then.
         let is_dated = self.dates.is_known();
         let now_ms = if is_dated { self.dates.date_ms(now) } else { reader.progress().time_ms };
-        let mut deadlines = DEADLINES_AT_ONCE;
-        let mut decided = self.guarded(&reader, (now_ms, now), (ask.as_ref(), deadlines))?;
-        loop {
-            let (answer, changes, mut learned) = decided;
-            // One of the deadlines cannot be carried out.
-            let is_stuck = ask.is_none() && deadlines != 0 && is_dated && answer.code != 0;
-            if !is_stuck {
-                let encoded = answer.encode_to_vec().into();
-                if let Some(logged) = self.decisions.log(now_ms, changes, encoded) {
-                    self.board.learn(std::mem::take(&mut learned.posted));
-                    self.queues.learn(learned, &logged.changes, now);
-                    return Ok(logged.encode());
-                }
-            }
-            decided = if ask.is_none() && deadlines != 0 {
-                // One of them alone, and if even that does not fit, it comes later.
-                deadlines = usize::from(deadlines > 1);
-                self.guarded(&reader, (now_ms, now), (None, deadlines))?
-            } else {
-                (Answer::too_large(), Vec::new(), Learned::default())
-            };
-        }
+        let occasion = Occasion { reader: &reader, now_ms, now, budget };
+        let is_report = ask.as_ref().is_some_and(|ask| ask.call == Call::Report as i32);
+        let logged = match &ask {
+            _ if !is_dated && !is_report => Err(Answer::too_early()),
+            Some(ask) => self.on_ask(&occasion, ask)?,
+            None => self.on_time(&occasion)?,
+        };
+        Ok(logged.unwrap_or_else(|refusal| {
+            let logged = self.decisions.log(now_ms, Vec::new(), refusal.encode_to_vec().into());
+            let short = || Answer::refused(too_large()).encode_to_vec().into();
+            let logged = logged.or_else(|| self.decisions.log(now_ms, Vec::new(), short()));
+            logged.expect("a short answer fits into the log").encode()
+        }))
     }
 }
 
-type Decided = (Answer, Vec<structures::Change>, Learned);
+/// What all tries at one decision have in common.
+struct Occasion<'a> {
+    reader: &'a Reader,
+    now_ms: u64,
+    now: Monotonic,
+    /// Of each try.
+    budget: Budget,
+}
 
-impl WorkflowDecider {
-    /// As [`Self::run`], but a panic refuses the request and changes nothing. It must not end the
-    /// leader, since the next one would get the same request.
-    fn guarded(
-        &mut self,
-        reader: &Reader,
-        moment: (u64, Monotonic),
-        asked: (Option<&Ask>, usize),
-    ) -> std::result::Result<Decided, StoreFailure> {
-        let ran = catch_unwind(AssertUnwindSafe(|| self.run(reader, moment, asked)));
-        ran.unwrap_or_else(|_| {
-            let text = "internal error: the call has changed nothing. Please report it";
-            let answer = Answer::refused(Refusal::new(Code::Internal, text));
-            Ok((answer, Vec::new(), Learned::default()))
+/// An entry for the log, or the answer to a request that changes nothing.
+type Logged = std::result::Result<Bytes, Answer>;
+
+/// Why a try has left no entry.
+enum Undone {
+    Refused(Refusal),
+    /// See [`Failure::BadCommand`].
+    BadCommand(i32, String),
+    /// It takes more than its frame or the log allows.
+    TooMuch(Refusal),
+}
+
+fn too_large() -> Refusal {
+    Refusal::new(Code::ResourceExhausted, "the change is too large for one entry of the log")
+}
+
+impl Undone {
+    fn into_answer(self) -> Answer {
+        Answer::refused(match self {
+            Undone::Refused(refusal) | Undone::TooMuch(refusal) => refusal,
+            Undone::BadCommand(_, text) => Refusal::new(Code::InvalidArgument, text),
         })
     }
+}
 
-    /// Runs a request, or handles so many deadlines, and what that causes. A refused request
-    /// changes nothing.
-    fn run(
+impl WorkflowDecider {
+    fn on_ask(
         &mut self,
-        reader: &Reader,
-        (now_ms, now): (u64, Monotonic),
-        (ask, deadlines): (Option<&Ask>, usize),
-    ) -> std::result::Result<Decided, StoreFailure> {
+        occasion: &Occasion<'_>,
+        ask: &Ask,
+    ) -> std::result::Result<Logged, StoreFailure> {
+        let (cause, text) = match self.attempt(occasion, |work| answer(work, ask))? {
+            Ok(entry) => return Ok(Ok(entry)),
+            Err(Undone::BadCommand(cause, text)) => (cause, text),
+            Err(Undone::TooMuch(refusal)) if ask.call == Call::CompleteWorkflowTask as i32 => {
+                (WorkflowTaskFailedCause::RequestTooLarge as i32, refusal.text)
+            }
+            Err(undone) => return Ok(Err(undone.into_answer())),
+        };
+        // Nothing of the workflow task counts but that it has failed.
+        let failed = self.attempt(occasion, |work| {
+            let end: TaskEnd = read(ask)?;
+            let token = held(work, &end.namespace, &end.task_token)?;
+            commands::refuse(work, &token, cause, &text)?;
+            Ok(Answer::refused(Refusal::new(Code::InvalidArgument, &text)))
+        })?;
+        Ok(failed.map_err(Undone::into_answer))
+    }
+
+    /// Handles deadlines that have come. One that cannot be carried out must not hold up the others:
+    /// those before it get a decision of their own, and it is put off once it is the first.
+    fn on_time(&mut self, occasion: &Occasion<'_>) -> std::result::Result<Logged, StoreFailure> {
+        let mut count_max = DEADLINES_AT_ONCE;
+        loop {
+            let mut round = timers::Round { count_max, begun: 0, handled: 0 };
+            let handle =
+                |work: &mut Work<'_>| timers::on_time(work, &mut round).map(|()| Answer::default());
+            count_max = match self.attempt(occasion, handle)? {
+                Ok(entry) => return Ok(Ok(entry)),
+                Err(undone) if count_max == 0 => return Ok(Err(undone.into_answer())),
+                Err(_) if round.handled < round.begun => round.handled,
+                // What they cause together is too much.
+                Err(_) => usize::from(round.begun > 1),
+            };
+        }
+    }
+
+    /// Runs a request and what it causes in a frame, and logs the changes.
+    fn attempt(
+        &mut self,
+        occasion: &Occasion<'_>,
+        run: impl FnOnce(&mut Work<'_>) -> Result<Answer>,
+    ) -> std::result::Result<std::result::Result<Bytes, Undone>, StoreFailure> {
+        let Occasion { reader, now_ms, now, .. } = *occasion;
         let number = self.decisions.number();
-        let begin = || {
+        let ran = occasion.budget.clone().run(|| {
             let draft = Draft::new(reader, self.decisions.pending());
             let lines = Lines { memory: &self.queues, now, learned: Learned::default() };
-            Work::new(draft, number, now_ms, lines)
-        };
-        let mut work = begin();
-        let is_report = ask.is_some_and(|ask| ask.call == Call::Report as i32);
-        let mut decided = match ask {
-            _ if !is_report && !self.dates.is_known() => Ok(Answer::too_early()),
-            None => timers::on_time(&mut work, deadlines).map(|()| Answer::default()),
-            Some(ask) => answer(&mut work, ask),
-        };
-        if let Err(Failure::BadCommand(cause, text)) = decided {
-            // Nothing of the task counts but that it has failed.
-            work = begin();
-            let token = ask.map(token).transpose().ok().flatten().unwrap_or_default();
-            decided = commands::refuse(&mut work, &token, cause, &text)
-                .map(|()| Answer::refused(Refusal::new(Code::InvalidArgument, text)));
-        }
-        let answer = match decided.and_then(|answer| finish(&mut work).map(|()| answer)) {
-            Ok(answer) => answer,
-            Err(Failure::Refused(refusal)) => {
-                return Ok((Answer::refused(refusal), Vec::new(), Learned::default()));
+            let mut work = Work::new(draft, number, now_ms, lines);
+            let answer = run(&mut work)?;
+            finish(&mut work)?;
+            self.board.post(&mut work, number);
+            let has_numbers = work.has_numbers(number);
+            Ok(has_numbers.then(|| (answer, work.draft.into_changes(), work.lines.learned)))
+        });
+        let (answer, changes, mut learned) = match ran {
+            Ok(Ok(Some(decided))) => decided,
+            Ok(Ok(None)) => return Ok(Err(Undone::TooMuch(too_large()))),
+            Ok(Err(Failure::Refused(refusal))) => return Ok(Err(Undone::Refused(refusal))),
+            Ok(Err(Failure::BadCommand(cause, text))) => {
+                return Ok(Err(Undone::BadCommand(cause, text)));
             }
-            Err(Failure::BadCommand(_, text)) => {
-                let refusal = Refusal::new(Code::InvalidArgument, text);
-                return Ok((Answer::refused(refusal), Vec::new(), Learned::default()));
-            }
-            Err(Failure::Broken(failure)) => return Err(failure),
+            Ok(Err(Failure::Broken(failure))) => return Err(failure),
+            Err(stopped) => return Ok(Err(Undone::TooMuch(stopped.into()))),
         };
-        self.board.post(&mut work, number);
-        Ok((answer, work.draft.into_changes(), work.lines.learned))
+        let Some(logged) = self.decisions.log(now_ms, changes, answer.encode_to_vec().into())
+        else {
+            return Ok(Err(Undone::TooMuch(too_large())));
+        };
+        self.board.learn(std::mem::take(&mut learned.posted));
+        self.queues.learn(learned, &logged.changes, now);
+        Ok(Ok(logged.encode()))
     }
 }
 
@@ -197,10 +258,6 @@ fn token_of(bytes: &Bytes) -> Result<Token> {
         Ok(token) if token != Token::default() => Ok(token),
         _ => invalid("Invalid TaskToken."),
     }
-}
-
-fn token(ask: &Ask) -> Result<Token> {
-    token_of(&read::<RespondWorkflowTaskCompletedRequest>(ask)?.task_token)
 }
 
 /// Reads a request, with the number of its namespace.

@@ -6,18 +6,19 @@
 use crate::activity;
 use crate::exchange::Answer;
 use crate::failure::{Code, Refusal, Result, invalid, not_found};
-use crate::limits::{DECISION_BYTES, NAME_BYTES};
+use crate::limits::NAME_BYTES;
 use crate::names::{self, Due, DueAt, Line, line};
 use crate::queries;
 use crate::records::{
     DeployedVersion, DeploymentRecord, QueuedTask, Rerouting, ServedQueue, VersionName,
 };
 use crate::routing::{self, line_of};
-use crate::work::Work;
+use crate::work::{Work, refund};
 use crate::workflow_task;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use store::after_prefix;
+use structures::frame;
 use temporal_api::deployment::v1::WorkerDeploymentVersion;
 use temporal_api::workflowservice::v1::{
     SetWorkerDeploymentCurrentVersionRequest, SetWorkerDeploymentCurrentVersionResponse,
@@ -51,7 +52,8 @@ pub(crate) fn find(
     name: &str,
 ) -> Result<Option<DeploymentRecord>> {
     let record = work.draft.get(&names::deployment(namespace, name))?;
-    record.map(|record| work.decode(record, "a deployment")).transpose()
+    // Each activity of a task asks for it.
+    record.inspect(refund).map(|record| work.decode(record, "a deployment")).transpose()
 }
 
 /// The deployment that decides which workers serve a queue: the last one of which a version became
@@ -261,12 +263,12 @@ fn reroute_all(work: &mut Work<'_>, namespace: u32, name: &str) -> Result<()> {
 pub(crate) fn reroute(work: &mut Work<'_>, namespace: u32, mut next: Rerouting) -> Result<()> {
     let Some(deployment) = find(work, namespace, &next.deployment)? else { return Ok(()) };
     let (mut seen, mut moved) = (0, 0);
-    for (tasks, (queue, place)) in lines(namespace, &next.deployment, &deployment) {
+    for (tasks, (queue, place)) in lines(namespace, &next.deployment, &deployment)? {
         let (from, end) = (next.from.clone().max(tasks.clone()), after_prefix(&tasks));
         let found: Vec<_> = work.draft.scan(&from, &end).take(SEEN_AT_ONCE + 1 - seen).collect();
         for pair in found {
             let (name, record) = pair?;
-            let is_full = work.changed_bytes() > DECISION_BYTES;
+            let is_full = seen != 0 && work.is_full();
             if seen == SEEN_AT_ONCE || moved == MOVED_AT_ONCE || is_full {
                 next.from = name;
                 let (at_ms, id) = (work.now_ms, work.number());
@@ -288,9 +290,12 @@ fn lines(
     namespace: u32,
     name: &str,
     deployment: &DeploymentRecord,
-) -> BTreeMap<Bytes, (String, String)> {
+) -> Result<BTreeMap<Bytes, (String, String)>> {
     let mut lines = BTreeMap::new();
-    for queue in deployment.versions.iter().flat_map(|version| &version.queues) {
+    let queues = deployment.versions.iter().flat_map(|version| &version.queues);
+    let queues: BTreeMap<_, _> = queues.map(|queue| ((&queue.name, queue.line), queue)).collect();
+    for queue in queues.into_values() {
+        frame::burn(deployment.versions.len() * queue.name.len())?;
         let is_workflow = queue.line == Line::WorkflowTasks as u32;
         let kind = if is_workflow { Line::WorkflowTasks } else { Line::ActivityTasks };
         let versions = deployment.versions.iter().map(|version| {
@@ -301,7 +306,7 @@ fn lines(
             lines.insert(line(namespace, &place, kind), (queue.name.clone(), place));
         }
     }
-    lines
+    Ok(lines)
 }
 
 /// Takes a task out of a line if it belongs into another one, and offers it anew.

@@ -197,11 +197,6 @@ impl Answer {
         let Refusal { code, text, detail } = refusal;
         Answer { code: code as i32, text, detail, ..Answer::default() }
     }
-
-    pub(crate) fn too_large() -> Answer {
-        let text = "the change is too large for one entry of the log";
-        Answer::refused(Refusal::new(Code::ResourceExhausted, text))
-    }
 }
 
 /// What members are told by a decision.
@@ -223,6 +218,15 @@ pub struct Served {
     pub ticket: u64,
     #[prost(message, optional, tag = "3")]
     pub answer: Option<Answer>,
+}
+
+/// `RespondWorkflowTaskCompletedRequest`, as far as it names its task.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct TaskEnd {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) task_token: Bytes,
+    #[prost(string, tag = "9")]
+    pub(crate) namespace: String,
 }
 
 /// `ShutdownWorkerRequest`, as far as it is read.

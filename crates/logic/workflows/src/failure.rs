@@ -4,6 +4,7 @@ use crate::limits::CAUSES;
 use prost::Message;
 use prost_types::Any;
 use store::{EngineError, StoreFailure};
+use structures::frame::Stopped;
 use temporal_api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use temporal_api::errordetails::v1::ResourceExhaustedFailure;
 use temporal_api::failure::v1::Failure as Failed;
@@ -102,6 +103,25 @@ impl From<Refusal> for Failure {
 impl From<StoreFailure> for Failure {
     fn from(failure: StoreFailure) -> Failure {
         Failure::Broken(failure)
+    }
+}
+
+/// The frame has ended the request, and drops this.
+impl From<Stopped> for Failure {
+    fn from(stopped: Stopped) -> Failure {
+        EngineError::from(stopped).into()
+    }
+}
+
+/// SDKs repeat a call only if that can help.
+impl From<Stopped> for Refusal {
+    fn from(stopped: Stopped) -> Refusal {
+        let code = match stopped {
+            Stopped::Panicked => Code::Internal,
+            Stopped::Fuel | Stopped::Time => Code::InvalidArgument,
+            Stopped::Memory(_) | Stopped::Repeated | Stopped::Left => Code::ResourceExhausted,
+        };
+        Refusal::new(code, format!("the call has changed nothing: {stopped}"))
     }
 }
 

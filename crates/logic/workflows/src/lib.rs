@@ -66,7 +66,7 @@ mod visibility_filter;
 mod work;
 mod workflow_task;
 
-pub use decider::{CODE, FEATURE_LEVEL, decider, kind};
+pub use decider::{CODE, FEATURE_LEVEL, decider, decider_with_clock, kind, kind_with};
 pub use exchange::{
     Answer, Ask, Call, Given, GivenKind, Notice, QueueFlow, QueueFlows, QueueLimits, Served, Token,
 };

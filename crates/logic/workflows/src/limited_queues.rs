@@ -5,7 +5,7 @@ use crate::calendar::hash;
 use crate::deployments;
 use crate::exchange::{Answer, Given, QueueFlow, QueueFlows, QueueLimits};
 use crate::failure::{Result, invalid};
-use crate::limits::NAME_BYTES;
+use crate::limits::{NAME_BYTES, SPARE_FUEL};
 use crate::names::{self, Due, DueAt, Line, Part, in_line, last_number, line};
 use crate::queue_limits::{Flow, Held};
 use crate::records::{ActivityRecord, FlowName, QueuedTask, VersionName};
@@ -15,9 +15,12 @@ use crate::workflow_task::give;
 use bytes::Bytes;
 use std::time::Duration;
 use store::{Pair, after_prefix};
+use structures::frame;
 
 /// Tasks that are passed because their type of activity has to wait.
 const PASSED_MAX: usize = 200;
+/// When a line is looked at again whose first tasks were too large to be passed.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets what a queue allows. Without any limit, it is as every other one.
 pub(crate) fn set(work: &mut Work<'_>, namespace: u32, limits: QueueLimits) -> Result<Answer> {
@@ -82,9 +85,10 @@ fn start(
     let Waiting { place, task, activity } = waiting;
     work.unqueue(queue, Line::ActivityTasks, place);
     let Some(run) = work.open(queue.0, task.run)? else { return Ok(None) };
-    let given = activity::start(work, &run, task.scheduled_event_id, activity, identity);
+    let of = task.scheduled_event_id;
+    let given = run.is_open().then(|| activity::start(work, &run, of, activity, identity));
     work.keep(run);
-    given.map(Some)
+    given.transpose()
 }
 
 /// The activity of a task, if it still waits.
@@ -110,6 +114,11 @@ fn next(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<Waiting>> {
                 return newest_like(work, queue.0, &tasks, found).map(Some);
             }
             Ok(()) => return Ok(Some(found)),
+            // Large ones are in the way, which says nothing of those behind them.
+            Err(_) if frame::fuel_left() < SPARE_FUEL => {
+                soonest = Some(LOOK_INTERVAL);
+                break;
+            }
             Err(Held::Full) => {}
             Err(Held::For(time)) => {
                 soonest = Some(soonest.map_or(time, |soonest| soonest.min(time)));
@@ -136,6 +145,9 @@ fn newest_like(work: &Work<'_>, namespace: u32, tasks: &Bytes, oldest: Waiting) 
         if is_alike && work.allowed(namespace, &found.activity).is_ok() {
             return Ok(found);
         }
+        if frame::fuel_left() < SPARE_FUEL {
+            break;
+        }
     }
     Ok(oldest)
 }
@@ -148,7 +160,12 @@ fn look_again(work: &mut Work<'_>, (namespace, queue): (u32, &str), time: Durati
 
 /// Gives tasks of a line to workers that wait, as far as the limits go.
 pub(crate) fn dispatch(work: &mut Work<'_>, queue: (u32, &str)) -> Result<()> {
-    while let Some(waiting) = next(work, queue)? {
+    loop {
+        if work.is_full() {
+            look_again(work, queue, Duration::ZERO);
+            break;
+        }
+        let Some(waiting) = next(work, queue)? else { break };
         let Some(worker) = work.next_worker(queue, Line::ActivityWorkers)? else { break };
         match start(work, queue, waiting, &worker.identity)? {
             Some(given) => give(work, &worker, given),

@@ -45,6 +45,10 @@ pub(crate) const REQUEST_RETENTION_MS: u64 = 3 * 24 * 3_600_000;
 pub(crate) const DEADLINES_AT_ONCE: usize = 200;
 /// Bytes of changes after which a decision leaves the rest to the next one.
 pub(crate) const DECISION_BYTES: usize = 8 << 20;
+/// Fuel that a decision keeps for its last step, when it leaves the rest to the next one.
+pub(crate) const SPARE_FUEL: usize = structures::limits::DECISION_FUEL / 2;
+/// Activities that a worker gets with the answer to one workflow task. SDKs ask for three.
+pub(crate) const EAGER_ACTIVITIES: usize = 16;
 /// Effects of one run on others that one decision carries out; the next ones go on.
 pub(crate) const EFFECTS_AT_ONCE: usize = 500;
 

@@ -60,6 +60,8 @@ pub(crate) enum Due {
     Deployment = 11,
     /// The record that the deadline names is deleted once the run is gone. From feature level 5 on.
     Expiry = 12,
+    /// More activities of a closed run are removed. From feature level 5 on.
+    Leftovers = 13,
 }
 
 fn named(space: Space, namespace: u32) -> BytesMut {
@@ -230,6 +232,7 @@ impl DueAt {
             10 => Due::Queue,
             11 => Due::Deployment,
             12 => Due::Expiry,
+            13 => Due::Leftovers,
             _ => return None,
         };
         Some(DueAt {

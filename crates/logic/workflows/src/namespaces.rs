@@ -1,11 +1,11 @@
 //! Namespaces: each has its own workflow ids, queues and lists. `default` is always there.
 
 use crate::exchange::Answer;
-use crate::failure::{Code, Refusal, Result, invalid};
+use crate::failure::{Code, Failure, Refusal, Result, invalid};
 use crate::limits::{EVENTS_SUGGESTED, NAME_BYTES, RETENTION};
 use crate::names;
 use crate::records::NamespaceRecord;
-use crate::work::Work;
+use crate::work::{Work, refund};
 use bytes::Bytes;
 use prost::Message;
 use store::{StoreFailure, after_prefix};
@@ -108,7 +108,9 @@ pub(crate) fn register(work: &mut Work<'_>, request: RegisterNamespaceRequest) -
     }
     let mut last = 1;
     for pair in work.draft.scan(names::NAMESPACES, &after_prefix(names::NAMESPACES)) {
-        let record: NamespaceRecord = work.decode(pair?.1, "a namespace")?;
+        let record = pair?.1;
+        refund(&record);
+        let record: NamespaceRecord = work.decode(record, "a namespace")?;
         last = last.max(record.number);
     }
     if last >= NAMESPACES_MAX {
@@ -125,6 +127,14 @@ pub(crate) fn register(work: &mut Work<'_>, request: RegisterNamespaceRequest) -
     };
     work.put(key, &record);
     Ok(Answer::of(&RegisterNamespaceResponse {}))
+}
+
+/// How long closed runs are kept.
+pub(crate) fn retention_ms(work: &Work<'_>, name: &str) -> Result<u64> {
+    match find(work, or_default(name)) {
+        Err(Failure::Refused(_)) => Ok(RETENTION.as_millis() as u64),
+        found => found.map(|record| record.retention_ms),
+    }
 }
 
 /// From how many events on workers are told to continue as new.
@@ -176,7 +186,9 @@ pub(crate) fn remove_attributes(
 ) -> Result<Answer> {
     let name = or_default(&request.namespace);
     let mut record = find(work, name)?;
-    record.search_attributes.retain(|name, _| !request.search_attributes.contains(name));
+    for attribute in &request.search_attributes {
+        record.search_attributes.remove(attribute);
+    }
     work.put(names::namespace(name), &record);
     Ok(Answer { message: Bytes::new(), ..Answer::default() })
 }

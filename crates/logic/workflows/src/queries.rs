@@ -33,8 +33,9 @@ const PATIENCE_MS: u64 = 60_000;
 const BEGINS_SOON_MS: u64 = 10_000;
 /// From this attempt of a workflow task on, its worker seems unable to answer.
 const FAILING: i32 = 3;
-/// Questions to one run that wait.
+/// Questions to one run that wait, and the bytes beyond which it takes no more.
 const QUERIES_MAX: u32 = 100;
+const QUERIES_BYTES: usize = 8 << 20;
 
 /// Asks a workflow. The caller waits at this member under this ticket.
 pub(crate) fn begin(
@@ -68,6 +69,11 @@ pub(crate) fn begin(
         let text = "Unable to query workflow: no worker can answer now.";
         let refusal = Refusal::new(Code::FailedPrecondition, text);
         return Err(refusal.with("WorkflowNotReadyFailure", &WorkflowNotReadyFailure {}).into());
+    }
+    let waiting = crate::closing::all::<QueryRecord>(work, &run, Part::Query)?;
+    if waiting.iter().map(|(_, query)| query.query.len()).sum::<usize>() > QUERIES_BYTES {
+        let text = format!("questions of more than {QUERIES_BYTES} bytes wait for this workflow");
+        return Err(Refusal::busy(text).into());
     }
     let id = work.number();
     let due_ms = work.now_ms + PATIENCE_MS;

@@ -20,6 +20,7 @@ use crate::workflow_task::schedule as schedule_task;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
+use structures::frame;
 use temporal_api::common::v1::{Payload, Payloads, SearchAttributes, WorkflowExecution};
 use temporal_api::enums::v1::{
     ScheduleOverlapPolicy as Overlap, WorkflowExecutionStatus as Status, WorkflowIdConflictPolicy,
@@ -452,6 +453,7 @@ fn start(
 ) -> Result<()> {
     let keeps_id = policies(record).keep_original_workflow_id;
     let info = action(record.schedule.as_ref());
+    frame::burn(info.encoded_len())?;
     let at = jiff::Timestamp::from_second((firing.nominal_ms / 1000) as i64).unwrap_or_default();
     let mut workflow = info.workflow_id.clone();
     if !keeps_id {

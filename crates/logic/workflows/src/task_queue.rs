@@ -4,7 +4,7 @@
 use crate::exchange::{Answer, Ask};
 use crate::failure::Result;
 use crate::limit_memory::{LimitChanges, LimitMemory};
-use crate::limits::{DECISION_BYTES, MEMBER_SILENCE};
+use crate::limits::MEMBER_SILENCE;
 use crate::names::{Line, in_line, last_number, line};
 use crate::notices::Posted;
 use crate::records::{QueuedTask, QueuedWorker, TaskRecord};
@@ -246,7 +246,7 @@ impl Work<'_> {
                 workflow_task::give_back(self, &mut run)?;
             }
             self.keep(run);
-            if self.changed_bytes() > DECISION_BYTES {
+            if self.is_full() {
                 break;
             }
         }

@@ -19,6 +19,7 @@ use crate::work::{Effect, Work};
 use crate::workflow_task::{self, abandon, buffered, hear};
 use bytes::Bytes;
 use prost::Message;
+use structures::frame;
 use temporal_api::command::v1::{CancelTimerCommandAttributes, StartTimerCommandAttributes};
 use temporal_api::enums::v1::{
     TimeoutType, WorkflowExecutionStatus as Status, WorkflowTaskFailedCause as Cause,
@@ -31,7 +32,7 @@ use temporal_api::history::v1::{
     WorkflowExecutionTimedOutEventAttributes,
 };
 
-/// How much later a deadline comes that the log cannot hold with all that it causes.
+/// How much later a deadline comes that is too much for one decision.
 const PUT_OFF_MS: u64 = 3_600_000;
 
 fn name(run: &Run, id: &str) -> Bytes {
@@ -138,38 +139,50 @@ fn unfire(work: &mut Work<'_>, run: &mut Run, id: &str) -> Result<Option<i64>> {
     Ok(None)
 }
 
-/// Handles the deadlines that have come, up to a number. If there are more, the next decision goes
-/// on. With 0, the first one is put off.
-pub(crate) fn on_time(work: &mut Work<'_>, count_max: usize) -> Result<()> {
+/// The deadlines of one decision.
+pub(crate) struct Round {
+    /// With 0, the first one is put off.
+    pub(crate) count_max: usize,
+    /// How far the decision has come, also if it fails.
+    pub(crate) begun: usize,
+    pub(crate) handled: usize,
+}
+
+/// Handles the deadlines that have come. If there are too many, the next decision goes on.
+pub(crate) fn on_time(work: &mut Work<'_>, round: &mut Round) -> Result<()> {
     let (from, to) = deadlines_until(work.now_ms);
     let from = from.max(work.lines.first_due().clone());
-    let found: Vec<_> = work
-        .draft
-        .scan(&from, &to)
-        .take(count_max.max(1))
-        .collect::<std::result::Result<_, _>>()?;
-    let last = found.last().filter(|_| found.len() >= count_max).map(|(name, _)| name.clone());
-    work.lines.learned.first_due = Some(last.unwrap_or(to));
+    let (mut found, mut bytes, mut first_due) = (Vec::new(), 0, to.clone());
+    for pair in work.draft.scan(&from, &to) {
+        let (name, value) = pair?;
+        if found.len() >= round.count_max.max(1) || bytes > DECISION_BYTES {
+            first_due = name;
+            break;
+        }
+        bytes += value.len();
+        found.push((name, value));
+    }
+    work.lines.learned.first_due = Some(first_due);
     for (name, value) in found {
-        if count_max == 0 {
+        if round.count_max == 0 {
             work.draft.delete(name.clone());
             let due = DueAt::read(&name);
             let later = due.map(|due| DueAt { at_ms: work.now_ms + PUT_OFF_MS, ..due }.name());
             later.into_iter().for_each(|name| work.draft.put(name, value.clone()));
             return Ok(());
         }
-        if work.changed_bytes() > DECISION_BYTES {
+        if round.begun != 0 && work.is_full() {
             work.lines.learned.first_due = Some(name);
             break;
         }
+        round.begun += 1;
         // An earlier one of this decision may have removed it.
-        if work.draft.get(&name)?.is_none() {
-            continue;
+        if work.draft.get(&name)?.is_some() {
+            work.draft.delete(name.clone());
+            DueAt::read(&name).map(|due| on_due(work, due, value)).transpose()?;
         }
-        work.draft.delete(name.clone());
-        if let Some(due) = DueAt::read(&name) {
-            on_due(work, due, value)?;
-        }
+        frame::burn(0)?;
+        round.handled += 1;
     }
     Ok(())
 }
@@ -189,6 +202,9 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
     }
     if due.due == Due::Schedule {
         return schedules::on_due(work, due.namespace, str::from_utf8(&value).unwrap_or_default());
+    }
+    if due.due == Due::Leftovers {
+        return closing::drop_leftovers(work, due.namespace, due.run);
     }
     let now_ms = work.now_ms;
     if due.due == Due::Expiry {
@@ -221,7 +237,12 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
             return Ok(());
         }
         Due::Query => queries::on_due(work, &mut run, due.id)?,
-        Due::Effect | Due::Schedule | Due::Queue | Due::Deployment | Due::Expiry => {}
+        Due::Effect
+        | Due::Schedule
+        | Due::Queue
+        | Due::Deployment
+        | Due::Expiry
+        | Due::Leftovers => {}
     }
     work.keep(run);
     Ok(())

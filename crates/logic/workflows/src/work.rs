@@ -3,7 +3,7 @@
 
 use crate::exchange::{Answer, Notice, Served};
 use crate::failure::Result;
-use crate::limits::{DECISION_BYTES, EFFECTS_AT_ONCE};
+use crate::limits::{DECISION_BYTES, EFFECTS_AT_ONCE, SPARE_FUEL};
 use crate::names::{self, Due, DueAt, Part};
 use crate::records::{ParentRecord, RunRecord};
 use crate::run::Run;
@@ -11,7 +11,7 @@ use crate::task_queue::Lines;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use structures::Draft;
+use structures::{Draft, frame};
 use temporal_api::sdk::v1::UserMetadata;
 
 /// Numbers that one decision can give.
@@ -86,6 +86,12 @@ pub(crate) enum Deed {
     ScheduledClosed(Bytes),
 }
 
+/// Gives back the fuel for a record that was read. For those that other limits bound, and without
+/// which a large run could not go on. Time and memory still count.
+pub(crate) fn refund(record: &Bytes) {
+    frame::grant(frame::fuel_left().saturating_add(record.len()));
+}
+
 impl<'a> Work<'a> {
     pub(crate) fn new(draft: Draft<'a>, decision: u64, now_ms: u64, lines: Lines<'a>) -> Work<'a> {
         Work {
@@ -110,6 +116,17 @@ impl<'a> Work<'a> {
     pub(crate) fn number(&mut self) -> u64 {
         self.next += 1;
         self.next
+    }
+
+    /// Whether all numbers that were given are this decision's own.
+    pub(crate) fn has_numbers(&self, decision: u64) -> bool {
+        self.next < (decision + 1) * NUMBERS
+    }
+
+    /// Whether work that can wait should be left to the next decision.
+    pub(crate) fn is_full(&self) -> bool {
+        let has_used_half = self.next % NUMBERS > NUMBERS / 2;
+        has_used_half || self.changed_bytes() > DECISION_BYTES || frame::fuel_left() < SPARE_FUEL
     }
 
     /// About how many bytes this decision logs, with the runs and effects that are still to be
@@ -240,7 +257,7 @@ impl<'a> Work<'a> {
 
     /// The next effect. Those that do not fit into this decision are logged for the next one.
     pub(crate) fn next_effect(&mut self, done: usize) -> Option<Effect> {
-        if done < EFFECTS_AT_ONCE && self.changed_bytes() < DECISION_BYTES {
+        if done < EFFECTS_AT_ONCE && !self.is_full() {
             let next = self.effects.pop_front()?;
             self.effect_bytes -= next.encoded_len();
             return Some(next);

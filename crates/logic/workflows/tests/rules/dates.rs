@@ -191,7 +191,10 @@ fn workers_still_wait_after_a_decision_that_was_too_large() {
     let marker = Attributes::RecordMarkerCommandAttributes(Box::new(marker));
     let commands = || vec![activity("1"), activity("2"), activity("3")];
     let refused = server.complete(&task, commands().into_iter().chain([marker]).collect());
-    assert_eq!(refused.code, 8, "{}", refused.text);
+    assert_eq!(refused.text, "the change is too large for one entry of the log");
+    let failed = crate::events_of!(server, "a", WorkflowTaskFailedEventAttributes).remove(0);
+    assert_eq!(failed.failure.map(|failure| failure.message), Some(refused.text));
+    let task = server.poll().0.expect("another attempt");
     let seen = server.reader().progress().number;
     assert_eq!(server.complete(&task, commands()).code, 0);
     let served = server.served(seen);

@@ -17,21 +17,24 @@ fn no_limits() -> QueueLimits {
 }
 
 /// Starts a workflow with these steps. Its later tasks are left where they are.
-fn order(server: &mut Server, id: &str, steps: Vec<Attributes>) {
+pub(crate) fn order(server: &mut Server, id: &str, steps: Vec<Attributes>) {
     let start = StartWorkflowExecutionRequest { request_eager_execution: true, ..crate::start(id) };
     let started = server.ask(Call::StartWorkflow, &start, Ask::default());
     let task = server.workflow_task(&started.given[0]).expect("it is there");
     assert_eq!(server.complete(&task, steps).code, 0);
 }
 
-fn steps(count: u32) -> Vec<Attributes> {
+pub(crate) fn steps(count: u32) -> Vec<Attributes> {
     (0..count)
         .map(|id| activity_with(&id.to_string(), |step| step.start_to_close_timeout = seconds(900)))
         .collect()
 }
 
 /// Takes all attempts that may go, as workers that do not wait.
-fn take_all(server: &mut Server, rate: Option<f64>) -> Vec<PollActivityTaskQueueResponse> {
+pub(crate) fn take_all(
+    server: &mut Server,
+    rate: Option<f64>,
+) -> Vec<PollActivityTaskQueueResponse> {
     let poll = PollActivityTaskQueueRequest {
         namespace: "default".to_owned(),
         task_queue: queue("q"),

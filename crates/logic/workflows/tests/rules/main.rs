@@ -4,6 +4,7 @@ mod beginnings;
 mod callers;
 mod dates;
 mod deadline_scans;
+mod frames;
 mod histories;
 mod leftovers;
 mod limited_queues;
