@@ -3,6 +3,7 @@
 use crate::deployments;
 use crate::descriptions;
 use crate::histories;
+use crate::limits::SHORT_READ_FUEL;
 use crate::login;
 use crate::operator;
 use crate::polls;
@@ -12,20 +13,28 @@ use bytes::Bytes;
 use keyspace::command::PermissionKind::{self, Read, Write};
 use node::NodeHandle;
 use prost::Message;
-use prost::encoding::{DecodeContext, WireType, decode_key, skip_field, string};
+use prost::encoding::{self, DecodeContext, WireType, decode_key, skip_field, string};
 use std::sync::Arc;
 use store::Caller;
+use structures::Reader;
 use temporal_api::workflowservice::v1::{
-    GetWorkflowExecutionHistoryRequest, PollActivityTaskQueueResponse,
-    PollWorkflowTaskQueueResponse, RespondWorkflowTaskCompletedResponse,
-    StartWorkflowExecutionResponse,
+    GetWorkflowExecutionHistoryRequest, RespondWorkflowTaskCompletedResponse,
 };
 use tokio::time::Instant;
 use tonic::Status;
 use workflows::{Answer, Ask, Call, GivenKind};
 
+/// Fields of the answers to a start and to the end of a workflow task. Tasks are added as they were
+/// encoded within their frame.
+const EAGER_WORKFLOW_TASK: u32 = 2;
+const WORKFLOW_TASK: u32 = 1;
+const ACTIVITY_TASKS: u32 = 2;
+
+/// Answers an encoded request from the state.
+type Reading = fn(&Reader, Bytes) -> Result<Bytes, Status>;
+
 /// Who answers a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum By {
     /// The leader, completely.
     Leader(Call),
@@ -40,20 +49,11 @@ pub(crate) enum By {
     /// As above, and the caller may have to ask again.
     Update(Call),
     History,
-    HistoryBack,
-    Workflow,
-    Workflows,
-    Namespace,
-    Namespaces,
+    /// This node, from the records of one run, schedule or namespace.
+    Read(Reading),
+    /// This node, from many records.
+    List(Reading),
     Count,
-    Schedule,
-    Schedules,
-    Deployment,
-    Deployments,
-    Version,
-    MatchingTimes,
-    Attributes,
-    TaskQueue,
     OpenWorkflows,
     Queue,
     System,
@@ -78,27 +78,28 @@ const fn served(name: &'static str, namespace: u32, right: PermissionKind, by: B
 }
 
 /// Of `WorkflowService`, in the order of their names.
-pub(crate) const CALLS: [Served; 56] = [
+pub(crate) const CALLS: [Served; 57] = [
+    served("CountSchedules", 1, Read, By::List(descriptions::count_schedules)),
     served("CountWorkflowExecutions", 1, Read, By::Count),
     served("CreateSchedule", 1, Write, By::Leader(Call::CreateSchedule)),
     served("DeleteSchedule", 1, Write, By::Leader(Call::DeleteSchedule)),
     served("DeleteWorkflowExecution", 1, Write, By::Leader(Call::Delete)),
-    served("DescribeNamespace", 1, Read, By::Namespace),
-    served("DescribeSchedule", 1, Read, By::Schedule),
-    served("DescribeTaskQueue", 1, Read, By::TaskQueue),
-    served("DescribeWorkerDeployment", 1, Read, By::Deployment),
-    served("DescribeWorkerDeploymentVersion", 1, Read, By::Version),
-    served("DescribeWorkflowExecution", 1, Read, By::Workflow),
+    served("DescribeNamespace", 1, Read, By::Read(descriptions::namespace)),
+    served("DescribeSchedule", 1, Read, By::Read(descriptions::schedule)),
+    served("DescribeTaskQueue", 1, Read, By::List(descriptions::task_queue)),
+    served("DescribeWorkerDeployment", 1, Read, By::List(deployments::deployment)),
+    served("DescribeWorkerDeploymentVersion", 1, Read, By::List(deployments::version)),
+    served("DescribeWorkflowExecution", 1, Read, By::Read(descriptions::workflow)),
     served("ExecuteMultiOperation", 1, Write, By::Update(Call::MultiOperation)),
     Served { name: "GetClusterInfo", namespace: 0, right: None, by: By::Cluster },
     Served { name: "GetSystemInfo", namespace: 0, right: None, by: By::System },
     served("GetWorkflowExecutionHistory", 1, Read, By::History),
-    served("GetWorkflowExecutionHistoryReverse", 1, Read, By::HistoryBack),
-    served("ListNamespaces", 0, Read, By::Namespaces),
-    served("ListScheduleMatchingTimes", 1, Read, By::MatchingTimes),
-    served("ListSchedules", 1, Read, By::Schedules),
-    served("ListWorkerDeployments", 1, Read, By::Deployments),
-    served("ListWorkflowExecutions", 1, Read, By::Workflows),
+    served("GetWorkflowExecutionHistoryReverse", 1, Read, By::Read(histories::get_back)),
+    served("ListNamespaces", 0, Read, By::List(descriptions::namespaces)),
+    served("ListScheduleMatchingTimes", 1, Read, By::Read(descriptions::matching_times)),
+    served("ListSchedules", 1, Read, By::List(descriptions::schedules)),
+    served("ListWorkerDeployments", 1, Read, By::List(deployments::deployments)),
+    served("ListWorkflowExecutions", 1, Read, By::List(descriptions::workflows)),
     served("PatchSchedule", 1, Write, By::Leader(Call::PatchSchedule)),
     served("PauseActivity", 1, Write, By::Leader(Call::PauseActivity)),
     served("PollActivityTaskQueue", 1, Write, By::Poll(Call::PollActivityTask)),
@@ -140,7 +141,7 @@ pub(crate) const CALLS: [Served; 56] = [
 /// Of `OperatorService`.
 pub(crate) const OPERATOR_CALLS: [Served; 3] = [
     served("AddSearchAttributes", 2, Write, By::Leader(Call::AddSearchAttributes)),
-    served("ListSearchAttributes", 1, Read, By::Attributes),
+    served("ListSearchAttributes", 1, Read, By::Read(descriptions::attributes)),
     served("RemoveSearchAttributes", 2, Write, By::Leader(Call::RemoveSearchAttributes)),
 ];
 
@@ -181,6 +182,11 @@ fn text(mut message: Bytes, field: u32) -> String {
 }
 
 impl Served {
+    /// Whether its answer may be dropped: the call changes nothing, and gives out no task.
+    pub(crate) fn only_reads(&self) -> bool {
+        self.right == Some(Read)
+    }
+
     fn check(&self, node: &NodeHandle, client: &Client, request: &Bytes) -> Result<(), Status> {
         let Some(right) = self.right else { return Ok(()) };
         let mut namespace =
@@ -218,35 +224,20 @@ impl Served {
                     request.map_err(|error| Status::invalid_argument(error.to_string()))?;
                 histories::get(node, shared, request, (client.is_worker, client.deadline)).await
             }
-            By::HistoryBack => histories::get_back(&shared.read(node).await?, request),
-            By::Workflow => descriptions::workflow(&shared.read(node).await?, request),
-            By::Workflows => {
-                shared.read_apart(node, |reader, _| descriptions::workflows(reader, request)).await
+            By::Read(read) if request.len() <= SHORT_READ_FUEL => {
+                shared.read(node, move |reader: &Reader| read(reader, request.clone())).await
             }
-            By::Namespace => descriptions::namespace(&shared.read(node).await?, request),
-            By::Namespaces => descriptions::namespaces(&shared.read(node).await?),
+            By::Read(read) | By::List(read) => {
+                shared.read_apart(node, move |reader, _| read(reader, request)).await
+            }
             By::Count => {
                 let count = shared.read_apart(node, |reader, is_awaited| {
                     descriptions::count(reader, request, is_awaited)
                 });
                 count.await
             }
-            By::Schedule => descriptions::schedule(&shared.read(node).await?, request),
-            By::Schedules => {
-                shared.read_apart(node, |reader, _| descriptions::schedules(reader, request)).await
-            }
-            By::Deployment => deployments::deployment(&shared.read(node).await?, request),
-            By::Deployments => deployments::deployments(&shared.read(node).await?, request),
-            By::Version => deployments::version(&shared.read(node).await?, request),
-            By::TaskQueue => {
-                shared.read_apart(node, |reader, _| descriptions::task_queue(reader, request)).await
-            }
-            By::MatchingTimes => descriptions::matching_times(&shared.read(node).await?, request),
-            By::OpenWorkflows => {
-                shared.read_apart(node, |reader, _| operator::open_workflows(reader, request)).await
-            }
+            By::OpenWorkflows => operator::open_workflows(node, shared, request).await,
             By::Queue => operator::queue(node, shared, request).await,
-            By::Attributes => descriptions::attributes(&shared.read(node).await?, request),
             By::System => Ok(descriptions::system()),
             By::Cluster => Ok(descriptions::cluster(node)),
             By::Ignored => Ok(Bytes::new()),
@@ -260,10 +251,9 @@ async fn start(node: &NodeHandle, shared: &Arc<Shared>, request: Bytes) -> Resul
     let Some(given) = answer.given.into_iter().next() else { return Ok(answer.message) };
     match polls::task(node, shared, &given).await {
         Ok(Some(task)) => {
-            let mut response = StartWorkflowExecutionResponse::decode(answer.message)
-                .map_err(|error| Status::internal(format!("the answer: {error}")))?;
-            response.eager_workflow_task = PollWorkflowTaskQueueResponse::decode(task).ok();
-            Ok(response.encode_to_vec().into())
+            let mut response = answer.message.to_vec();
+            encoding::bytes::encode(EAGER_WORKFLOW_TASK, &task, &mut response);
+            Ok(response.into())
         }
         // It has started, so that is the answer. Another worker gets the task.
         _ => {
@@ -283,7 +273,8 @@ async fn complete(
     let mut response = RespondWorkflowTaskCompletedResponse {
         reset_history_event_id: answer.reset_event_id,
         ..RespondWorkflowTaskCompletedResponse::default()
-    };
+    }
+    .encode_to_vec();
     for given in answer.given {
         let task = match polls::task(node, shared, &given).await {
             Ok(Some(task)) => task,
@@ -294,13 +285,11 @@ async fn complete(
                 continue;
             }
         };
-        if given.kind == GivenKind::Activity as i32 {
-            response.activity_tasks.extend(PollActivityTaskQueueResponse::decode(task));
-        } else {
-            response.workflow_task = PollWorkflowTaskQueueResponse::decode(task).ok();
-        }
+        let field =
+            if given.kind == GivenKind::Activity as i32 { ACTIVITY_TASKS } else { WORKFLOW_TASK };
+        encoding::bytes::encode(field, &task, &mut response);
     }
-    Ok(response.encode_to_vec().into())
+    Ok(response.into())
 }
 
 /// Waits until a worker has answered.

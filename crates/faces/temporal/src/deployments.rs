@@ -1,7 +1,6 @@
 //! What a node tells of deployments of workers.
 
-use crate::descriptions::{decode, encoded};
-use crate::limits::PAGE_RUNS;
+use crate::descriptions::{decode, encoded, page_size};
 use crate::refusals::of_read;
 use bytes::Bytes;
 use structures::Reader;
@@ -27,8 +26,7 @@ pub(crate) fn version(reader: &Reader, request: Bytes) -> Result<Bytes, Status> 
 
 pub(crate) fn deployments(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
     let request: ListWorkerDeploymentsRequest = decode(request)?;
-    let count = usize::try_from(request.page_size).ok().filter(|count| *count > 0);
-    let page = (&request.next_page_token, count.unwrap_or(PAGE_RUNS).min(PAGE_RUNS));
+    let page = (&request.next_page_token, page_size(request.page_size));
     let found = deployment_reading::list(reader, &request.namespace, page);
     found.map(|found| encoded(&found)).map_err(of_read)
 }

@@ -14,9 +14,10 @@ use temporal_api::operatorservice::v1::{
 use temporal_api::workflowservice::v1::count_workflow_executions_response::AggregationGroup;
 use temporal_api::workflowservice::v1::get_system_info_response::Capabilities;
 use temporal_api::workflowservice::v1::{
-    CountWorkflowExecutionsRequest, CountWorkflowExecutionsResponse, DescribeNamespaceRequest,
-    DescribeScheduleRequest, DescribeWorkflowExecutionRequest, GetClusterInfoResponse,
-    GetSystemInfoResponse, ListNamespacesResponse, ListScheduleMatchingTimesRequest,
+    CountSchedulesRequest, CountSchedulesResponse, CountWorkflowExecutionsRequest,
+    CountWorkflowExecutionsResponse, DescribeNamespaceRequest, DescribeScheduleRequest,
+    DescribeWorkflowExecutionRequest, GetClusterInfoResponse, GetSystemInfoResponse,
+    ListNamespacesRequest, ListNamespacesResponse, ListScheduleMatchingTimesRequest,
     ListSchedulesRequest, ListSchedulesResponse, ListWorkflowExecutionsRequest,
     ListWorkflowExecutionsResponse,
 };
@@ -81,9 +82,16 @@ pub(crate) fn namespace(reader: &Reader, request: Bytes) -> Result<Bytes, Status
     reading::namespace(reader, &request.namespace).map(|found| encoded(&found)).map_err(of_read)
 }
 
-pub(crate) fn namespaces(reader: &Reader) -> Result<Bytes, Status> {
-    let namespaces = reading::namespaces(reader).map_err(of_read)?;
-    Ok(encoded(&ListNamespacesResponse { namespaces, ..ListNamespacesResponse::default() }))
+/// How many entries a page of a list has, which the client may say.
+pub(crate) fn page_size(said: i32) -> usize {
+    usize::try_from(said).ok().filter(|count| *count > 0).unwrap_or(PAGE_RUNS).min(PAGE_RUNS)
+}
+
+pub(crate) fn namespaces(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
+    let request: ListNamespacesRequest = decode(request)?;
+    let from = (&request.next_page_token, page_size(request.page_size));
+    let (namespaces, next_page_token) = reading::namespaces(reader, from).map_err(of_read)?;
+    Ok(encoded(&ListNamespacesResponse { namespaces, next_page_token }))
 }
 
 pub(crate) fn workflow(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
@@ -95,11 +103,7 @@ pub(crate) fn workflow(reader: &Reader, request: Bytes) -> Result<Bytes, Status>
 
 pub(crate) fn workflows(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
     let request: ListWorkflowExecutionsRequest = decode(request)?;
-    let count = match usize::try_from(request.page_size) {
-        Ok(count) if count > 0 => count.min(PAGE_RUNS),
-        _ => PAGE_RUNS,
-    };
-    let from = (&request.next_page_token, count);
+    let from = (&request.next_page_token, page_size(request.page_size));
     let found = reading::list(reader, &request.namespace, &request.query, from);
     let (executions, next_page_token) = found.map_err(of_read)?;
     Ok(encoded(&ListWorkflowExecutionsResponse { executions, next_page_token }))
@@ -145,14 +149,19 @@ pub(crate) fn schedule(reader: &Reader, request: Bytes) -> Result<Bytes, Status>
 
 pub(crate) fn schedules(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
     let request: ListSchedulesRequest = decode(request)?;
-    let count = match usize::try_from(request.maximum_page_size) {
-        Ok(count) if count > 0 => count.min(PAGE_RUNS),
-        _ => PAGE_RUNS,
-    };
-    let from = (&request.next_page_token, count);
+    let from = (&request.next_page_token, page_size(request.maximum_page_size));
     let found = schedule_reading::list(reader, &request.namespace, &request.query, from);
     let (schedules, next_page_token) = found.map_err(of_read)?;
     Ok(encoded(&ListSchedulesResponse { schedules, next_page_token }))
+}
+
+pub(crate) fn count_schedules(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
+    let request: CountSchedulesRequest = decode(request)?;
+    let count = schedule_reading::count(reader, &request.namespace, &request.query);
+    Ok(encoded(&CountSchedulesResponse {
+        count: count.map_err(of_read)? as i64,
+        groups: Vec::new(),
+    }))
 }
 
 pub(crate) fn matching_times(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {

@@ -1,6 +1,7 @@
 //! Finds the call by its path, and answers within its deadline.
 
 use crate::calls::{CALLS, Client, OPERATOR_CALLS, OWN_CALLS, Served};
+use crate::counted_bodies::{Arriving, CallShare, Leaving};
 use crate::limits::{ANSWER_BYTES_MAX, BEFORE_DEADLINE, COMPRESSED_FROM, MESSAGE_BYTES_MAX};
 use crate::raw_codec::RawCodec;
 use crate::shared::Shared;
@@ -79,6 +80,7 @@ struct Call {
     served: Result<&'static Served, Status>,
     headers: HeaderMap,
     is_health: bool,
+    share: CallShare,
 }
 
 impl UnaryService<Bytes> for Call {
@@ -91,8 +93,11 @@ impl UnaryService<Bytes> for Call {
         if self.is_health {
             return Box::pin(async { Ok(tonic::Response::new(Bytes::from_static(SERVING))) });
         }
+        let share = self.share.clone();
         Box::pin(async move {
             let served = served?;
+            // It may have come compressed.
+            share.resize(request.get_ref().len())?;
             let begun = Instant::now();
             let answered = async {
                 let caller = shared.logins.caller(&node, certified.as_deref(), &headers).await?;
@@ -103,6 +108,11 @@ impl UnaryService<Bytes> for Call {
             let answered = answered.await;
             shared.calls.add(served.name, begun.elapsed(), answered.is_err());
             let mut answer = tonic::Response::new(answered?);
+            // A task would be lost with its answer.
+            let counted = share.resize(answer.get_ref().len());
+            if served.only_reads() {
+                counted?;
+            }
             if answer.get_ref().len() < COMPRESSED_FROM {
                 answer.disable_compression();
             }
@@ -129,19 +139,27 @@ where
             return Box::pin(async move { Ok(status.into_http()) });
         }
         let path = request.uri().path();
+        let share = CallShare::new(self.node.memory());
         let call = Call {
             dispatch: self.clone(),
             served: find(path),
             headers: request.headers().clone(),
             is_health: path == HEALTH,
+            share: share.clone(),
         };
+        let request = request.map(|body| Arriving {
+            body: ReplyBody::new(body),
+            share: share.clone(),
+            bytes: 0,
+        });
         Box::pin(async move {
             let mut grpc = Grpc::new(RawCodec)
                 .accept_compressed(CompressionEncoding::Gzip)
                 .send_compressed(CompressionEncoding::Gzip)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(ANSWER_BYTES_MAX);
-            Ok(in_known_words(grpc.unary(call, request).await))
+            let reply = in_known_words(grpc.unary(call, request).await);
+            Ok(reply.map(|body| ReplyBody::new(Leaving { body, share })))
         })
     }
 }

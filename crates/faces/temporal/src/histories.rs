@@ -28,37 +28,49 @@ pub(crate) async fn get(
 ) -> Result<Bytes, Status> {
     let until = Instant::now() + HISTORY_TIME;
     let until = deadline.map_or(until, |deadline| deadline.min(until));
-    let reader = shared.read(node).await?;
-    let place = if request.next_page_token.is_empty() {
-        let execution = request.execution.clone().unwrap_or_default();
-        reading::place(&reader, &request.namespace, &execution, is_worker)
-            .map_err(refusals::of_read)?
-    } else {
-        reading::place_again(&reader, &request.namespace, &request.next_page_token)
-            .map_err(refusals::of_read)?
-    };
     let (count, waits) = (page_events(request.maximum_page_size), request.wait_new_event);
     let only_last = request.history_event_filter_type == HistoryEventFilterType::CloseEvent as i32;
-    let find = |reader: &Reader| match only_last {
-        true => last(reader, &place, waits),
-        false => page(reader, &place, count, waits),
+    let find = move |reader: &Reader, place: &Place| {
+        let (events, next) = if only_last {
+            last(reader, place, waits)?
+        } else {
+            page(reader, place, count, waits)?
+        };
+        Ok(Looked { has_news: !events.is_empty() || next.is_none(), answer: answer(events, next) })
     };
-    if !waits {
-        return find(&reader).map(|(events, next)| answer(events, next));
-    }
-    // A snapshot must not be held for long.
-    drop(reader);
+    let first = shared.read(node, move |reader: &Reader| {
+        let place = if request.next_page_token.is_empty() {
+            let execution = request.execution.clone().unwrap_or_default();
+            reading::place(reader, &request.namespace, &execution, is_worker)
+        } else {
+            reading::place_again(reader, &request.namespace, &request.next_page_token)
+        };
+        let place = place.map_err(refusals::of_read)?;
+        Ok((if waits { None } else { Some(find(reader, &place)?) }, place))
+    });
+    let place = match first.await? {
+        (Some(looked), _) => return Ok(looked.answer),
+        (None, place) => place,
+    };
     let follower = shared.follow(place.run);
     loop {
         // Nothing that happens from here on is missed.
         let mut changed = pin!(follower.changed.notified());
         changed.as_mut().enable();
-        let (events, next) = find(&shared.read_heard(node).await?)?;
-        if !events.is_empty() || next.is_none() || Instant::now() >= until {
-            return Ok(answer(events, next));
+        let place = place.clone();
+        let looked = shared.read_heard(node, move |reader: &Reader| find(reader, &place)).await?;
+        if looked.has_news || Instant::now() >= until {
+            return Ok(looked.answer);
         }
         let _ = timeout_at(until, changed).await;
     }
+}
+
+/// A look at a history.
+struct Looked {
+    answer: Bytes,
+    /// Whether it is of use to a caller that waits.
+    has_news: bool,
 }
 
 /// Serves a page of a run's history from its end.

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod calls;
+mod counted_bodies;
 mod deployments;
 mod descriptions;
 mod dispatch;

@@ -34,6 +34,14 @@ pub(crate) const PAGE_EVENTS: usize = 1000;
 pub(crate) const PAGE_RUNS: usize = 1000;
 /// Reads that take long and run at once. Each front end has more threads than that.
 pub(crate) const LONG_READS: usize = 16;
+/// Reads of one large run that run at once, beside those.
+pub(crate) const LARGE_READS: usize = 4;
+/// What a read may take on the thread that serves other clients too.
+pub(crate) const SHORT_READ_FUEL: usize = 256 << 10;
+/// Smaller messages need no share of the clients' memory.
+pub(crate) const COUNTED_FROM: usize = 64 << 10;
+/// Queues whose breakers a list of open workflows asks the leader for.
+pub(crate) const BREAKERS_ASKED: usize = 100;
 
 /// Logins that are remembered, and for how long.
 pub(crate) const LOGINS_MAX: usize = 1000;

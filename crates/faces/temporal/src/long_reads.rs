@@ -1,19 +1,12 @@
 //! Reads that take long, such as to count a year's workflows. They run on threads of their own,
 //! since all other clients of a front end, its workers too, would wait for them.
 
-use crate::limits::LONG_READS;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
 pub(crate) struct LongReads(Arc<Semaphore>);
-
-impl Default for LongReads {
-    fn default() -> LongReads {
-        LongReads(Arc::new(Semaphore::new(LONG_READS)))
-    }
-}
 
 /// Tells a read that its client has left.
 #[derive(Default)]
@@ -26,10 +19,14 @@ impl Drop for StopOnDrop {
 }
 
 impl LongReads {
-    /// Runs a read once it is its turn. It can ask whether its client still waits.
+    pub(crate) fn new(at_once: usize) -> LongReads {
+        LongReads(Arc::new(Semaphore::new(at_once)))
+    }
+
+    /// Runs a read once it is its turn. Its argument is set when its client has left.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static,
+        read: impl FnOnce(Arc<AtomicBool>) -> T + Send + 'static,
     ) -> Result<T, Status> {
         let turn = Arc::clone(&self.0).acquire_owned().await;
         let turn = turn.map_err(|_| Status::unavailable("the node is stopping"))?;
@@ -37,7 +34,7 @@ impl LongReads {
         let has_left = Arc::clone(&stop.0);
         let read = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            read(&|| !has_left.load(Ordering::Relaxed))
+            read(has_left)
         });
         read.await.map_err(|error| Status::internal(format!("a read died: {error}")))
     }
@@ -53,7 +50,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn other_clients_are_served_during_a_read() {
-        let (reads, (other, served)) = (LongReads::default(), mpsc::channel());
+        let (reads, (other, served)) = (LongReads::new(1), mpsc::channel());
         let read = reads.run(move |_| served.recv_timeout(PATIENCE));
         let (read, _) = tokio::join!(read, async move { other.send(()) });
         assert_eq!(read.ok(), Some(Ok(())));
@@ -61,9 +58,9 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_read_ends_with_its_client() {
-        let (reads, (ended, end)) = (LongReads::default(), mpsc::channel());
-        let read = reads.run(move |is_awaited| {
-            while is_awaited() {
+        let (reads, (ended, end)) = (LongReads::new(1), mpsc::channel());
+        let read = reads.run(move |has_left| {
+            while !has_left.load(Ordering::Relaxed) {
                 std::thread::sleep(Duration::from_millis(1));
             }
             ended.send(())

@@ -1,5 +1,6 @@
 //! What operators ask, by `quorate workflows` and `quorate queue`.
 
+use crate::limits::BREAKERS_ASKED;
 use crate::refusals::of_read;
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -12,7 +13,8 @@ use prost::Message;
 use std::sync::Arc;
 use structures::Reader;
 use tonic::Status;
-use workflows::{Ask, Call, QueueFlows, operator_reading};
+use workflows::operator_reading::{self, OpenBreakers};
+use workflows::{Ask, Call, QueueFlow, QueueFlows};
 
 /// Workflows in one answer.
 const LISTED_MAX: usize = 1000;
@@ -21,13 +23,61 @@ fn decode<M: Message + Default>(request: Bytes) -> Result<M, Status> {
     M::decode(request).map_err(|error| Status::invalid_argument(format!("the request: {error}")))
 }
 
-pub(crate) fn open_workflows(reader: &Reader, request: Bytes) -> Result<Bytes, Status> {
+/// The leader knows which breakers are open, and each member what workflows wait for.
+pub(crate) async fn open_workflows(
+    node: &NodeHandle,
+    shared: &Arc<Shared>,
+    request: Bytes,
+) -> Result<Bytes, Status> {
     let request: ListWorkflowsRequest = decode(request)?;
+    let namespace =
+        if request.namespace.is_empty() { "default" } else { &request.namespace }.to_owned();
+    let name = namespace.clone();
+    let queues = move |reader: &Reader| {
+        operator_reading::queues_with_breakers(reader, &name).map_err(of_read)
+    };
+    let mut open_breakers = OpenBreakers::new();
+    for queue in shared.read(node, queues).await?.into_iter().take(BREAKERS_ASKED) {
+        // The list matters most when something is wrong, so it does without the leader's word.
+        let Ok(flows) = flows(node, shared, &namespace, &queue).await else { break };
+        let open = flows.into_iter().filter(|flow| flow.is_open);
+        open_breakers.insert(queue, open.map(|flow| flow.activity_type).collect());
+    }
+    shared.read_apart(node, move |reader, _| listed(reader, &request, &open_breakers)).await
+}
+
+async fn flows(
+    node: &NodeHandle,
+    shared: &Shared,
+    namespace: &str,
+    queue: &str,
+) -> Result<Vec<QueueFlow>, Status> {
+    let asked = workflows::QueueLimits {
+        namespace: namespace.to_owned(),
+        queue: queue.to_owned(),
+        ..workflows::QueueLimits::default()
+    };
+    let asked: Bytes = asked.encode_to_vec().into();
+    let answer = shared.ask(node, Call::DescribeQueue, asked, Ask::default()).await?;
+    Ok(QueueFlows::decode(answer.message).unwrap_or_default().flows)
+}
+
+fn listed(
+    reader: &Reader,
+    request: &ListWorkflowsRequest,
+    open_breakers: &OpenBreakers,
+) -> Result<Bytes, Status> {
     let limit = match request.limit as usize {
         0 => LISTED_MAX,
         limit => limit.min(LISTED_MAX),
     };
-    let found = operator_reading::open_workflows(reader, &request.namespace, request.stuck, limit);
+    let found = operator_reading::open_workflows(
+        reader,
+        &request.namespace,
+        request.stuck,
+        limit,
+        open_breakers,
+    );
     let (found, has_more) = found.map_err(of_read)?;
     let shown = |one: operator_reading::OpenWorkflow| OpenWorkflow {
         id: one.id,
@@ -49,17 +99,11 @@ pub(crate) async fn queue(
     request: Bytes,
 ) -> Result<Bytes, Status> {
     let request: DescribeQueueRequest = decode(request)?;
-    let asked = workflows::QueueLimits {
-        namespace: request.namespace.clone(),
-        queue: request.queue.clone(),
-        ..workflows::QueueLimits::default()
-    };
-    let asked: Bytes = asked.encode_to_vec().into();
-    let answer = shared.ask(node, Call::DescribeQueue, asked, Ask::default()).await?;
-    let flows = QueueFlows::decode(answer.message).unwrap_or_default().flows;
-    let reader = shared.read(node).await?;
-    let found = operator_reading::queue(&reader, &request.namespace, &request.queue);
-    let (limits, length) = found.map_err(of_read)?;
+    let flows = flows(node, shared, &request.namespace, &request.queue).await?;
+    let (namespace, queue) = (request.namespace.clone(), request.queue.clone());
+    let read =
+        move |reader: &Reader| operator_reading::queue(reader, &namespace, &queue).map_err(of_read);
+    let (limits, length) = shared.read(node, read).await?;
     let shown = DescribeQueueResponse {
         limits: Some(QueueLimits {
             namespace: request.namespace,

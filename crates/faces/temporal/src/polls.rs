@@ -173,12 +173,14 @@ pub(crate) async fn task(
     shared: &Shared,
     given: &Given,
 ) -> Result<Option<Bytes>, Status> {
-    let task = read(&shared.read_heard(node).await?, given)?;
+    let given = given.clone();
+    let read = move |reader: &Reader| read(reader, &given);
+    let task = shared.read_heard(node, read.clone()).await?;
     if task.is_some() {
         return Ok(task);
     }
     // If another member's copy has told of it, the own new one may be behind that.
-    read(&shared.read(node).await?, given)
+    shared.read(node, read).await
 }
 
 fn read(reader: &Reader, given: &Given) -> Result<Option<Bytes>, Status> {

@@ -3,6 +3,7 @@
 use prost::Message;
 use prost_types::Any;
 use replica::RequestError;
+use structures::frame::Stopped;
 use temporal_api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use temporal_api::errordetails::v1::ResourceExhaustedFailure;
 use tonic::{Code, Status};
@@ -51,4 +52,8 @@ pub(crate) fn of_read(error: ReadError) -> Status {
         ReadError::Refused(refusal) => status(refusal.code as i32, refusal.text, refusal.detail),
         ReadError::Broken(failure) => Status::unavailable(failure.to_string()),
     }
+}
+
+pub(crate) fn of_frame(stopped: Stopped) -> Status {
+    of_read(ReadError::Refused(stopped.into()))
 }

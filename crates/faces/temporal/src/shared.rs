@@ -1,7 +1,7 @@
 //! What the connections of a node have in common.
 
 use crate::initial_setup::InitialSetup;
-use crate::limits::{EARLY_INTERVAL, EARLY_TIME};
+use crate::limits::{EARLY_INTERVAL, EARLY_TIME, LARGE_READS, LONG_READS, SHORT_READ_FUEL};
 use crate::login::Logins;
 use crate::long_reads::LongReads;
 use crate::refusals;
@@ -13,7 +13,8 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use structures::Reader;
+use structures::frame::Stopped;
+use structures::{Reader, frame};
 use tokio::sync::{Notify, OnceCell, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
@@ -26,7 +27,9 @@ pub(crate) struct Shared {
     pub(crate) face: u64,
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) logins: Logins,
-    pub(crate) long_reads: LongReads,
+    long_reads: LongReads,
+    /// Workers do not wait behind lists.
+    large_reads: LongReads,
     tickets: AtomicU64,
     waiting: Mutex<Waiting>,
     /// Somebody has begun to wait.
@@ -128,7 +131,8 @@ impl Shared {
             face: RandomState::new().build_hasher().finish() | 1,
             calls: Arc::new(calls),
             logins: Logins::default(),
-            long_reads: LongReads::default(),
+            long_reads: LongReads::new(LONG_READS),
+            large_reads: LongReads::new(LARGE_READS),
             tickets: AtomicU64::new(1),
             waiting: Mutex::default(),
             look_again: Notify::new(),
@@ -224,35 +228,80 @@ impl Shared {
         }
     }
 
-    /// The state with everything that was acknowledged before the call.
-    pub(crate) async fn read(&self, node: &NodeHandle) -> Result<Reader, Status> {
-        let group = self.group.caught_up(node).await;
-        let group = group.map_err(|error| refusals::of_request(&error))?;
-        opened(node, group)
+    /// The group, once this node has all that was acknowledged before the call.
+    async fn caught_up(&self, node: &NodeHandle) -> Result<GroupId, Status> {
+        self.group.caught_up(node).await.map_err(|error| refusals::of_request(&error))
     }
 
-    /// Reads what may take long, apart from other clients.
+    /// Reads the state with everything that was acknowledged before the call.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        node: &NodeHandle,
+        read: impl Read<T>,
+    ) -> Result<T, Status> {
+        self.read_in(node, self.caught_up(node).await?, read).await
+    }
+
+    /// Reads the state with what this node has heard of: news, and the answers to its own requests.
+    /// That costs no question to the leader.
+    pub(crate) async fn read_heard<T: Send + 'static>(
+        &self,
+        node: &NodeHandle,
+        read: impl Read<T>,
+    ) -> Result<T, Status> {
+        match self.group.known(node) {
+            Some(group) if node.engine().holds(group) => self.read_in(node, group, read).await,
+            // The next member whose copy is read may be behind the last one.
+            _ => self.read(node, read).await,
+        }
+    }
+
+    /// Most reads are short. One that turns out not to be begins again, apart from other clients.
+    async fn read_in<T: Send + 'static>(
+        &self,
+        node: &NodeHandle,
+        group: GroupId,
+        read: impl Read<T>,
+    ) -> Result<T, Status> {
+        let short = node.read_budget().run(|| {
+            frame::burn(frame::fuel_left() - SHORT_READ_FUEL).map_err(refusals::of_frame)?;
+            read(&opened(node, group)?)
+        });
+        match short {
+            Err(Stopped::Fuel) => {
+                apart(&self.large_reads, node, group, move |reader, _| read(reader)).await
+            }
+            ended => ended.map_err(refusals::of_frame)?,
+        }
+    }
+
+    /// Reads what may take long, apart from other clients. It can ask whether its client still waits.
     pub(crate) async fn read_apart(
         &self,
         node: &NodeHandle,
         read: impl FnOnce(&Reader, &dyn Fn() -> bool) -> Result<Bytes, Status> + Send + 'static,
     ) -> Result<Bytes, Status> {
-        let group = self.group.caught_up(node).await;
-        let group = group.map_err(|error| refusals::of_request(&error))?;
-        let node = node.clone();
-        let read = move |is_awaited: &dyn Fn() -> bool| read(&opened(&node, group)?, is_awaited);
-        self.long_reads.run(read).await?
+        apart(&self.long_reads, node, self.caught_up(node).await?, read).await
     }
+}
 
-    /// The state with what this node has heard of: news, and the answers to its own requests. That
-    /// costs no question to the leader.
-    pub(crate) async fn read_heard(&self, node: &NodeHandle) -> Result<Reader, Status> {
-        match self.group.known(node) {
-            Some(group) if node.engine().holds(group) => opened(node, group),
-            // The next member whose copy is read may be behind the last one.
-            _ => self.read(node).await,
-        }
-    }
+/// A read of the group's state. It runs in a frame, and may have to run twice.
+pub(crate) trait Read<T>: Fn(&Reader) -> Result<T, Status> + Send + 'static {}
+
+impl<T, F: Fn(&Reader) -> Result<T, Status> + Send + 'static> Read<T> for F {}
+
+async fn apart<T: Send + 'static>(
+    threads: &LongReads,
+    node: &NodeHandle,
+    group: GroupId,
+    read: impl FnOnce(&Reader, &dyn Fn() -> bool) -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    let node = node.clone();
+    let ran = threads.run(move |has_left| {
+        let mut budget = node.read_budget().until(Arc::clone(&has_left));
+        budget.run(|| read(&opened(&node, group)?, &|| !has_left.load(Ordering::Relaxed)))
+    });
+    ran.await?.map_err(refusals::of_frame)?
 }
 
 fn opened(node: &NodeHandle, group: GroupId) -> Result<Reader, Status> {

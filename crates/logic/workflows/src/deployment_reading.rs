@@ -4,12 +4,15 @@ use crate::events::timestamp;
 use crate::failure::{Code, Refusal};
 use crate::names::{self, Line, Part, last_number, part};
 use crate::namespaces;
-use crate::reading::{ReadError, SEEN_MAX};
+use crate::paging::Paging;
+use crate::reading::ReadError;
 use crate::records::{DeployedVersion, DeploymentRecord, RunRecord, VersionName};
 use bytes::Bytes;
 use prost::Message;
+use std::collections::BTreeSet;
 use store::after_prefix;
-use structures::Reader;
+use structures::limits::DECISION_BYTES;
+use structures::{Reader, frame};
 use temporal_api::deployment::v1::worker_deployment_info::WorkerDeploymentVersionSummary;
 use temporal_api::deployment::v1::{
     RoutingConfig, VersionDrainageInfo, WorkerDeploymentInfo, WorkerDeploymentVersionInfo,
@@ -66,42 +69,50 @@ fn routing(name: &str, record: &DeploymentRecord) -> RoutingConfig {
     }
 }
 
-/// Whether open workflows have to stay with a version.
-fn has_pinned(reader: &Reader, namespace: u32, version: &VersionName) -> Result<bool> {
+/// The builds of a deployment with which open workflows have to stay. If there are too many
+/// workflows to tell, all of them.
+fn pinned(
+    reader: &Reader,
+    namespace: u32,
+    name: &str,
+    deployment: &DeploymentRecord,
+) -> Result<BTreeSet<String>> {
     let all = names::all_visible(namespace);
     let first_closed = [&all[..], &[1]].concat();
-    for pair in reader.scan(&all, &first_closed).take(SEEN_MAX) {
+    let is_old =
+        |version: &&DeployedVersion| version.was_current && version.build != deployment.current;
+    let old: BTreeSet<String> =
+        deployment.versions.iter().filter(is_old).map(|one| one.build.clone()).collect();
+    let mut found = BTreeSet::new();
+    for pair in reader.scan(&all, &first_closed) {
+        if found == old || frame::fuel_left() < 2 * DECISION_BYTES {
+            return Ok(old);
+        }
         let run = last_number(&pair?.0);
         let Some(record) = reader.get(&part(namespace, run, Part::Run, 0))? else { continue };
         let record = RunRecord::decode(record).map_err(|_| reader.corrupt("a run"))?;
         let is_pinned = record.behavior == Behavior::Pinned as i32 && !record.is_unpinned;
         let own = record.pinned_to.or(record.version.filter(|_| is_pinned));
-        if own.as_ref() == Some(version) {
-            return Ok(true);
-        }
+        found.extend(
+            own.filter(|own| own.deployment == name && old.contains(&own.build))
+                .map(|own| own.build),
+        );
     }
-    Ok(false)
+    Ok(found)
 }
 
-fn status(
-    reader: &Reader,
-    namespace: u32,
-    name: &str,
-    record: &DeploymentRecord,
-    of: &DeployedVersion,
-) -> Result<Status> {
+fn status(record: &DeploymentRecord, of: &DeployedVersion, pinned: &BTreeSet<String>) -> Status {
     if record.current == of.build {
-        return Ok(Status::Current);
+        Status::Current
+    } else if record.is_ramping && record.ramping == of.build {
+        Status::Ramping
+    } else if !of.was_current {
+        Status::Inactive
+    } else if pinned.contains(&of.build) {
+        Status::Draining
+    } else {
+        Status::Drained
     }
-    if record.is_ramping && record.ramping == of.build {
-        return Ok(Status::Ramping);
-    }
-    if !of.was_current {
-        return Ok(Status::Inactive);
-    }
-    let version = VersionName { deployment: name.to_owned(), build: of.build.clone() };
-    let is_used = has_pinned(reader, namespace, &version)?;
-    Ok(if is_used { Status::Draining } else { Status::Drained })
 }
 
 fn drainage(status: Status) -> Drainage {
@@ -135,9 +146,10 @@ pub fn describe(
 ) -> Result<DescribeWorkerDeploymentResponse> {
     let namespace = number(reader, namespace)?;
     let record = find(reader, namespace, name)?;
+    let pinned = pinned(reader, namespace, name, &record)?;
     let mut version_summaries = Vec::new();
     for version in &record.versions {
-        let status = status(reader, namespace, name, &record, version)?;
+        let status = status(&record, version, &pinned);
         version_summaries.push(summary(name, version, status));
     }
     let info = WorkerDeploymentInfo {
@@ -173,7 +185,7 @@ pub fn describe_version(
         let text = format!("version {build:?} of Worker Deployment {name:?} not found");
         return Err(ReadError::Refused(Refusal::new(Code::NotFound, text)));
     };
-    let status = status(reader, namespace, name, &record, known)?;
+    let status = status(&record, known, &pinned(reader, namespace, name, &record)?);
     let version = VersionName { deployment: name.to_owned(), build: build.to_owned() };
     let kind = |line: u32| match line {
         line if line == Line::ActivityTasks as u32 => TaskQueueType::Activity as i32,
@@ -218,21 +230,21 @@ pub fn list(
 ) -> Result<ListWorkerDeploymentsResponse> {
     let prefix = names::deployments(number(reader, namespace)?);
     let from = if from.starts_with(&prefix) { from.clone() } else { prefix.clone() };
-    let mut listed = ListWorkerDeploymentsResponse::default();
+    let (mut page, mut next_page_token) = (Paging::new(count), Bytes::new());
     for pair in reader.scan(&from, &after_prefix(&prefix)) {
         let (key, record) = pair?;
-        if listed.worker_deployments.len() >= count {
-            listed.next_page_token = key;
-            break;
-        }
         let record = decode(reader, record)?;
         let name = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
-        listed.worker_deployments.push(WorkerDeploymentSummary {
+        let summary = WorkerDeploymentSummary {
             create_time: timestamp(record.created_ms),
             routing_config: Some(routing(&name, &record)),
             name,
             ..WorkerDeploymentSummary::default()
-        });
+        };
+        if !page.goes_on() || !page.takes(summary) {
+            next_page_token = key;
+            break;
+        }
     }
-    Ok(listed)
+    Ok(ListWorkerDeploymentsResponse { worker_deployments: page.entries, next_page_token })
 }

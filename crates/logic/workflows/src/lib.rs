@@ -40,6 +40,7 @@ mod names;
 mod namespaces;
 pub mod notices;
 pub mod operator_reading;
+mod paging;
 mod queries;
 mod queue_limits;
 pub mod queue_reading;

@@ -73,22 +73,28 @@ pub(crate) fn read(
     Ok(found(name, record.map_err(|_| reader.corrupt("a namespace"))?))
 }
 
-/// All namespaces in the order of their names.
-pub(crate) fn all(
-    reader: &Reader,
-) -> std::result::Result<Vec<(String, NamespaceRecord)>, StoreFailure> {
-    let mut known = Vec::new();
-    for pair in reader.scan(names::NAMESPACES, &after_prefix(names::NAMESPACES)) {
-        let (name, record) = pair?;
-        let record = NamespaceRecord::decode(record).map_err(|_| reader.corrupt("a namespace"))?;
-        known
-            .push((String::from_utf8_lossy(&name[names::NAMESPACES.len()..]).into_owned(), record));
-    }
-    if !known.iter().any(|(name, _)| name == DEFAULT) {
-        known.extend(found(DEFAULT, None).map(|record| (DEFAULT.to_owned(), record)));
-        known.sort_by(|a, b| a.0.cmp(&b.0));
-    }
-    Ok(known)
+/// A namespace with its name.
+type Named = std::result::Result<(String, NamespaceRecord), StoreFailure>;
+
+/// The namespaces from a name on, in the order of their names.
+pub(crate) fn all<'a>(
+    reader: &'a Reader,
+    from: &str,
+) -> std::result::Result<impl Iterator<Item = Named> + use<'a>, StoreFailure> {
+    let stored = move |from: Bytes, to: Bytes| {
+        reader.scan(&from, &to).map(move |pair| -> Named {
+            let (name, record) = pair?;
+            let record =
+                NamespaceRecord::decode(record).map_err(|_| reader.corrupt("a namespace"))?;
+            Ok((String::from_utf8_lossy(&name[names::NAMESPACES.len()..]).into_owned(), record))
+        })
+    };
+    // The default one needs no record.
+    let default = read(reader, DEFAULT)?.filter(|_| from <= DEFAULT);
+    let behind = names::namespace(from).max(names::namespace(&format!("{DEFAULT}\0")));
+    Ok(stored(names::namespace(from), names::namespace(DEFAULT))
+        .chain(default.map(|record| Ok((DEFAULT.to_owned(), record))))
+        .chain(stored(behind, after_prefix(names::NAMESPACES))))
 }
 
 pub(crate) fn register(work: &mut Work<'_>, request: RegisterNamespaceRequest) -> Result<Answer> {

@@ -7,8 +7,10 @@ use crate::reading::ReadError;
 use crate::records::{ActivityRecord, RunRecord, TimerRecord};
 use crate::run_ids::run_id;
 use prost::Message;
+use std::collections::{BTreeMap, BTreeSet};
 use store::after_prefix;
-use structures::Reader;
+use structures::limits::READ_FUEL;
+use structures::{Reader, frame};
 
 /// From this attempt on, something that is tried again does not get on.
 const STUCK_ATTEMPTS: i32 = 5;
@@ -16,6 +18,12 @@ const STUCK_ATTEMPTS: i32 = 5;
 const STUCK_MS: u64 = 60_000;
 /// What is counted of a queue at most.
 const COUNTED_MAX: usize = 100_000;
+
+/// Of what a workflow waits for.
+const TEXT_BYTES: usize = 1000;
+
+/// The types of activities whose breaker is open, by their queues. Only the leader knows them.
+pub type OpenBreakers = BTreeMap<String, BTreeSet<String>>;
 
 type Result<T> = std::result::Result<T, ReadError>;
 
@@ -47,7 +55,22 @@ fn number(reader: &Reader, namespace: &str) -> Result<u32> {
     }
 }
 
-/// Open workflows, the latest first, and whether there are more.
+/// The queues of a namespace that have a circuit breaker.
+///
+/// # Errors
+/// If there is no such namespace.
+pub fn queues_with_breakers(reader: &Reader, namespace: &str) -> Result<Vec<String>> {
+    let prefix = names::limits(number(reader, namespace)?, "");
+    let mut queues = Vec::new();
+    for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
+        let limits =
+            QueueLimits::decode(pair?.1).map_err(|_| reader.corrupt("limits of a queue"))?;
+        queues.extend((limits.breaker != 0).then_some(limits.queue));
+    }
+    Ok(queues)
+}
+
+/// Open workflows, the latest first, and whether there may be more.
 ///
 /// # Errors
 /// If there is no such namespace.
@@ -56,16 +79,21 @@ pub fn open_workflows(
     namespace: &str,
     only_stuck: bool,
     limit: usize,
+    open_breakers: &OpenBreakers,
 ) -> Result<(Vec<OpenWorkflow>, bool)> {
     let namespace = number(reader, namespace)?;
     let all = names::all_visible(namespace);
     let first_closed = [&all[..], &[1]].concat();
     let mut found = Vec::new();
     for pair in reader.scan(&all, &first_closed) {
+        if frame::fuel_left() < READ_FUEL / 4 {
+            return Ok((found, true));
+        }
         let run = last_number(&pair?.0);
         let Some(record) = reader.get(&part(namespace, run, Part::Run, 0))? else { continue };
         let record = RunRecord::decode(record).map_err(|_| reader.corrupt("a run"))?;
-        let (waits_for, is_stuck) = state(reader, namespace, run, &record)?;
+        let (mut waits_for, is_stuck) = state(reader, (namespace, run), &record, open_breakers)?;
+        waits_for.truncate(waits_for.floor_char_boundary(TEXT_BYTES));
         if only_stuck && !is_stuck {
             continue;
         }
@@ -86,7 +114,12 @@ pub fn open_workflows(
 }
 
 /// What a run waits for, and whether it seems stuck.
-fn state(reader: &Reader, namespace: u32, run: u64, record: &RunRecord) -> Result<(String, bool)> {
+fn state(
+    reader: &Reader,
+    (namespace, run): (u32, u64),
+    record: &RunRecord,
+    open_breakers: &OpenBreakers,
+) -> Result<(String, bool)> {
     let now_ms = reader.progress().time_ms;
     if let Some(task) = &record.task {
         if task.attempt >= STUCK_ATTEMPTS {
@@ -104,16 +137,24 @@ fn state(reader: &Reader, namespace: u32, run: u64, record: &RunRecord) -> Resul
         let activity = ActivityRecord::decode(pair?.1);
         let activity = activity.map_err(|_| reader.corrupt("an activity"))?;
         let name = &activity.activity_type;
+        let is_queued = activity.started_ms == 0 && activity.retried_ms == 0;
+        if is_queued && open_breakers.get(&activity.queue).is_some_and(|types| types.contains(name))
+        {
+            let queue = &activity.queue;
+            return Ok((format!("the open breaker of queue {queue} for activity {name}"), true));
+        }
         if activity.attempt >= STUCK_ATTEMPTS {
             let why = activity.last_failure.map(|failure| failure.message).unwrap_or_default();
             let failed = activity.attempt - 1;
             return Ok((format!("activity {name}, which has failed {failed} times: {why}"), true));
         }
-        let is_queued = activity.started_ms == 0 && activity.retried_ms == 0;
         if is_queued && now_ms.saturating_sub(activity.scheduled_ms) > STUCK_MS {
             return Ok((format!("a worker for activity {name} of queue {}", activity.queue), true));
         }
         waiting.get_or_insert_with(|| format!("activity {name}"));
+        if frame::fuel_left() < READ_FUEL / 4 {
+            break;
+        }
     }
     if let Some(waiting) = waiting {
         return Ok((waiting, false));

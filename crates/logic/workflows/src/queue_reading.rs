@@ -1,6 +1,7 @@
 //! What Temporal's own command line shows of a task queue: workers that wait, and tasks that do.
 
 use crate::events::timestamp;
+use crate::limits::NAME_BYTES;
 use crate::names::{self, Line, line};
 use crate::namespaces;
 use crate::reading::ReadError;
@@ -57,7 +58,8 @@ fn waiting(
         let prefix = line(namespace, &name, workers);
         for pair in reader.scan(&prefix, &after_prefix(&prefix)).take(WORKERS_MAX) {
             let worker = QueuedWorker::decode(pair?.1);
-            let worker = worker.map_err(|_| reader.corrupt("a worker in a queue"))?;
+            let mut worker = worker.map_err(|_| reader.corrupt("a worker in a queue"))?;
+            worker.identity.truncate(worker.identity.floor_char_boundary(NAME_BYTES));
             let options = version.clone().map(|version| WorkerDeploymentOptions {
                 deployment_name: version.deployment,
                 build_id: version.build,
@@ -101,6 +103,8 @@ pub fn describe(
     if types.is_empty() {
         types = vec![TaskQueueType::Workflow as i32, TaskQueueType::Activity as i32];
     }
+    types.sort_unstable();
+    types.dedup();
     let mut info = TaskQueueVersionInfo::default();
     for kind in types {
         info.types_info.insert(kind, of(kind)?);

@@ -6,6 +6,7 @@ use crate::exchange::{Given, GivenKind};
 use crate::failure::{Code, Refusal};
 use crate::names::{self, Part, last_number, part, parts};
 use crate::namespaces;
+use crate::paging::{PAGE_BYTES, Paging};
 use crate::records::{
     ActivityRecord, ChildRecord, Current, ParentRecord, PauseRecord, QueryRecord, RunRecord,
     Summary, TaskRecord, UpdateRecord, VersionName,
@@ -21,9 +22,11 @@ use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
 use store::{StoreFailure, after_prefix};
-use structures::Reader;
+use structures::limits::READ_FUEL;
+use structures::{Reader, frame};
 use temporal_api::common::v1::{ActivityType, WorkflowExecution, WorkflowType};
 use temporal_api::enums::v1::{PendingActivityState, PendingWorkflowTaskState};
+use temporal_api::failure::v1::Failure;
 use temporal_api::history::v1::history_event::Attributes;
 use temporal_api::history::v1::{History, HistoryEvent};
 use temporal_api::protocol::v1::Message as ProtocolMessage;
@@ -42,10 +45,8 @@ use temporal_api::workflowservice::v1::{
     PollWorkflowTaskQueueResponse,
 };
 
-/// Most bytes of events in one answer. Clients take 4 MiB in all.
-const PAGE_BYTES: usize = 2 << 20;
-/// Runs or schedules that are looked at for one page of a list.
-pub(crate) const SEEN_MAX: usize = 20_000;
+/// A heartbeat and a failure of so many bytes are always shown.
+const SHORT_BYTES: usize = 256;
 
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq)]
@@ -148,13 +149,23 @@ pub fn search_attributes(reader: &Reader, namespace: &str) -> Result<BTreeMap<St
     }
 }
 
-/// All namespaces.
+/// A page of the namespaces, in the order of their names. `from` is empty or what the last call
+/// returned; so is the end.
 ///
 /// # Errors
 /// The node must stop.
-pub fn namespaces(reader: &Reader) -> Result<Vec<DescribeNamespaceResponse>> {
-    let all = namespaces::all(reader)?;
-    Ok(all.iter().map(|(name, record)| namespaces::described(name, record)).collect())
+pub fn namespaces(
+    reader: &Reader,
+    (from, count): (&Bytes, usize),
+) -> Result<(Vec<DescribeNamespaceResponse>, Bytes)> {
+    let mut page = Paging::new(count);
+    for found in namespaces::all(reader, &String::from_utf8_lossy(from))? {
+        let (name, record) = found?;
+        if !page.goes_on() || !page.takes(namespaces::described(&name, &record)) {
+            return Ok((page.entries, name.into()));
+        }
+    }
+    Ok((page.entries, Bytes::new()))
 }
 
 fn find(reader: &Reader, namespace: &str, execution: &WorkflowExecution) -> Result<Run> {
@@ -244,17 +255,10 @@ pub fn events_back(reader: &Reader, place: &Place, count_max: usize) -> Result<P
         0 => after_prefix(&prefix),
         before => part(run.namespace, run.number, Part::Events, before as u64),
     };
-    let (mut page, mut bytes) = (Page::default(), 0);
-    for pair in reader.scan_back(&prefix, &end) {
-        let record = pair?.1;
-        if bytes != 0 && (bytes + record.len() > PAGE_BYTES || page.events.len() >= count_max) {
-            page.has_more = true;
-            break;
-        }
-        bytes += record.len();
-        let history: History = decode(reader, record, "events")?;
-        page.events.extend(history.events.into_iter().rev());
-    }
+    let is_before =
+        |event: &HistoryEvent| place.next_event_id == 0 || event.event_id < place.next_event_id;
+    let order = |events: Vec<HistoryEvent>| events.into_iter().rev().filter(is_before).collect();
+    let mut page = fill(reader, reader.scan_back(&prefix, &end), order, count_max)?;
     let next_event_id = page.events.last().map_or(place.next_event_id, |last| last.event_id);
     page.place = Place { next_event_id, ..place.clone() };
     page.is_open = run.is_open();
@@ -284,18 +288,31 @@ fn stored(reader: &Reader, run: &Run, first: i64, count_max: usize) -> Result<Pa
     // The first event may be within a batch that begins before it.
     let before = reader.scan_back(&prefix, &after_prefix(&at)).next().transpose()?;
     let from = before.map_or(at, |(name, _)| name);
-    let (mut page, mut bytes) = (Page::default(), 0);
-    for pair in reader.scan(&from, &end) {
+    let order = |events: Vec<HistoryEvent>| {
+        events.into_iter().filter(|event| event.event_id >= first).collect()
+    };
+    fill(reader, reader.scan(&from, &end), order, count_max)
+}
+
+/// A page from batches of events, of which `order` chooses. Only its bytes end it within a batch.
+fn fill(
+    reader: &Reader,
+    batches: impl Iterator<Item = std::result::Result<store::Pair, store::EngineError>>,
+    order: impl Fn(Vec<HistoryEvent>) -> Vec<HistoryEvent>,
+    count_max: usize,
+) -> Result<Page> {
+    let (mut page, mut has_more) = (Paging::new(count_max), false);
+    for pair in batches {
         let record = pair?.1;
-        if bytes != 0 && (bytes + record.len() > PAGE_BYTES || page.events.len() >= count_max) {
-            page.has_more = true;
+        has_more = page.entries.len() >= count_max
+            || !order(decode::<History>(reader, record, "events")?.events)
+                .into_iter()
+                .all(|event| page.takes(event));
+        if has_more {
             break;
         }
-        let history: History = decode(reader, record.clone(), "events")?;
-        page.events.extend(history.events.into_iter().filter(|event| event.event_id >= first));
-        bytes += record.len();
     }
-    Ok(page)
+    Ok(Page { events: page.entries, has_more, ..Page::default() })
 }
 
 /// The events of a started task, which history does not have yet.
@@ -452,7 +469,6 @@ pub fn describe(
     let mut info = shown(&summary(&run), run.number);
     info.versioning_info = versioning(record);
     info.worker_deployment_name = record.version.clone().unwrap_or_default().deployment;
-    let activities = all::<ActivityRecord>(reader, &run, Part::Activity)?;
     let children = all::<ChildRecord>(reader, &run, Part::Child)?;
     Ok(DescribeWorkflowExecutionResponse {
         execution_config: Some(WorkflowExecutionConfig {
@@ -463,10 +479,7 @@ pub fn describe(
             ..WorkflowExecutionConfig::default()
         }),
         workflow_execution_info: Some(info),
-        pending_activities: activities
-            .into_iter()
-            .map(|(_, activity)| shown_activity(activity))
-            .collect(),
+        pending_activities: shown_activities(reader, &run)?,
         pending_children: children.into_iter().map(|(of, child)| shown_child(of, child)).collect(),
         pending_workflow_task: record.task.as_ref().map(shown_task),
         workflow_extended_info: Some(WorkflowExecutionExtendedInfo {
@@ -533,6 +546,25 @@ fn shown_pause(pause: PauseRecord) -> PauseInfo {
     let manual = pause_info::Manual { identity, reason };
     let paused_by = Some(pause_info::PausedBy::Manual(manual));
     PauseInfo { pause_time: timestamp(at_ms), paused_by }
+}
+
+/// The open activities. Beyond the bytes of a page, they come without heartbeats and failures.
+fn shown_activities(reader: &Reader, run: &Run) -> Result<Vec<PendingActivityInfo>> {
+    let prefix = parts(run.namespace, run.number, Part::Activity);
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
+        let mut activity: ActivityRecord = decode(reader, pair?.1, "an activity")?;
+        let details_bytes = activity.heartbeat_details.as_ref().map_or(0, Message::encoded_len)
+            + activity.last_failure.as_ref().map_or(0, Message::encoded_len);
+        if bytes > PAGE_BYTES && details_bytes > SHORT_BYTES {
+            let message = "the heartbeat and the last failure are too large to be shown".to_owned();
+            activity.last_failure = Some(Failure { message, ..Failure::default() });
+            activity.heartbeat_details = None;
+        }
+        bytes += details_bytes;
+        found.push(shown_activity(activity));
+    }
+    Ok(found)
 }
 
 fn shown_activity(activity: ActivityRecord) -> PendingActivityInfo {
@@ -607,21 +639,15 @@ pub fn list(
     (from, count): (&Bytes, usize),
 ) -> Result<(Vec<WorkflowExecutionInfo>, Bytes)> {
     let filter = filter_of(filter)?.0;
-    let mut found = Vec::new();
+    let mut page = Paging::new(count);
     let next = each(reader, namespace, from, |run, summary| {
-        if found.len() >= count {
-            return false;
-        }
-        if filter.takes(run, &summary) {
-            found.push(shown(&summary, run));
-        }
-        true
+        page.goes_on() && (!filter.takes(run, &summary) || page.takes(shown(&summary, run)))
     })?;
-    Ok((found, next))
+    Ok((page.entries, next))
 }
 
 /// How many runs a filter takes, in all and by their status if it says GROUP BY ExecutionStatus.
-/// Stops early once `is_awaited` returns false, since there can be millions of runs.
+/// There can be millions of runs, so only time limits it, and it stops once `is_awaited` says no.
 ///
 /// # Errors
 /// As [`list`].
@@ -636,18 +662,15 @@ pub fn count(
         let text = "'GROUP BY' clause is only supported for ExecutionStatus";
         return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, text)));
     }
-    let (mut from, mut by_status) = (Bytes::new(), BTreeMap::new());
-    loop {
-        from = each(reader, namespace, &from, |run, summary| {
-            if filter.takes(run, &summary) {
-                *by_status.entry(summary.status).or_default() += 1;
-            }
-            true
-        })?;
-        if from.is_empty() || !is_awaited() {
-            return Ok((by_status.values().sum(), group.map(|_| by_status)));
+    let mut by_status = BTreeMap::new();
+    each(reader, namespace, &Bytes::new(), |run, summary| {
+        frame::grant(READ_FUEL);
+        if filter.takes(run, &summary) {
+            *by_status.entry(summary.status).or_default() += 1;
         }
-    }
+        is_awaited()
+    })?;
+    Ok((by_status.values().sum(), group.map(|_| by_status)))
 }
 
 pub(crate) fn filter_of(text: &str) -> Result<(Filter, Option<String>)> {
@@ -658,7 +681,7 @@ pub(crate) fn filter_of(text: &str) -> Result<(Filter, Option<String>)> {
     Filter::parse(text).map(|(filter, group)| (with_statuses(filter), group)).map_err(wrong)
 }
 
-/// Looks at runs until the visitor has enough, or it has seen many. Returns where to go on.
+/// Looks at runs until the visitor has enough. Returns where to go on.
 fn each(
     reader: &Reader,
     namespace: &str,
@@ -670,10 +693,10 @@ fn each(
     };
     let prefix = names::all_visible(known.number);
     let from = if from.starts_with(&prefix) { from.clone() } else { prefix.clone() };
-    for (seen, pair) in reader.scan(&from, &after_prefix(&prefix)).enumerate() {
+    for pair in reader.scan(&from, &after_prefix(&prefix)) {
         let (name, record) = pair?;
         let summary = decode(reader, record, "a run in a list")?;
-        if seen >= SEEN_MAX || !visit(last_number(&name), summary) {
+        if !visit(last_number(&name), summary) {
             return Ok(name);
         }
     }

@@ -5,13 +5,15 @@ use crate::events::{second_ms, timestamp};
 use crate::failure::{Code, Refusal};
 use crate::names;
 use crate::namespaces;
-use crate::reading::{ReadError, SEEN_MAX, filter_of};
+use crate::paging::Paging;
+use crate::reading::{ReadError, filter_of};
 use crate::records::{ParentRecord, ScheduleRecord, Summary};
 use crate::schedules::attribute;
 use bytes::Bytes;
 use prost::Message;
 use store::after_prefix;
-use structures::Reader;
+use structures::limits::READ_FUEL;
+use structures::{Reader, frame};
 use temporal_api::common::v1::Payload;
 use temporal_api::schedule::v1::schedule_action::Action;
 use temporal_api::schedule::v1::{Schedule, ScheduleInfo, ScheduleListEntry, ScheduleListInfo};
@@ -105,11 +107,11 @@ pub fn list(
     let filter = filter_of(filter)?.0;
     let prefix = names::schedules(number(reader, namespace)?);
     let from = if from.starts_with(&prefix) { from.clone() } else { prefix.clone() };
-    let mut found = Vec::new();
-    for (seen, pair) in reader.scan(&from, &after_prefix(&prefix)).enumerate() {
+    let mut page = Paging::new(count);
+    for pair in reader.scan(&from, &after_prefix(&prefix)) {
         let (name, record) = pair?;
-        if found.len() >= count || seen >= SEEN_MAX {
-            return Ok((found, name));
+        if !page.goes_on() {
+            return Ok((page.entries, name));
         }
         let record = decode(reader, record)?;
         let id = String::from_utf8_lossy(&name[prefix.len()..]).into_owned();
@@ -131,14 +133,39 @@ pub fn list(
             recent_actions: record.recent,
             ..ScheduleListInfo::default()
         };
-        found.push(ScheduleListEntry {
+        let entry = ScheduleListEntry {
             schedule_id: id,
             memo: record.memo,
             search_attributes: record.search_attributes,
             info: Some(info),
-        });
+        };
+        if !page.takes(entry) {
+            return Ok((page.entries, name));
+        }
     }
-    Ok((found, Bytes::new()))
+    Ok((page.entries, Bytes::new()))
+}
+
+/// How many schedules a filter takes.
+///
+/// # Errors
+/// As [`list`].
+pub fn count(reader: &Reader, namespace: &str, filter: &str) -> Result<u64> {
+    let (filter, group) = filter_of(filter)?;
+    if group.is_some() {
+        let text = "'GROUP BY' clause is not supported for schedules";
+        return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, text)));
+    }
+    let prefix = names::schedules(number(reader, namespace)?);
+    let mut count = 0;
+    for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
+        let (name, record) = pair?;
+        // Only time limits a count.
+        frame::grant(READ_FUEL);
+        let id = String::from_utf8_lossy(&name[prefix.len()..]);
+        count += u64::from(filter.takes(0, &filtered(&id, &decode(reader, record)?)));
+    }
+    Ok(count)
 }
 
 /// When a schedule would fire within a time.

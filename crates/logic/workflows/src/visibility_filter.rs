@@ -6,11 +6,14 @@ use crate::records::Summary;
 use crate::run_ids::run_id;
 use serde_json::Value as Json;
 use std::collections::BTreeSet;
+use structures::frame;
 use temporal_api::common::v1::Payload;
 use temporal_api::enums::v1::WorkflowExecutionStatus as Status;
 
 /// Deepest nesting of a filter.
 const DEPTH_MAX: usize = 32;
+/// What one comparison costs.
+const TEST_FUEL: usize = 16;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Filter {
@@ -273,6 +276,8 @@ impl Filter {
             Filter::And(parts) => parts.iter().all(|part| part.takes(run, summary)),
             Filter::Or(parts) => parts.iter().any(|part| part.takes(run, summary)),
             Filter::Not(part) => !part.takes(run, summary),
+            // The frame drops the result of a request that it has ended.
+            Filter::Is(name, _) if frame::burn(TEST_FUEL + name.len()).is_err() => false,
             Filter::Is(name, test) => match (attribute(run, summary, name), test) {
                 (None, test) => *test == Test::Null,
                 (Some(_), Test::Null) => false,
@@ -329,6 +334,7 @@ fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value> {
 /// The value of a search attribute, which SDKs send as JSON.
 fn of_payload(payload: &Payload) -> Option<Value> {
     let kind = payload.metadata.get("type").map(|kind| &kind[..]).unwrap_or_default();
+    frame::burn(payload.data.len()).ok()?;
     of_json(serde_json::from_slice(&payload.data).ok()?, kind)
 }
 
@@ -385,7 +391,14 @@ fn compared(value: &Value, with: &Value) -> Option<std::cmp::Ordering> {
 
 fn fits(value: &Value, test: &Test) -> bool {
     use std::cmp::Ordering::{Equal, Greater, Less};
+    let is_paid = |bytes: usize| frame::burn(TEST_FUEL + bytes).is_ok();
     match (value, test) {
+        (_, Test::OneOf(some)) if !is_paid(some.len() * TEST_FUEL) => false,
+        (Value::Prose(text), Test::Equal(Value::Text(other)))
+            if !is_paid(text.len() + other.len()) =>
+        {
+            false
+        }
         (Value::List(all), _) => all.iter().any(|one| fits(one, test)),
         (Value::Prose(text), Test::Equal(Value::Text(other))) => {
             text == other || share_a_word(text, other)

@@ -11,6 +11,7 @@ mod limited_queues;
 mod odd_requests;
 mod operators;
 mod overflows;
+mod pages;
 mod restores;
 mod schedules;
 mod server;
