@@ -4,6 +4,7 @@ mod beginnings;
 mod callers;
 mod dates;
 mod deadline_scans;
+mod deleted_records;
 mod frames;
 mod histories;
 mod leftovers;
