@@ -1,5 +1,5 @@
-//! Large messages take a share of the clients' memory: a request from when its bytes arrive until it
-//! is answered, and an answer until its client has read it.
+//! Large messages take a share of the clients' memory: a request from when its bytes arrive until
+//! it is answered, and an answer until its client has read it.
 
 use crate::limits::COUNTED_FROM;
 use crate::refusals;

@@ -275,7 +275,8 @@ impl Shared {
         }
     }
 
-    /// Reads what may take long, apart from other clients. It can ask whether its client still waits.
+    /// Reads what may take long, apart from other clients. It can ask whether its client still
+    /// waits.
     pub(crate) async fn read_apart(
         &self,
         node: &NodeHandle,

@@ -485,7 +485,8 @@ mod tests {
             });
             let mut second = (after / 60 + 1) * 60;
             loop {
-                let at = TimeZone::UTC.to_datetime(Timestamp::from_second(second).expect("in range"));
+                let at = Timestamp::from_second(second).expect("in range");
+                let at = TimeZone::UTC.to_datetime(at);
                 let is_day = has(&fields.month, at.month())
                     && has(&fields.day_of_month, at.day())
                     && has(&fields.day_of_week, at.weekday().to_sunday_zero_offset());

@@ -1,7 +1,7 @@
 //! Decides requests at the leader, one after the other.
 //!
-//! Each runs in a frame (`structures::frame`), which ends one that takes too much, or panics. It then
-//! changes nothing, so neither this leader nor the next one suffers from it.
+//! Each runs in a frame (`structures::frame`), which ends one that takes too much, or panics. It
+//! then changes nothing, so neither this leader nor the next one suffers from it.
 
 use crate::activity_results::{self as results, Named};
 use crate::dates::DateKeeper;
@@ -179,8 +179,8 @@ impl WorkflowDecider {
         Ok(failed.map_err(Undone::into_answer))
     }
 
-    /// Handles deadlines that have come. One that cannot be carried out must not hold up the others:
-    /// those before it get a decision of their own, and it is put off once it is the first.
+    /// Handles deadlines that have come. One that cannot be carried out must not hold up the
+    /// others: those before it get a decision of their own, and it is put off once it is the first.
     fn on_time(&mut self, occasion: &Occasion<'_>) -> std::result::Result<Logged, StoreFailure> {
         let mut count_max = DEADLINES_AT_ONCE;
         loop {

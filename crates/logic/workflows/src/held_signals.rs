@@ -2,7 +2,8 @@
 //!
 //! A task cannot close its run if news have come meanwhile, and under steady signals they always
 //! have. So after such a try, the next task runs undisturbed: callers are refused and their SDKs
-//! repeat the call, and the signals of other runs wait here. They reach the next run, if one follows.
+//! repeat the call, and the signals of other runs wait here. They reach the next run, if one
+//! follows.
 
 use crate::closing::all;
 use crate::failure::{Refusal, Result};

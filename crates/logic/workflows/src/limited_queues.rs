@@ -135,8 +135,8 @@ fn next(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<Waiting>> {
     Ok(None)
 }
 
-/// The last task of a line that has the type of this one and may go. Those of decisions that are not
-/// applied yet are left out.
+/// The last task of a line that has the type of this one and may go. Those of decisions that are
+/// not applied yet are left out.
 fn newest_like(work: &Work<'_>, namespace: u32, tasks: &Bytes, oldest: Waiting) -> Result<Waiting> {
     let (from, to) = (in_line(tasks, oldest.place), after_prefix(tasks));
     for pair in work.draft.reader().scan_back(&from, &to).take(PASSED_MAX) {

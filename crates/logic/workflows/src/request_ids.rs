@@ -1,9 +1,9 @@
 //! Idempotent Receiver: a caller whose answer was lost repeats its request under the same id.
 //!
-//! The record of a run or a schedule holds the ids of its last requests, and a run hands them to the
-//! next one. An id that has to make room becomes a record of its own, and so does the id of a start
-//! when another start follows. Such a record stays as long as its run, and three days at least. So
-//! most workflows need no further record, and a late caller is still recognised.
+//! The record of a run or a schedule holds the ids of its last requests, and a run hands them to
+//! the next one. An id that has to make room becomes a record of its own, and so does the id of a
+//! start when another start follows. Such a record stays as long as its run, and three days at
+//! least. So most workflows need no further record, and a late caller is still recognised.
 
 use crate::failure::{Result, invalid};
 use crate::limits::{NAME_BYTES, REQUEST_IDS, REQUEST_RETENTION_MS};

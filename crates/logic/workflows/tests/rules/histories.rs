@@ -1,4 +1,5 @@
-//! The order and the fields of events. Go's SDK predicts the ids of events and matches their fields.
+//! The order and the fields of events. Go's SDK predicts the ids of events and matches their
+//! fields.
 
 use crate::callers::{child, named};
 use crate::operators::{begin_activity, fail, finish, reset};
