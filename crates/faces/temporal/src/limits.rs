@@ -8,6 +8,10 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub(crate) const ANSWER_BYTES_MAX: usize = 128 << 20;
 /// Smaller answers are sent as they are: to compress one takes longer than all else about it.
 pub(crate) const COMPRESSED_FROM: usize = 16 << 10;
+/// Of an error's text, as in Temporal, and of its detail. Both travel in headers, which are encoded
+/// on the thread that serves other clients too.
+pub(crate) const ERROR_TEXT_BYTES: usize = 4000;
+pub(crate) const ERROR_DETAIL_BYTES: usize = 64 << 10;
 
 /// How long a worker waits for a task before it has to ask again. Clients wait for 70 s.
 pub(crate) const POLL_TIME: Duration = Duration::from_secs(60);

@@ -1,5 +1,6 @@
 //! Errors as SDKs read them: a code, a text, and a typed detail.
 
+use crate::limits::{ERROR_DETAIL_BYTES, ERROR_TEXT_BYTES};
 use prost::Message;
 use prost_types::Any;
 use replica::RequestError;
@@ -20,7 +21,12 @@ struct Detailed {
     details: Vec<Any>,
 }
 
-pub(crate) fn status(code: i32, text: String, detail: Option<Any>) -> Status {
+pub(crate) fn status(code: i32, mut text: String, detail: Option<Any>) -> Status {
+    if text.len() > ERROR_TEXT_BYTES {
+        text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES));
+        text.push_str("... <truncated>");
+    }
+    let detail = detail.filter(|detail| detail.value.len() <= ERROR_DETAIL_BYTES);
     let Some(detail) = detail else { return Status::new(Code::from_i32(code), text) };
     let detailed = Detailed { code, message: text.clone(), details: vec![detail] };
     Status::with_details(Code::from_i32(code), text, detailed.encode_to_vec().into())
@@ -56,4 +62,18 @@ pub(crate) fn of_read(error: ReadError) -> Status {
 
 pub(crate) fn of_frame(stopped: Stopped) -> Status {
     of_read(ReadError::Refused(stopped.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_does_not_repeat_a_long_request() {
+        let name = "ü".repeat(1 << 20);
+        let detail = Any { type_url: String::new(), value: name.clone().into() };
+        let status = status(Code::NotFound as i32, format!("Namespace {name}"), Some(detail));
+        assert!(status.message().len() < ERROR_TEXT_BYTES + 20 && status.details().is_empty());
+        assert_eq!(status.code(), Code::NotFound);
+    }
 }
