@@ -17,9 +17,9 @@ use crate::records::QueuedWorker;
 use crate::task_queue::{Learned, Lines, QueueMemory};
 use crate::work::Work;
 use crate::{
-    activity, activity_operator, commands, deployments, external, limited_queues, multi_operation,
-    namespaces, queries, request_ids, reset, routing, run_options, schedules, signals, sql_starts,
-    starts, timers, updates, workflow_task,
+    activity, activity_operator, commands, counted_input, deployments, external, limited_queues,
+    multi_operation, namespaces, queries, request_ids, reset, routing, run_options, schedules,
+    signals, sql_starts, starts, timers, updates, workflow_task,
 };
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
@@ -250,7 +250,8 @@ fn finish(work: &mut Work<'_>) -> Result<()> {
 }
 
 fn read<M: Message + Default>(ask: &Ask) -> Result<M> {
-    M::decode(ask.message.clone()).or_else(|error| invalid(format!("the request: {error}")))
+    counted_input::decode(ask.message.clone())
+        .or_else(|error| invalid(format!("the request: {error}")))
 }
 
 fn token_of(bytes: &Bytes) -> Result<Token> {

@@ -22,6 +22,7 @@ mod calendar;
 mod children;
 mod closing;
 mod commands;
+mod counted_input;
 mod cron;
 mod dates;
 mod decider;

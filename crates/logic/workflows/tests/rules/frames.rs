@@ -9,7 +9,7 @@ use crate::limited_queues::{order, steps, take_all};
 use crate::server::{Server, start};
 use crate::{events_of, seconds, signal, timer};
 use structures::Space;
-use temporal_api::common::v1::{Memo, RetryPolicy};
+use temporal_api::common::v1::{Memo, Payload, Payloads, RetryPolicy};
 use temporal_api::enums::v1::ScheduleOverlapPolicy;
 use temporal_api::schedule::v1::{BackfillRequest, SchedulePatch};
 use temporal_api::workflowservice::v1::*;
@@ -102,4 +102,17 @@ fn large_questions_wait_their_turn() {
     large.query.as_mut().expect("it has one").query_args = payload(3 << 20);
     let codes = [(); 4].map(|()| server.ask(Call::Query, &large, Ask::default()).code);
     assert_eq!(codes, [0, 0, 0, 8]);
+}
+
+#[test]
+fn a_request_with_countless_empty_elements_is_not_read_to_its_end() {
+    let mut server = Server::new();
+    server.start("a");
+    let with = |count| {
+        let input = Some(Payloads { payloads: vec![Payload::default(); count] });
+        SignalWorkflowExecutionRequest { input, ..signal("a", "") }
+    };
+    let refused = server.ask(Call::Signal, &with(600_000), Ask::default());
+    assert!(refused.text.contains("more than one request may"), "{}", refused.text);
+    server.done::<()>(Call::Signal, &with(50_000));
 }
