@@ -8,6 +8,7 @@ mod bits;
 mod budget;
 mod digest;
 mod functions;
+mod information;
 mod interpreter;
 mod json;
 mod message_pack;
@@ -259,14 +260,13 @@ fn run_command(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer
 
 /// Finds a command that the script may run.
 fn allowed(state: &State<'_>, call: &[Bytes], may: May) -> Result<&'static Command> {
-    const NOT_ALLOWED: [&str; 16] = [
+    const NOT_ALLOWED: [&str; 15] = [
         "auth",
         "client",
         "config",
         "discard",
         "exec",
         "hello",
-        "info",
         "multi",
         "psubscribe",
         "quit",
@@ -315,6 +315,7 @@ fn run_own(state: &mut State<'_>, call: &[Bytes]) -> Option<Result<Answer>> {
             text((state.wall_ms / 1000).to_string()),
             text((state.wall_ms % 1000 * 1000).to_string()),
         ])),
+        (b"info", sections) => information::report(state, sections),
         (b"ping", []) => Ok(Answer::Status(Bytes::from_static(b"PONG"))),
         (b"ping" | b"echo", [said]) => Ok(Answer::Text(said.clone())),
         (b"ping", _) => refuse(SYNTAX),

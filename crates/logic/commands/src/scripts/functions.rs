@@ -15,9 +15,8 @@ use crate::rdb::{read_libraries, write_libraries};
 use crate::state::State;
 use crate::value::LIBRARIES;
 use bytes::{BufMut, Bytes, BytesMut};
-use store::DecodeError;
-use store::after_prefix;
 use store::codec::{get_bytes, get_string, get_u8, get_u32, put_bytes, put_count};
+use store::{DecodeError, Pair, after_prefix};
 
 /// The first byte of the names of libraries, and of those of their functions.
 const LIBRARY: u8 = b'l';
@@ -279,12 +278,29 @@ pub(crate) fn function(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> 
 const SUBCOMMANDS: [&str; 8] =
     ["delete", "dump", "flush", "kill", "list", "load", "restore", "stats"];
 
+/// The registered name of a function, and its library. Case counts only if several names differ in
+/// nothing else.
+fn find_function(state: &State<'_>, shelf: &Shelf, name: &Bytes) -> Result<Option<Pair>> {
+    if let Some(library) = state.records.get(&shelf.element(&key(FUNCTION, name)))? {
+        return Ok(Some((name.clone(), library)));
+    }
+    let from = shelf.element(&[FUNCTION]);
+    for pair in state.records.scan(&from, &after_prefix(&from)) {
+        let (registered, library) = pair?;
+        if registered[from.len()..].eq_ignore_ascii_case(name) {
+            return Ok(Some((registered.slice(from.len()..), library)));
+        }
+    }
+    Ok(None)
+}
+
 fn call_registered(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer> {
     const NOT_FOUND: &str = "ERR Function not found";
     let Some(shelf) = Shelf::find(state, LIBRARIES)? else { return refuse(NOT_FOUND) };
-    let name = String::from_utf8_lossy(&call[1]).into_owned();
-    let place = shelf.element(&key(FUNCTION, name.as_bytes()));
-    let Some(of) = state.records.get(&place)? else { return refuse(NOT_FOUND) };
+    let Some((name, of)) = find_function(state, &shelf, &call[1])? else {
+        return refuse(NOT_FOUND);
+    };
+    let name = String::from_utf8_lossy(&name).into_owned();
     let Some(library) = library(state, &shelf, &of)? else { return refuse(NOT_FOUND) };
     let function = library.functions.iter().find(|function| function.name == name);
     let only_reads =

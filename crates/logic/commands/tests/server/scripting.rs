@@ -262,3 +262,22 @@ fn loaded_scripts_and_libraries_are_limited() {
         server.expect(&[(&format!("{kind} flush"), "OK")]);
     }
 }
+
+#[test]
+fn a_script_can_ask_for_the_version_and_the_keys() {
+    let mut server = Server::new();
+    server.expect(&[("set a 1", "OK")]);
+    let version = "return string.match(redis.call('INFO', 'SERVER'), 'redis_version:([%d.]+)')";
+    assert_eq!(text(&answer(&mut server, eval(version))), commands::REDIS_VERSION);
+    let keyspace = text(&answer(&mut server, eval("return redis.call('info', 'keyspace')")));
+    assert_eq!(keyspace, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n");
+}
+
+#[test]
+fn functions_are_found_whatever_the_case_of_their_names() {
+    let mut server = Server::new();
+    let library = "#!lua name=greetings\nredis.register_function('Hello', function() return 1 end)";
+    let arguments = vec!["function".into(), "load".into(), library.into()];
+    answer(&mut server, Call { database: 0, arguments });
+    server.expect(&[("fcall HELLO 0", "1"), ("fcall hello 0", "1"), ("fcall hell 0", "-ERR")]);
+}
