@@ -402,6 +402,8 @@ impl Counting {
     /// How many entries a group has read once it has passed this one.
     pub(crate) fn after(&self, group: &Group, id: Id) -> Option<u64> {
         match group.read {
+            // Entries between its last one and the first may have been cut off unread.
+            Some(_) if group.last < self.first && self.up_to(id).is_some() => self.up_to(id),
             Some(read) if !self.has_gaps_from(id) => Some(read + 1),
             _ if self.marks.added > 0 => self.up_to(id),
             read => read,
@@ -412,6 +414,10 @@ impl Counting {
     pub(crate) fn lag(&self, group: &Group) -> Option<u64> {
         let read = match group.read {
             _ if self.marks.added == 0 => Some(0),
+            _ if self.length == 0 || group.last == self.marks.last => Some(self.marks.added),
+            _ if group.last < self.first && self.marks.deleted < self.first => {
+                self.up_to(group.last)
+            }
             Some(read) if !self.has_gaps_from(group.last) => Some(read),
             _ => self.up_to(group.last),
         };
