@@ -76,7 +76,11 @@ impl Connection {
         let client = Arc::clone(&self.entry.client);
         loop {
             let ended = tokio::select! {
-                () = place.called.notified() => None,
+                // What is taken for a client that has left is lost, so this is looked at first.
+                biased;
+                () = self.stream.ended() => {
+                    Some(Err(Ended("the client left while it waited".to_owned())))
+                }
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {
                     Some(Ok(Answer::NullList))
                 }
@@ -96,9 +100,7 @@ impl Connection {
                     }
                     None => Some(Err(Ended(TOO_SLOW.to_owned()))),
                 },
-                () = left(&self.stream) => {
-                    Some(Err(Ended("the client left while it waited".to_owned())))
-                }
+                () = place.called.notified() => None,
             };
             if let Some(ended) = ended {
                 if let Ok(answer) = &ended {
@@ -130,8 +132,9 @@ impl Connection {
             return self.take(call).await;
         }
         let nothing = |answer: &Answer| answer.found() == 0 && !matches!(answer, Answer::Error(_));
-        match self.shared.group.read(&self.node, &looks).await {
+        match self.unless_left(self.shared.group.read(&self.node, &looks)).await {
             Ok(Ending::Done(found)) if !looks.is_empty() && found.iter().all(nothing) => None,
+            Err(why) => Some(Answer::Error(why)),
             // It may also be wrong, and then its answer says so.
             _ => self.take(call).await,
         }
