@@ -18,6 +18,7 @@ pub struct ConnectionLimit {
     /// Which no other protocol can use up.
     own: Arc<Semaphore>,
     shared: Arc<Semaphore>,
+    most: usize,
 }
 
 impl ConnectionLimit {
@@ -34,7 +35,13 @@ impl ConnectionLimit {
 
     pub(crate) fn new(connections: usize) -> ConnectionLimit {
         let [own, shared] = [0, connections].map(|count| Arc::new(Semaphore::new(count)));
-        ConnectionLimit { own, shared }
+        ConnectionLimit { own, shared, most: connections }
+    }
+
+    /// The connections that one protocol can have while the others have none.
+    #[must_use]
+    pub fn most(&self) -> usize {
+        self.most
     }
 
     /// One for each of so many protocols. Half of the connections are reserved, in equal parts.
@@ -42,8 +49,12 @@ impl ConnectionLimit {
         let all = self.shared.available_permits();
         let each = all / 2 / protocols.max(1);
         let shared = Arc::new(Semaphore::new(all - each * protocols));
-        let limit =
-            || ConnectionLimit { own: Arc::new(Semaphore::new(each)), shared: Arc::clone(&shared) };
+        let most = each + shared.available_permits();
+        let limit = || ConnectionLimit {
+            own: Arc::new(Semaphore::new(each)),
+            shared: Arc::clone(&shared),
+            most,
+        };
         (0..protocols).map(|_| limit()).collect()
     }
 

@@ -9,6 +9,7 @@
 //! lost one, and must not apply them.
 
 use crate::failure::StoreFailure;
+use crate::parcel::Parcel;
 use crate::state_view::StateView;
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
@@ -17,6 +18,9 @@ use clocks::{Monotonic, Term};
 pub trait Decider: Send {
     /// The leadership begins, in this term.
     fn begin(&mut self, _term: Term) {}
+
+    /// Takes over [`crate::Machine::legacy`], before the first request.
+    fn inherit(&mut self, _legacy: Parcel) {}
 
     /// Decides a request, as a member encoded it. Returns the command to log in its place.
     ///

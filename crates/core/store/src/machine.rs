@@ -167,6 +167,11 @@ pub trait Machine: Any + Send {
         None
     }
 
+    /// What the machine knows beyond its state, for the decider of a leadership that begins.
+    fn legacy(&self) -> Option<Parcel> {
+        None
+    }
+
     /// News for the host after a snapshot replaced the state.
     fn news_after_snapshot(&mut self) -> Vec<Parcel> {
         Vec::new()

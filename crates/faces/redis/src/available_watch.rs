@@ -1,6 +1,7 @@
 //! Tells clients of this node what has changed in available databases, here or at other nodes.
 
 use crate::front_end::Shared;
+use crate::subscriptions::Missed;
 use commands::{Notices, messages_of, notices_now};
 use node::{KeyChanges, NodeHandle};
 use std::sync::Arc;
@@ -29,7 +30,12 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<KeyC
                 let messages = messages_of(&changed, notices(&node, &shared));
                 messages.iter().for_each(|message| shared.subscriptions.tell(message));
             }
-            Ok(None) | Err(RecvError::Lagged(_)) => shared.subscriptions.distrust_copies(),
+            Ok(None) | Err(RecvError::Lagged(_)) => {
+                if notices(&node, &shared).is_any() {
+                    shared.subscriptions.end_subscribers(Missed::Events);
+                }
+                shared.subscriptions.distrust_copies();
+            }
             Err(RecvError::Closed) => return,
         }
         if shared.subscriptions.is_empty() {

@@ -495,7 +495,7 @@ impl Connection {
                 answers.into_iter().for_each(|answer| self.put(&answer));
                 return self.send_if_much().await;
             }
-            Ok(Ending::Changed | Ending::TooLarge) => TOO_LARGE.to_owned(),
+            Ok(Ending::Changed | Ending::Unsure | Ending::TooLarge) => TOO_LARGE.to_owned(),
             Err(why) => why,
         };
         (0..calls).for_each(|_| self.put(&Answer::Error(why.clone())));
@@ -581,8 +581,8 @@ pub(crate) const TOO_LARGE: &str = "ERR too large for one command or transaction
      answers at most 15 MiB, or only reads, at most 256 MiB, and it runs for 2 seconds, its \
      scripts for 1";
 
-/// Why the connection of a subscriber ends that is too far behind.
-pub(crate) const TOO_SLOW: &str = "it takes too few messages";
+/// Why the connection of a subscriber ends if it, or this node, is too far behind.
+pub(crate) const TOO_SLOW: &str = "it has missed messages";
 
 /// The next message for a subscriber.
 pub(crate) async fn hear(listener: &mut Option<Listener>) -> Option<Heard> {

@@ -16,7 +16,7 @@ use crate::wire::request_reader::RequestBudget;
 use node::{ClientConnection, ClientPort, Face, NodeHandle, Serving};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::{Notify, Semaphore};
 
 const FACE: &str = "redis";
@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) waiting: Arc<WaitingLine>,
     pub(crate) subscriptions: Arc<Subscriptions>,
     pub(crate) clients: Arc<Clients>,
+    /// Connections that the port takes, if other protocols have none.
+    pub(crate) clients_max: AtomicUsize,
     pub(crate) statistics: Statistics,
     pub(crate) slow_log: SlowLog,
     pub(crate) is_watching: AtomicBool,
@@ -83,6 +85,7 @@ impl RedisFace {
             waiting: Arc::default(),
             subscriptions: Arc::default(),
             clients: Arc::default(),
+            clients_max: AtomicUsize::new(0),
             statistics: Statistics::default(),
             slow_log: SlowLog::default(),
             is_watching: AtomicBool::new(false),
@@ -113,6 +116,7 @@ pub(crate) async fn serve_port(
     port: ClientPort,
 ) -> io::Result<()> {
     node.meters().protocols.add(&shared.calls.meters);
+    shared.clients_max.store(port.limit.most(), Ordering::Relaxed);
     let (node, delivering) = node.with_mailbox();
     let delivering = tokio::spawn(delivering);
     let handle = node.clone();

@@ -2,7 +2,7 @@
 
 use crate::call_statistics::Called;
 use crate::front_end::Shared;
-use crate::structure_group::now;
+use crate::structure_group::{Stored, now};
 use crate::subscriptions::Topic;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
@@ -43,9 +43,7 @@ type Section = fn(&Facts<'_>) -> Vec<(String, String)>;
 pub(crate) struct Facts<'a> {
     pub(crate) node: &'a NodeHandle,
     pub(crate) shared: &'a Shared,
-    pub(crate) keyspaces: Vec<Keyspace>,
-    /// The last entry that this node has applied.
-    pub(crate) applied: u64,
+    pub(crate) stored: Stored,
     /// Of the connection that asks.
     pub(crate) port: u16,
 }
@@ -127,6 +125,7 @@ fn clients(facts: &Facts<'_>) -> Lines {
     let watching = clients.iter().filter(|client| client.shown().watched > 0).count();
     vec![
         ("connected_clients", clients.len().to_string()),
+        ("maxclients", facts.shared.clients_max.load(Ordering::Relaxed).to_string()),
         ("blocked_clients", facts.shared.waiting.length().to_string()),
         ("pubsub_clients", subscribed.to_string()),
         ("watching_clients", watching.to_string()),
@@ -191,6 +190,7 @@ fn statistics(facts: &Facts<'_>) -> Lines {
         ("total_connections_received", read(&statistics.connections)),
         ("total_commands_processed", read(&statistics.commands)),
         ("instantaneous_ops_per_sec", statistics.commands_per_second().to_string()),
+        ("expired_keys", facts.stored.expired.to_string()),
         ("evicted_keys", "0".to_owned()),
         ("keyspace_hits", read(&statistics.hits)),
         ("keyspace_misses", read(&statistics.misses)),
@@ -209,7 +209,7 @@ fn replication(facts: &Facts<'_>) -> Vec<(String, String)> {
         ("connected_slaves", "0".to_owned()),
         ("master_failover_state", "no-failover".to_owned()),
         ("master_replid", format!("{:040x}", facts.node.cluster_id())),
-        ("master_repl_offset", facts.applied.to_string()),
+        ("master_repl_offset", facts.stored.applied.to_string()),
         ("second_repl_offset", "-1".to_owned()),
         ("repl_backlog_active", "0".to_owned()),
     ]);
@@ -258,7 +258,7 @@ fn latencies(facts: &Facts<'_>) -> Vec<(String, String)> {
 }
 
 fn databases(facts: &Facts<'_>) -> Vec<(String, String)> {
-    let used = facts.keyspaces.iter().enumerate().filter(|(_, keyspace)| keyspace.keys > 0);
+    let used = facts.stored.keyspaces.iter().enumerate().filter(|(_, keyspace)| keyspace.keys > 0);
     let lines = used.map(|(index, Keyspace { keys, expiring })| {
         (format!("db{index}"), format!("keys={keys},expires={expiring},avg_ttl=0"))
     });

@@ -25,6 +25,10 @@ pub(crate) const AWAITED_BYTES_MAX: usize = 128 << 10;
 pub(crate) const AWAITED_QUICKLY: usize = 100;
 /// Names of clients and their libraries.
 pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 1 << 10;
+/// Bytes of what the commands of a transaction answer that are not about keys.
+pub(crate) const OWN_ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Commands that one call asks about. Each may be named again and again.
+pub(crate) const NAMED_COMMANDS_MAX: usize = 10_000;
 /// Most keys that a connection watches, and bytes of them.
 pub(crate) const WATCHED_MAX: usize = 10_000;
 pub(crate) const WATCHED_BYTES_MAX: usize = 1 << 20;
@@ -85,12 +89,13 @@ pub(crate) const LOOKS_INTERVAL: Duration = Duration::from_millis(2);
 /// … and the time between them for a group that this node has no copy of.
 pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(100);
 /// Messages that a subscriber has not taken, and their bytes. Its connection ends beyond that.
-pub(crate) const UNREAD_MAX: usize = 10_000;
+pub(crate) const UNREAD_MAX: usize = 500_000;
 pub(crate) const UNREAD_BYTES_MAX: usize = 32 << 20;
 /// Channels and patterns that a client subscribes to, and bytes of their names.
 pub(crate) const SUBSCRIBED_MAX: usize = 10_000;
 pub(crate) const SUBSCRIBED_BYTES_MAX: usize = 4 << 20;
-/// Patterns among them: each message is compared with all of a node.
+/// Patterns among them: each message is compared with all of a node. The same holds for the
+/// prefixes of tracked keys.
 pub(crate) const PATTERNS_MAX: usize = 1_000;
 /// What a subscription takes beside its name, about.
 pub(crate) const SUBSCRIPTION_BYTES: usize = 256;

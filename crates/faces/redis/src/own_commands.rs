@@ -5,7 +5,9 @@ use crate::client_commands::{WRONG_NAME, is_name};
 use crate::command_info;
 use crate::connection::{Connection, Session, TOO_LARGE};
 use crate::information::{self, Facts};
-use crate::limits::{LOGIN_TIMEOUT, WATCHED_BYTES_MAX, WATCHED_MAX};
+use crate::limits::{
+    LOGIN_TIMEOUT, NAMED_COMMANDS_MAX, OWN_ANSWER_BYTES_MAX, WATCHED_BYTES_MAX, WATCHED_MAX,
+};
 use crate::login::{Login, NOT_LOGGED_IN, WRONG};
 use crate::own_table::{Flag, OwnCommand};
 use crate::structure_group::{self, wall_ms};
@@ -15,6 +17,8 @@ use crate::transaction::Queued;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
 use commands::{Answer, Call, Ending, Program, Watched, find, limits::DATABASES, needs_one_order};
+use memory::Share;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 pub(crate) fn error(text: impl Into<String>) -> Answer {
@@ -23,6 +27,12 @@ pub(crate) fn error(text: impl Into<String>) -> Answer {
 
 pub(crate) fn text(text: impl Into<Bytes>) -> Answer {
     Answer::Text(text.into())
+}
+
+/// What the commands of a transaction have answered that are not about keys.
+struct OwnAnswers {
+    bytes: usize,
+    share: Share,
 }
 
 impl Connection {
@@ -124,6 +134,12 @@ impl Connection {
                 let said = said.first().cloned().unwrap_or_default();
                 Answer::List(vec![text("pong"), text(said)])
             }
+            ("command" | "latency", [subcommand, named @ ..])
+                if named.len() > NAMED_COMMANDS_MAX
+                    && !subcommand.eq_ignore_ascii_case(b"getkeys") =>
+            {
+                error(format!("ERR a call asks about at most {NAMED_COMMANDS_MAX} commands"))
+            }
             ("ping", []) => Answer::Status("PONG".into()),
             ("ping" | "echo", [said]) => text(said.clone()),
             ("select", [index]) => match database_at(index) {
@@ -203,16 +219,23 @@ impl Connection {
                 answers
             }
             Ok(Ending::Changed) => return Answer::NullList,
+            Ok(Ending::Unsure) => {
+                tracing::warn!(
+                    "EXEC did not run: a watched key does not exist, and the leader does not know \
+                     all deletions since WATCH"
+                );
+                return Answer::NullList;
+            }
             Ok(Ending::TooLarge) => return error(TOO_LARGE),
             Err(why) => return error(why),
         };
         let mut all = Vec::with_capacity(answers.len() + queued.own.len());
         let mut answers = answers.into_iter();
+        let mut own = OwnAnswers { bytes: 0, share: Share::new(Arc::clone(self.node.memory())) };
         loop {
             if queued.own.front().is_some_and(|(place, _)| *place == all.len()) {
                 let (_, arguments) = queued.own.pop_front().expect("it was just seen");
-                let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
-                all.push(self.run_own(&name, &arguments[1..]).await);
+                all.push(self.run_queued_own(&arguments, &mut own).await);
             } else {
                 let Some(answer) = answers.next() else {
                     let all = Answer::List(all);
@@ -222,6 +245,20 @@ impl Connection {
                 all.push(answer);
             }
         }
+    }
+
+    /// Runs a command within EXEC that is not about keys. A short one can have a long answer, so
+    /// none runs once the answers are too large.
+    async fn run_queued_own(&mut self, arguments: &[Bytes], own: &mut OwnAnswers) -> Answer {
+        if own.bytes > OWN_ANSWER_BYTES_MAX || own.share.resize(own.bytes).is_err() {
+            return error("ERR the answers of this transaction are too large");
+        }
+        let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
+        let answer = self.run_own(&name, &arguments[1..]).await;
+        own.bytes += answer.weight();
+        // Other clients of this thread get their turn.
+        tokio::task::coop::consume_budget().await;
+        answer
     }
 
     async fn run_queued(&mut self, queued: &Queued, watched: &[Watched]) -> Result<Ending, String> {
@@ -337,11 +374,11 @@ impl Connection {
         if let Err(why) = self.may_read() {
             return error(why);
         }
-        match self.shared.group.keyspaces(&self.node).await {
-            Ok((keyspaces, applied)) => {
+        match self.shared.group.stored(&self.node).await {
+            Ok(stored) => {
                 let port = self.stream.local().map_or(0, |address| address.port());
                 let (node, shared) = (&self.node, &*self.shared);
-                let facts = Facts { node, shared, keyspaces, applied, port };
+                let facts = Facts { node, shared, stored, port };
                 text(information::report(&facts, sections))
             }
             Err(why) => error(why),

@@ -8,17 +8,19 @@ use crate::connection::Connection;
 use crate::front_end::{RedisFace, Shared, serve_port};
 use crate::limits::{SENTINEL_INTERVAL, SENTINEL_NAMES_MAX};
 use crate::own_commands::{error, text, wrong_number};
+use crate::subscriptions::Missed;
 use bytes::Bytes;
 use clocks::NodeId;
 use commands::{Answer, Message, MessageKind};
 use node::{ClientPort, Face, NodeHandle, Serving};
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 const FACE: &str = "sentinel";
 /// The name that is listed. Clients may ask for any other.
 const NAME: &str = "mymaster";
-const SWITCHED: &[u8] = b"+switch-master";
+pub(crate) const SWITCHED: &[u8] = b"+switch-master";
 
 /// Serves clients that look for a server.
 #[derive(Clone)]
@@ -28,7 +30,11 @@ pub struct SentinelFace {
 
 /// The names by which clients have asked.
 #[derive(Default)]
-pub(crate) struct Names(Mutex<BTreeSet<Bytes>>);
+pub(crate) struct Names {
+    known: Mutex<BTreeSet<Bytes>>,
+    /// Then subscribers are disconnected after a switch, and ask again.
+    lacks_some: AtomicBool,
+}
 
 impl Default for SentinelFace {
     fn default() -> SentinelFace {
@@ -55,14 +61,16 @@ impl Face for SentinelFace {
 
 impl Names {
     fn note(&self, name: &Bytes) {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < SENTINEL_NAMES_MAX && name.len() <= SENTINEL_NAMES_MAX {
             names.insert(Bytes::copy_from_slice(name));
+        } else if !names.contains(name) {
+            self.lacks_some.store(true, Ordering::Relaxed);
         }
     }
 
     fn all(&self) -> BTreeSet<Bytes> {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut names = self.known.lock().unwrap_or_else(PoisonError::into_inner).clone();
         names.insert(Bytes::from_static(NAME.as_bytes()));
         names
     }
@@ -116,6 +124,9 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>) {
                     channel: Bytes::from_static(SWITCHED),
                     text: [&name, addresses.as_bytes()].concat().into(),
                 });
+            }
+            if shared.sentinel.as_ref().is_some_and(|all| all.lacks_some.load(Ordering::Relaxed)) {
+                shared.subscriptions.end_subscribers(Missed::Messages);
             }
         }
         known = leader.or(known);

@@ -28,6 +28,15 @@ pub(crate) struct StructureGroup {
     long_reads: Arc<Semaphore>,
 }
 
+/// Figures of the keys.
+pub(crate) struct Stored {
+    pub(crate) keyspaces: Vec<Keyspace>,
+    /// Keys that have expired.
+    pub(crate) expired: u64,
+    /// The last entry that this node has applied.
+    pub(crate) applied: u64,
+}
+
 /// Tells a read that its client has left.
 #[derive(Default)]
 struct StopOnDrop(Arc<AtomicBool>);
@@ -156,12 +165,8 @@ impl StructureGroup {
         self.answers(node, is_long, read).await
     }
 
-    /// What each database holds, and the last entry that this node has applied. Without a majority,
-    /// it is what this node knows.
-    pub(crate) async fn keyspaces(
-        &self,
-        node: &NodeHandle,
-    ) -> Result<(Vec<Keyspace>, u64), Failed> {
+    /// What INFO tells of the keys. Without a majority, it is what this node knows.
+    pub(crate) async fn stored(&self, node: &NodeHandle) -> Result<Stored, Failed> {
         let caught_up = timeout(INFORMED_WITHIN, self.caught_up(node)).await;
         let group = match (caught_up, self.known(node)) {
             (Ok(Ok(group)), _) | (_, Some(group)) => group,
@@ -175,7 +180,8 @@ impl StructureGroup {
             for (index, count) in node.available_keys()? {
                 found[usize::from(index)] = Keyspace { keys: count.keys, expiring: count.expiring };
             }
-            Ok((found, reader.applied()))
+            let expired = commands::expired_keys(&reader)?;
+            Ok(Stored { keyspaces: found, expired, applied: reader.applied() })
         };
         self.framed(node, is_long, read).await
     }

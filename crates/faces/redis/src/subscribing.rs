@@ -5,6 +5,7 @@ use crate::change_watch;
 use crate::command_info::unknown_subcommand;
 use crate::connection::Connection;
 use crate::limits::{MATCHING_STEPS, OUTPUT_BYTES};
+use crate::sentinel::SWITCHED;
 use crate::subscriptions::{Heard, Topic};
 use crate::wire::reply_writer::{self, Protocol};
 use bytes::Bytes;
@@ -81,21 +82,23 @@ impl Connection {
 
     pub(crate) async fn begin_listening(&mut self) -> Result<(), String> {
         if self.shared.sentinel.is_some() {
-            let number = self.session.id;
-            self.listener.get_or_insert_with(|| self.shared.subscriptions.listener(number));
+            self.listen();
             return Ok(());
         }
         let group = self.shared.group.caught_up(&self.node).await?;
-        let number = self.session.id;
-        if self.listener.is_none() {
-            self.listener = Some(self.shared.subscriptions.listener(number));
-            let begun = Reader::open(self.node.engine(), group)
-                .and_then(|reader| self.shared.subscriptions.begin(&reader));
-            begun.map_err(|error| format!("ERR {error}"))?;
-        }
+        self.listen();
+        let begun = Reader::open(self.node.engine(), group)
+            .and_then(|reader| self.shared.subscriptions.begin(&reader));
+        begun.map_err(|error| format!("ERR {error}"))?;
         change_watch::begin(&self.node, &self.shared, group);
         available_watch::begin(&self.node, &self.shared);
         Ok(())
+    }
+
+    /// Gives the client a listener, unless it has one.
+    pub(crate) fn listen(&mut self) {
+        let (number, memory) = (self.session.id, self.node.memory());
+        self.listener.get_or_insert_with(|| self.shared.subscriptions.listener(number, memory));
     }
 
     /// Writes a message, and those that have come behind it, until they are enough to be sent.
@@ -114,7 +117,7 @@ impl Connection {
         let Heard { topic, subscribed, message } = heard;
         let database = Some(message.database);
         // The news of a Sentinel are for all who have logged in, as is a general distrust.
-        let is_general = self.shared.sentinel.is_some()
+        let is_general = self.shared.sentinel.is_some() && message.channel == SWITCHED
             || topic == Topic::Changes && message.changed_keys().is_none();
         if !is_general && self.session.login.check(&self.node, database, (true, false)).is_err() {
             return;

@@ -1,4 +1,6 @@
 //! Subscriptions: which clients of this node hear the messages of which channels.
+//!
+//! Invariant: a subscriber gets every message of its channels, or its connection ends.
 
 use crate::limits::{
     MATCHING_STEPS, PATTERN_STEPS, PATTERNS_MAX, SUBSCRIBED_BYTES_MAX, SUBSCRIBED_MAX,
@@ -10,11 +12,10 @@ use commands::limits::CHANNEL_BYTES_MAX;
 use commands::{Message, MessageKind, fits_within, messages_from, next_message};
 use memory::{Pool, Share};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;
 use structures::Reader;
-use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// What a client has subscribed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,17 +54,69 @@ struct Board {
 }
 
 struct Client {
-    sender: Sender<Heard>,
-    unread: Arc<AtomicUsize>,
+    /// `unread` bounds it.
+    sender: UnboundedSender<Heard>,
+    unread: Arc<Mutex<Unread>>,
+}
+
+/// The messages that a client has not taken.
+struct Unread {
+    count: usize,
+    /// Of their channels and texts, which all subscribers share.
+    bytes: usize,
+    /// Of the node's memory, for what each subscriber has of its own.
+    share: Share,
+}
+
+impl Unread {
+    /// Returns whether there is room for it.
+    fn add(&mut self, message: &Message) -> bool {
+        (self.count, self.bytes) = (self.count + 1, self.bytes + weight(message));
+        let is_shared = self.share.resize(self.count * size_of::<Heard>()).is_ok();
+        is_shared && self.count <= UNREAD_MAX && self.bytes <= UNREAD_BYTES_MAX
+    }
+
+    fn remove(&mut self, message: &Message) {
+        (self.count, self.bytes) = (self.count - 1, self.bytes - weight(message));
+        // A share that could not grow belongs to a connection that ends.
+        let _ = self.share.resize(self.count * size_of::<Heard>());
+    }
+}
+
+fn weight(message: &Message) -> usize {
+    message.text.len() + message.channel.len()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Which messages this node has missed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Missed {
+    /// Those of any channel.
+    Messages,
+    /// Keyspace events alone.
+    Events,
+}
+
+/// Whether a subscription can get keyspace events.
+fn hears_events((topic, name): &(Topic, Bytes)) -> bool {
+    const EVENTS: &[u8] = b"__key";
+    let plain = name.split(|sign| b"*?[\\".contains(sign)).next().unwrap_or_default();
+    match topic {
+        Topic::Channel => name.starts_with(EVENTS),
+        Topic::Pattern => plain.starts_with(EVENTS) || EVENTS.starts_with(plain),
+        Topic::Shard | Topic::Changes => false,
+    }
 }
 
 /// A client's end. Dropping it ends all of its subscriptions.
 pub(crate) struct Listener {
     subscriptions: Arc<Subscriptions>,
     number: u64,
-    receiver: Receiver<Heard>,
-    /// Bytes of messages that the client has not taken.
-    unread: Arc<AtomicUsize>,
+    receiver: UnboundedReceiver<Heard>,
+    unread: Arc<Mutex<Unread>>,
     /// With their shares of the node's memory.
     topics: BTreeMap<(Topic, Bytes), Share>,
     /// Bytes of their names.
@@ -76,11 +129,13 @@ pub(crate) struct Listener {
 
 impl Subscriptions {
     fn board(&self) -> MutexGuard<'_, Board> {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.board)
     }
 
-    pub(crate) fn listener(self: &Arc<Self>, number: u64) -> Listener {
-        let ((sender, receiver), unread) = (channel(UNREAD_MAX), Arc::default());
+    pub(crate) fn listener(self: &Arc<Self>, number: u64, memory: &Arc<Pool>) -> Listener {
+        let (sender, receiver) = unbounded_channel();
+        let share = Share::new(Arc::clone(memory));
+        let unread = Arc::new(Mutex::new(Unread { count: 0, bytes: 0, share }));
         let client = Client { sender, unread: Arc::clone(&unread) };
         self.board().clients.insert(number, client);
         let subscriptions = Arc::clone(self);
@@ -112,12 +167,26 @@ impl Subscriptions {
             }
             if next - first > messages.len() as u64 {
                 // This node was far behind, and some messages are gone.
+                self.end_subscribers(Missed::Messages);
                 self.distrust_copies();
             }
             // Others get their turn between two messages.
             messages.into_iter().for_each(|message| self.board().tell(&message));
             let mut board = self.board();
             board.next = Some(next).filter(|_| !board.clients.is_empty());
+        }
+    }
+
+    /// Ends the connections of those who may have missed something, once they have what came
+    /// before. The protocol has no other way to tell them.
+    pub(crate) fn end_subscribers(&self, missed: Missed) {
+        let Board { listeners, clients, .. } = &mut *self.board();
+        let concerned =
+            listeners.iter().filter(|(key, _)| missed == Missed::Messages || hears_events(key));
+        let numbers = concerned.flat_map(|(_, numbers)| numbers);
+        let ended = numbers.filter(|number| clients.remove(number).is_some()).count();
+        if ended > 0 {
+            tracing::warn!("this node has missed messages, and disconnects {ended} subscribers");
         }
     }
 
@@ -217,9 +286,8 @@ impl Board {
     /// Returns whether the client can take it.
     fn send(&self, number: u64, heard: Heard) -> bool {
         let Some(client) = self.clients.get(&number) else { return true };
-        let bytes = heard.message.text.len() + heard.message.channel.len();
-        let unread = client.unread.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        unread <= UNREAD_BYTES_MAX && client.sender.try_send(heard).is_ok()
+        let has_room = lock(&client.unread).add(&heard.message);
+        has_room && client.sender.send(heard).is_ok()
     }
 }
 
@@ -320,7 +388,7 @@ impl Listener {
         }
     }
 
-    /// Waits for the next message. `None`: the client has taken too few of them.
+    /// Waits for the next message. `None`: the client has missed some.
     pub(crate) async fn next(&mut self) -> Option<Heard> {
         let heard = self.receiver.recv().await?;
         self.taken(&heard);
@@ -335,8 +403,7 @@ impl Listener {
     }
 
     fn taken(&self, heard: &Heard) {
-        let bytes = heard.message.text.len() + heard.message.channel.len();
-        self.unread.fetch_sub(bytes, Ordering::Relaxed);
+        lock(&self.unread).remove(&heard.message);
     }
 }
 
@@ -367,5 +434,38 @@ impl Drop for Listener {
         if board.clients.is_empty() {
             board.next = None;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::mpsc::error::TryRecvError;
+
+    #[test]
+    fn missed_events_end_only_those_who_could_have_heard_them() {
+        let (all, pool) = (Arc::<Subscriptions>::default(), Arc::new(Pool::new(1 << 20)));
+        let subscriptions = [
+            (Topic::Channel, "__keyevent@8__:set", true),
+            (Topic::Pattern, "__keyspace@*", true),
+            (Topic::Pattern, "*", true),
+            (Topic::Pattern, "news.*", false),
+            (Topic::Channel, "news", false),
+        ];
+        let subscribe = |(number, (topic, name, _)): (u64, (Topic, &'static str, bool))| {
+            let mut listener = all.listener(number, &pool);
+            listener.subscribe(topic, &[name.into()], &pool).expect("there is room");
+            listener
+        };
+        let mut listeners: Vec<Listener> = (0..).zip(subscriptions).map(subscribe).collect();
+        let mut ended = |missed| {
+            all.end_subscribers(missed);
+            let has_ended = |one: &mut Listener| {
+                matches!(one.receiver.try_recv(), Err(TryRecvError::Disconnected))
+            };
+            listeners.iter_mut().map(has_ended).collect::<Vec<_>>()
+        };
+        assert_eq!(ended(Missed::Events), subscriptions.map(|(.., hears)| hears));
+        assert_eq!(ended(Missed::Messages), [true; 5]);
     }
 }

@@ -7,7 +7,7 @@ use crate::available_watch;
 use crate::change_watch;
 use crate::connection::Connection;
 use crate::front_end::Shared;
-use crate::limits::TRACKING_INTERVAL;
+use crate::limits::{PATTERNS_MAX, TRACKING_INTERVAL};
 use crate::own_commands::{error, wrong_number};
 use crate::structure_group::wall_ms;
 use bytes::Bytes;
@@ -95,10 +95,16 @@ impl Connection {
             }
             _ => return error("ERR syntax error"),
         }
+        if self.shared.sentinel.is_some() {
+            return error("ERR a Sentinel has no keys to track");
+        }
         let wanted = match Wanted::parse(options) {
             Ok(wanted) => wanted,
             Err(why) => return error(why),
         };
+        if wanted.prefixes.as_ref().is_some_and(|prefixes| prefixes.len() > PATTERNS_MAX) {
+            return error(format!("ERR a client tracks at most {PATTERNS_MAX} prefixes"));
+        }
         let may_read =
             self.session.login.check(&self.node, Some(self.session.database), (true, false));
         if let Err(why) = may_read {
@@ -108,8 +114,7 @@ impl Connection {
         // this node does not hear of changes in strong databases. Then it distrusts all copies.
         let is_alone = self.node.is_available(self.session.database);
         if is_alone {
-            let number = self.session.id;
-            self.listener.get_or_insert_with(|| self.shared.subscriptions.listener(number));
+            self.listen();
             available_watch::begin(&self.node, &self.shared);
         } else if let Err(why) = self.begin_listening().await {
             return error(why);

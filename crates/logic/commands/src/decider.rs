@@ -4,13 +4,10 @@
 use crate::answer::Answer;
 use crate::changed_keys::{self, ChangedKeys};
 use crate::command_table::find;
-use crate::deletions::Deletions;
 use crate::events::{self, Notices};
 use crate::expiry;
 use crate::failure::{Failure, Result};
-use crate::limits::{
-    DATABASES, READ_TOGETHER_BYTES, SWAPS_FEATURE_LEVEL, TELLING_BYTES, TRANSACTION_BYTES,
-};
+use crate::limits::{DATABASES, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES};
 use crate::program::{Call, Ending, Program, Watched};
 use crate::records::Records;
 use crate::scripts::{Clock, ScriptRunner};
@@ -18,15 +15,16 @@ use crate::settings;
 use crate::state::State;
 use crate::stream_reads;
 use crate::surroundings::Surroundings;
-use crate::value::{DatabaseRecord, SETTINGS, TRACKED, key_name};
+use crate::value::{DatabaseRecord, SETTINGS, TRACKED};
+use crate::watched_keys;
 use bytes::Bytes;
 use clocks::Monotonic;
 use mutants::{Bug, planted};
 use std::sync::Arc;
-use store::{Decider, StateView, StoreFailure};
+use store::{Decider, Parcel, StateView, StoreFailure};
 use structures::frame::{self, Budget, Stopped};
 use structures::limits::DECISION_BYTES;
-use structures::{Change, Command, Decisions, Pending, Reader, Space};
+use structures::{Change, Command, Decisions, Deletions, Pending, Reader};
 
 type Checked<T> = std::result::Result<T, StoreFailure>;
 
@@ -59,12 +57,13 @@ struct Sequencer {
     decisions: Decisions,
     /// `None` before the first decision.
     round: Option<Round>,
+    /// Those that this member has applied before it led, and those of its own decisions.
+    deletions: Option<Deletions>,
     scripts: ScriptRunner,
     processor: Option<frame::Clock>,
 }
 
 struct Round {
-    deletions: Deletions,
     /// No key has an earlier deadline.
     expired_ms: u64,
     /// The group's time, and the leader's clock then.
@@ -92,7 +91,6 @@ impl Sequencer {
             return Ok(round);
         }
         Ok(Round {
-            deletions: Deletions::since(progress.number),
             expired_ms: 0,
             clock: (time_ms, now),
             notices: settings::notices(reader, reader.get(SETTINGS)?)?,
@@ -100,28 +98,24 @@ impl Sequencer {
         })
     }
 
-    fn log(
-        &mut self,
-        round: &mut Round,
-        time_ms: u64,
-        ending: Ending,
-        changes: Vec<Change>,
-    ) -> Bytes {
+    fn log(&mut self, time_ms: u64, ending: Ending, changes: Vec<Change>) -> Bytes {
         let number = self.decisions.number();
         let logged = self.decisions.log(time_ms, changes, ending.encode());
         let logged =
             logged.or_else(|| self.decisions.log(time_ms, Vec::new(), Ending::TooLarge.encode()));
         let decision = logged.expect("a decision without changes fits");
-        round.deletions.note(number, &decision.changes);
-        let is_database = |(name, _): &Change| name[0] == Space::Deleted as u8 && name.len() == 5;
-        if decision.changes.iter().any(is_database) {
-            round.deletions.forget(number);
+        if let Some(deletions) = &mut self.deletions {
+            deletions.note(number, &decision.changes);
         }
         decision.encode()
     }
 }
 
 impl Decider for Sequencer {
+    fn inherit(&mut self, legacy: Parcel) {
+        self.deletions = legacy.unpack();
+    }
+
     fn decide(&mut self, state: &StateView, request: Bytes, now: Monotonic) -> Checked<Bytes> {
         let reader = Reader::of(state)?;
         let mut round = self.catch_up(&reader, now)?;
@@ -147,13 +141,15 @@ impl Decider for Sequencer {
         self.scripts.begin_program();
         std::mem::swap(&mut state.scripts, &mut self.scripts);
         let mut expired_ms = round.expired_ms;
+        let applied = reader.progress().number;
+        let deletions = &*self.deletions.get_or_insert_with(|| Deletions::since(applied));
         let ran = budget.run(|| {
             let ending = match &program {
                 _ if is_for_expired => {
                     expired_ms = expiry::delete_expired(&mut state, expired_ms)?;
                     Ending::Done(Vec::new())
                 }
-                Ok(program) => run(&mut state, program, &round.deletions)?,
+                Ok(program) => run(&mut state, program, deletions)?,
                 Err(error) => {
                     Ending::Done(vec![Answer::Error(format!("ERR the request: {error}"))])
                 }
@@ -180,7 +176,7 @@ impl Decider for Sequencer {
         if let Some((_, new)) = changes.iter().find(|(name, _)| **name == *TRACKED) {
             round.tracked_until_ms = changed_keys::until_ms(new.clone());
         }
-        let decision = self.log(&mut round, time_ms, ending, changes);
+        let decision = self.log(time_ms, ending, changes);
         self.round = Some(round);
         Ok(decision)
     }
@@ -202,10 +198,10 @@ pub(crate) fn stopped(why: Stopped, calls: usize) -> Ending {
     Ending::Done(vec![Answer::Error(text); calls])
 }
 
-/// What has happened is told, however much the program has read.
+/// What has happened is counted and told, however much the program has read.
 fn tell_of_changes(state: &mut State<'_>) -> Checked<()> {
     frame::grant(TELLING_BYTES);
-    match changed_keys::tell(state) {
+    match expiry::count_expired(state).and_then(|()| changed_keys::tell(state)) {
         Err(Failure::Broken(failure)) => Err(failure),
         // It is refused only if a name is too long, and those of keys are not.
         _ => Ok(()),
@@ -225,20 +221,17 @@ pub(crate) fn read_all(
 }
 
 fn run(state: &mut State<'_>, program: &Program, deletions: &Deletions) -> Checked<Ending> {
-    for watched in &program.watched {
-        if has_changed(state, watched, deletions)? && !planted(Bug::WatchIgnored) {
-            return Ok(Ending::Changed);
+    for watched in program.watched.iter().filter(|_| !planted(Bug::WatchIgnored)) {
+        match watched_keys::objection(state, watched, deletions) {
+            Ok(None) => {}
+            Ok(Some(ending)) => return Ok(ending),
+            // The database has become available.
+            Err(Failure::Refused(_)) => return Ok(Ending::Changed),
+            Err(Failure::TooLarge) => return Ok(Ending::TooLarge),
+            Err(Failure::Broken(failure)) => return Err(failure),
         }
     }
     run_all(state, &program.calls, DECISION_BYTES)
-}
-
-/// A key that was absent may have come and gone.
-fn has_changed(state: &mut State<'_>, watched: &Watched, deletions: &Deletions) -> Checked<bool> {
-    let Watched { database, key, stamp, seen } = watched;
-    let found = stamp_of(state, *database, key)?;
-    let name = key_name(state.database.number, key);
-    Ok(found != *stamp || found == 0 && deletions.may_hold(&name, *seen))
 }
 
 /// Runs calls until their answers and changes take too much memory.
@@ -272,18 +265,6 @@ pub(crate) fn call_in(state: &mut State<'_>, call: &Call) -> Result<Answer> {
     let answer = (command.run)(state, &call.arguments)?;
     events::tell_all(state, command.name, &call.arguments)?;
     Ok(answer)
-}
-
-/// When a key was changed last, and in which database; 0 if it does not exist.
-fn stamp_of(state: &mut State<'_>, database: u8, key: &[u8]) -> Checked<u64> {
-    let found = state.select(database).and_then(|()| state.find(key));
-    let knows_swaps = state.records.reader.feature_level() >= SWAPS_FEATURE_LEVEL;
-    let place = if knows_swaps { u64::from(state.database.number) << 40 } else { 0 };
-    match found {
-        Ok(record) => Ok(record.map_or(0, |record| record.stamp ^ place)),
-        Err(Failure::Refused(_) | Failure::TooLarge) => Ok(0),
-        Err(Failure::Broken(failure)) => Err(failure),
-    }
 }
 
 /// Runs commands that only read, on the applied state. With [`Ending::TooLarge`], they can be read
@@ -367,7 +348,13 @@ pub fn stamps(reader: &Reader, database: u8, keys: &[Bytes]) -> Checked<Vec<Watc
     let mut state = reading(&reader, &pending, &Surroundings::default());
     let seen = reader.progress().number;
     let watched = keys.iter().map(|key| {
-        let stamp = stamp_of(&mut state, database, key)?;
+        let stamp = match state.select(database).and_then(|()| watched_keys::stamp_of(&state, key))
+        {
+            Ok(stamp) => stamp,
+            // The leader refuses such a transaction too.
+            Err(Failure::Refused(_) | Failure::TooLarge) => 0,
+            Err(Failure::Broken(failure)) => return Err(failure),
+        };
         Ok(Watched { database, key: key.clone(), stamp, seen })
     });
     watched.collect()

@@ -39,7 +39,8 @@ impl Notices {
     }
 
     /// Whether any event reaches a channel.
-    pub(crate) fn is_any(self) -> bool {
+    #[must_use]
+    pub fn is_any(self) -> bool {
         (self.has(b'K') || self.has(b'E')) && self.0 & (ALL | 1 << 10) != 0
     }
 }

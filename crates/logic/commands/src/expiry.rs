@@ -7,13 +7,15 @@ use crate::events;
 use crate::failure::{Failure, Result, refuse};
 use crate::hash_deadlines;
 use crate::limits::{
-    DATABASES, EXPIRED_AT_ONCE, EXPIRED_BYTES, EXPIRY_RESERVE_BYTES, TELLING_BYTES,
+    DATABASES, EXPIRED_AT_ONCE, EXPIRED_BYTES, EXPIRED_COUNT_FEATURE_LEVEL, EXPIRY_RESERVE_BYTES,
+    TELLING_BYTES,
 };
 use crate::state::{State, deadline_name};
+use crate::value::EXPIRED;
 use bytes::Bytes;
 use store::StoreFailure;
 use store::codec::{get_u32, get_u64};
-use structures::frame;
+use structures::{Reader, frame};
 
 /// How a client names a moment: as a duration or as a date, in a unit of so many milliseconds.
 #[derive(Clone, Copy)]
@@ -232,6 +234,27 @@ pub(crate) fn delete_expired(
         // What is deleted at once is far below what may be read.
         Err(Failure::Refused(_) | Failure::TooLarge) => Ok(from_ms),
     }
+}
+
+/// Adds the keys that have expired in this program to those of all earlier ones.
+pub(crate) fn count_expired(state: &mut State<'_>) -> Result<()> {
+    if state.expired > 0 && state.records.reader.feature_level() >= EXPIRED_COUNT_FEATURE_LEVEL {
+        let sum = count_in(state.records.get(EXPIRED)?) + state.expired;
+        state.records.put(Bytes::from_static(EXPIRED), Bytes::copy_from_slice(&sum.to_be_bytes()));
+    }
+    Ok(())
+}
+
+/// How many keys of the strong databases have expired.
+///
+/// # Errors
+/// The node must stop.
+pub fn expired_keys(reader: &Reader) -> std::result::Result<u64, StoreFailure> {
+    Ok(count_in(reader.get(EXPIRED)?))
+}
+
+fn count_in(record: Option<Bytes>) -> u64 {
+    record.and_then(|mut record| get_u64(&mut record).ok()).unwrap_or(0)
 }
 
 fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {

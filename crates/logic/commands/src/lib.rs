@@ -26,7 +26,6 @@ mod command_table;
 mod common_text;
 mod decider;
 mod declarations;
-mod deletions;
 mod dumps;
 mod events;
 mod expiry;
@@ -70,6 +69,7 @@ mod strings;
 mod surroundings;
 mod throttle;
 mod value;
+mod watched_keys;
 mod xgroup;
 
 pub use answer::Answer;
@@ -81,6 +81,7 @@ pub use decider::{
 };
 pub use declarations::{Declared, declared_by};
 pub use events::Notices;
+pub use expiry::expired_keys;
 pub use glob::{fits, fits_within};
 pub use key_places::{KeyPlaces, keys_in};
 pub use messages::{Kind as MessageKind, Message, messages_from, next_message};

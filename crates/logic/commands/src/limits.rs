@@ -70,6 +70,10 @@ pub(crate) const SETTINGS_FEATURE_LEVEL: u32 = 4;
 pub(crate) const SWAPS_FEATURE_LEVEL: u32 = 4;
 /// From this feature level on, all members know messages about changed keys.
 pub(crate) const CHANGED_KEYS_FEATURE_LEVEL: u32 = 4;
+/// From this feature level on, the stamp of a watched key that does not exist names its database.
+pub(crate) const ABSENT_STAMPS_FEATURE_LEVEL: u32 = 5;
+/// From this feature level on, expired keys are counted.
+pub(crate) const EXPIRED_COUNT_FEATURE_LEVEL: u32 = 5;
 /// How long members are told of changed keys after one of them has asked for it.
 pub const TRACKED_TIME: Duration = Duration::from_secs(60);
 /// Bytes of the names that a program collects for them.
@@ -81,7 +85,8 @@ pub(crate) const ANSWER_DEPTH_MAX: usize = 32;
 pub const CHANNEL_BYTES_MAX: usize = 64 << 10;
 /// Longest message with the name of its channel.
 pub const MESSAGE_BYTES_MAX: usize = 1 << 20;
-/// Messages that are kept for members that are behind, and their bytes.
+/// Messages that are kept for members that are behind, and their bytes. A program forgets none of
+/// its own.
 pub(crate) const MESSAGES_KEPT: u64 = 10_000;
 pub(crate) const MESSAGES_KEPT_BYTES: u64 = 64 << 20;
 /// Messages are read in parts of about so many bytes.

@@ -1,7 +1,7 @@
 //! Messages of PUBLISH, as every member reads them to tell its own subscribers.
 //!
 //! They are records like all others, so a subscriber who hears of a key finds it. Only the last
-//! ones are kept: a member that falls far behind misses some.
+//! ones are kept: a member that falls far behind misses some, and sees that from their numbers.
 
 use crate::answer::Answer;
 use crate::changed_keys;
@@ -78,6 +78,7 @@ pub(crate) fn send(
     }
     let record = state.records.get(MESSAGES)?;
     let kept = Kept::decode(record).map_err(|_| state.corrupt("the list of messages"))?;
+    let own = *state.first_message.get_or_insert(kept.next);
     let mut record = BytesMut::with_capacity(14 + channel.len() + text.len());
     record.put_u64(kept.bytes);
     record.put_u8(state.index);
@@ -87,7 +88,7 @@ pub(crate) fn send(
     let mut kept = Kept { next: kept.next + 1, bytes: kept.bytes + record.len() as u64, ..kept };
     let step = state.records.step();
     state.records.put(name(kept.next - 1), record.freeze());
-    if let Err(failure) = forget(state, &mut kept) {
+    if let Err(failure) = forget(state, &mut kept, own) {
         state.records.take_back(step);
         return Err(failure);
     }
@@ -122,17 +123,19 @@ impl Kept {
 }
 
 /// Deletes the oldest messages if there are too many. Each message is read once for that, and not
-/// whenever another one comes.
-fn forget(state: &mut State<'_>, kept: &mut Kept) -> Result<()> {
+/// whenever another one comes. No member has seen those from `own` on.
+fn forget(state: &mut State<'_>, kept: &mut Kept, own: u64) -> Result<()> {
     /// So that no message costs its sender much more than the others.
     const AT_ONCE: usize = 100;
-    for _ in 0..AT_ONCE {
+    /// If they are small, so that members have time to read all of a burst.
+    const SMALL_AT_ONCE: usize = 2;
+    for deleted in 0..AT_ONCE {
         if kept.forgotten.is_none() {
             kept.forgotten = bytes_before(state, kept.first)?;
         }
         let Some(forgotten) = kept.forgotten else { break };
-        if kept.next - kept.first <= MESSAGES_KEPT && kept.bytes - forgotten <= MESSAGES_KEPT_BYTES
-        {
+        let are_many = kept.next - kept.first > MESSAGES_KEPT && deleted < SMALL_AT_ONCE;
+        if kept.first >= own || !are_many && kept.bytes - forgotten <= MESSAGES_KEPT_BYTES {
             break;
         }
         state.records.delete(name(kept.first));

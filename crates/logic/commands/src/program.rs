@@ -132,6 +132,9 @@ pub enum Ending {
     Done(Vec<Answer>),
     /// A watched key has changed.
     Changed,
+    /// Nothing was done, since a watched key may have come and gone longer ago than the leader
+    /// knows.
+    Unsure,
     /// Nothing was done, since the results are too large for one log entry.
     TooLarge,
 }
@@ -139,6 +142,7 @@ pub enum Ending {
 const DONE: u8 = 1;
 const CHANGED: u8 = 2;
 const TOO_LARGE: u8 = 3;
+const UNSURE: u8 = 1;
 
 impl Ending {
     pub(crate) fn encode(&self) -> Bytes {
@@ -150,6 +154,8 @@ impl Ending {
                 answers.iter().for_each(|answer| answer.encode(&mut out));
             }
             Ending::Changed => out.put_u8(CHANGED),
+            // Older members read only the first byte.
+            Ending::Unsure => out.put_slice(&[CHANGED, UNSURE]),
             Ending::TooLarge => out.put_u8(TOO_LARGE),
         }
         out.freeze()
@@ -166,6 +172,7 @@ impl Ending {
                 let count = get_u32(input)?;
                 Ending::Done((0..count).map(|_| Answer::decode(input)).collect::<Result<_, _>>()?)
             }
+            CHANGED if input[..] == [UNSURE] => Ending::Unsure,
             CHANGED => Ending::Changed,
             TOO_LARGE => Ending::TooLarge,
             _ => return Err(DecodeError("an ending is unknown")),

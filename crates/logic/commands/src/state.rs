@@ -49,6 +49,10 @@ pub(crate) struct State<'a> {
     pub(crate) is_available: bool,
     /// What the call has added to a number. Scores have 10^17 parts.
     pub(crate) added: Option<i128>,
+    /// Keys that this program has found expired, and removed or replaced.
+    pub(crate) expired: u64,
+    /// The number of this program's first message.
+    pub(crate) first_message: Option<u64>,
 }
 
 impl<'a> State<'a> {
@@ -71,6 +75,8 @@ impl<'a> State<'a> {
             changed: None,
             is_available: false,
             added: None,
+            expired: 0,
+            first_message: None,
         }
     }
 
@@ -130,6 +136,7 @@ impl<'a> State<'a> {
     }
 
     fn note(&mut self, key: &[u8], fate: Fate) {
+        self.expired += u64::from(matches!(fate, Fate::Expired));
         if self.notices.is_any() || self.changed.is_some() {
             let (database, key) = (self.index, Bytes::copy_from_slice(key));
             self.touched.push(Touched { database, key, fate });

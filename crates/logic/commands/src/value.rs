@@ -149,6 +149,8 @@ pub(crate) const MESSAGES: &[u8] = &[Space::Counters as u8, u8::MAX - 3];
 pub(crate) const SETTINGS: &[u8] = &[Space::Counters as u8, u8::MAX - 5];
 /// The record of the time until which members are told which keys have changed.
 pub(crate) const TRACKED: &[u8] = &[Space::Counters as u8, u8::MAX - 6];
+/// The record with the number of keys that have expired.
+pub(crate) const EXPIRED: &[u8] = &[Space::Counters as u8, u8::MAX - 7];
 /// The first number that these give. Databases begin with the numbers below.
 pub(crate) const FIRST_NUMBER: u64 = DATABASES as u64;
 

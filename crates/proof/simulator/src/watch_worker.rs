@@ -57,7 +57,7 @@ impl WatchWorker {
                 judges.marks.reach(Mark::WatchedKeyChanged);
                 return Ok(());
             }
-            (_, Ending::TooLarge) => return Ok(()),
+            (_, Ending::Unsure | Ending::TooLarge) => return Ok(()),
         };
         let tally = &mut judges.structures.entry(group).or_default().watched;
         tally_breach(group, tally.counted(self.known, sum - self.amount, sum))

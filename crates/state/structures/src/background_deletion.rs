@@ -1,14 +1,16 @@
 //! Background Deletion: removes the records of deleted databases and structures, a few at a time.
 //!
 //! Each member does it at its own pace. What was deleted costs readers time until the engine merges
-//! it away, so each step goes on where the last one ended.
+//! it away, so each step goes on where the last one ended. Small structures go as the
+//! decision is applied: a busy member has no time for steps, and would gather ever more of them.
 
+use crate::limits::{REMOVED_AT_APPLY, SCAN_RECORDS};
 use crate::space::{Space, with_records};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use store::{
-    EngineError, EngineSnapshot, Layout, PREFIX_LENGTH, StateView, WriteBatch, after_prefix,
+    Batch, EngineError, EngineSnapshot, Layout, PREFIX_LENGTH, StateView, WriteBatch, after_prefix,
     as_slices,
 };
 
@@ -25,6 +27,27 @@ pub(crate) struct BackgroundDeletion {
     removed: Option<Bytes>,
 }
 
+/// Removes the records of a deleted structure or database now, if they are few. Returns whether
+/// they were.
+pub(crate) fn remove_if_small(batch: &mut Batch, deleted: &[u8]) -> Result<bool, EngineError> {
+    let mut keys = Vec::new();
+    for space in with_records(deleted) {
+        let prefix = batch.layout.key(*space as u8, deleted);
+        let end = after_prefix(&prefix);
+        for pair in batch.overlay.scan(Bound::Included(&prefix), Bound::Excluded(&end)) {
+            if keys.len() == REMOVED_AT_APPLY {
+                return Ok(false);
+            }
+            keys.push(pair?.0);
+        }
+    }
+    for key in keys {
+        batch.bytes += key.len();
+        batch.overlay.delete(key);
+    }
+    Ok(true)
+}
+
 impl BackgroundDeletion {
     pub(crate) fn open(view: &StateView) -> Result<BackgroundDeletion, EngineError> {
         let mut deletion = BackgroundDeletion::default();
@@ -38,7 +61,8 @@ impl BackgroundDeletion {
             return;
         }
         let first = self.known.first().cloned();
-        self.known.insert(name);
+        // The name would keep the whole command in memory.
+        self.known.insert(Bytes::copy_from_slice(&name));
         if first != self.known.first().cloned() {
             self.removed = None;
         }
@@ -68,10 +92,34 @@ impl BackgroundDeletion {
         if self.known.is_empty() && self.has_more {
             self.find(state, layout)?;
         }
-        let Some(deleted) = self.known.first().cloned() else { return Ok(None) };
-        let mut batch = WriteBatch::default();
-        for space in with_records(&deleted) {
-            let prefix = layout.key(*space as u8, &deleted);
+        let (mut batch, mut left) = (WriteBatch::default(), budget);
+        while left > 0
+            && let Some(deleted) = self.known.first().cloned()
+        {
+            let keys = self.next_keys(state, layout, &deleted, left)?;
+            let is_all = keys.len() < left;
+            left = left.saturating_sub(keys.len() + SCAN_RECORDS);
+            self.removed = keys.last().filter(|_| !is_all).cloned();
+            keys.into_iter().for_each(|key| batch.delete(key));
+            if is_all {
+                batch.delete(layout.key(Space::Deleted as u8, &deleted));
+                self.known.remove(&deleted);
+            }
+        }
+        Ok((!batch.changes.is_empty()).then_some(batch))
+    }
+
+    /// The keys of up to `most` records of the first one that is known.
+    fn next_keys(
+        &self,
+        state: &dyn EngineSnapshot,
+        layout: Layout,
+        deleted: &[u8],
+        most: usize,
+    ) -> Result<Vec<Bytes>, EngineError> {
+        let mut keys = Vec::new();
+        for space in with_records(deleted) {
+            let prefix = layout.key(*space as u8, deleted);
             let from = self.removed.as_ref().map_or(&prefix, |removed| removed.max(&prefix));
             // Others that were deleted lately follow. It would take long to pass them.
             let end = after_prefix(&prefix);
@@ -79,17 +127,11 @@ impl BackgroundDeletion {
                 continue;
             }
             let pairs = state.scan(Bound::Included(from), Bound::Excluded(&end));
-            for pair in pairs.take(budget - batch.changes.len()) {
-                batch.delete(pair?.0);
+            for pair in pairs.take(most - keys.len()) {
+                keys.push(pair?.0);
             }
         }
-        self.removed = batch.changes.last().map(|(key, _)| key.clone());
-        if batch.changes.len() < budget {
-            batch.delete(layout.key(Space::Deleted as u8, &deleted));
-            self.known.remove(&deleted);
-            self.removed = None;
-        }
-        Ok(Some(batch))
+        Ok(keys)
     }
 }
 

@@ -15,6 +15,7 @@ mod background_deletion;
 mod command;
 mod deadline_watch;
 mod decisions;
+mod deletions;
 mod draft;
 mod first_deadlines;
 pub mod frame;
@@ -28,6 +29,7 @@ mod structure_machine;
 
 pub use command::{Change, Command, Decision, Outcome, Request};
 pub use decisions::Decisions;
+pub use deletions::Deletions;
 pub use draft::Draft;
 pub use pending::Pending;
 pub use progress::Progress;

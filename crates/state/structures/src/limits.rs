@@ -12,6 +12,16 @@ pub const EXPIRY_RETRY: Duration = Duration::from_secs(1);
 /// Deadlines that a member keeps in memory, and their bytes.
 pub(crate) const DEADLINES_KNOWN: usize = 1000;
 pub(crate) const DEADLINE_BYTES: usize = 1 << 20;
+/// Deleted keys that a member knows at least. It forgets as many when it has twice that.
+pub const DELETIONS_KNOWN: usize = 250_000;
+/// A deleted structure with so few records goes as its decision is applied, if it is among the
+/// first so many of that decision.
+pub(crate) const REMOVED_AT_APPLY: usize = 16;
+pub(crate) const TRIED_AT_APPLY: usize = 2000;
+/// From this feature level on, that is so.
+pub(crate) const REMOVAL_FEATURE_LEVEL: u32 = 5;
+/// To look for the records of a deleted structure takes as long as to remove so many.
+pub(crate) const SCAN_RECORDS: usize = 4;
 
 /// Fuel of a decision, which all other writes wait for, and of a read. A unit is a byte that is
 /// read.

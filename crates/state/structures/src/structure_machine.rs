@@ -1,10 +1,11 @@
 //! The machine of a group of data structures. It writes the records that the leader has decided on.
 
-use crate::background_deletion::BackgroundDeletion;
+use crate::background_deletion::{BackgroundDeletion, remove_if_small};
 use crate::command::{Command, Decision, Outcome, Repetition, Request};
 use crate::deadline_watch::{DeadlineWatch, NextDeadline};
+use crate::deletions::Deletions;
 use crate::first_deadlines::FirstDeadlines;
-use crate::limits::TIME_INTERVAL;
+use crate::limits::{REMOVAL_FEATURE_LEVEL, TIME_INTERVAL, TRIED_AT_APPLY};
 use crate::progress::Progress;
 use crate::snapshot::RECORDS;
 use crate::space::Space;
@@ -58,7 +59,9 @@ impl MachineKind for StructureKind {
         let deadlines = FirstDeadlines::open(view.snapshot(), view.layout())?;
         let deletion = BackgroundDeletion::open(view)?;
         let (told, has_changed) = (None, false);
-        Ok(Box::new(StructureMachine { progress, deadlines, told, has_changed, deletion }))
+        // Only Redis' clients watch keys.
+        let deleted = (self.code == CODE).then(|| Deletions::since(progress.number));
+        Ok(Box::new(StructureMachine { progress, deadlines, told, has_changed, deletion, deleted }))
     }
 
     fn takes(&self, command: &Proposal) -> bool {
@@ -117,6 +120,7 @@ struct StructureMachine {
     /// Whether a decision has changed anything since then.
     has_changed: bool,
     deletion: BackgroundDeletion,
+    deleted: Option<Deletions>,
 }
 
 impl StructureMachine {
@@ -131,6 +135,10 @@ impl StructureMachine {
         self.progress = Progress { round, number, time_ms, ..self.progress };
         batch.hash.note("time", &time_ms.to_be_bytes());
         self.has_changed |= !changes.is_empty();
+        if let Some(deleted) = &mut self.deleted {
+            deleted.note(number, &changes);
+        }
+        let mut tried = 0;
         for (name, value) in changes {
             let key = batch.layout.key(name[0], &name[1..]);
             if name[0] == Space::Deadlines as u8 {
@@ -139,15 +147,24 @@ impl StructureMachine {
                     None => self.deadlines.remove(&name.slice(1..)),
                 }
             }
+            let mut is_stored = true;
             if name[0] == Space::Deleted as u8 {
-                self.deletion.add(name.slice(1..));
+                tried += 1;
+                is_stored = tried > TRIED_AT_APPLY
+                    || batch.feature_level < REMOVAL_FEATURE_LEVEL
+                    || !remove_if_small(batch, &name[1..])?;
+                if is_stored {
+                    self.deletion.add(name.slice(1..));
+                }
             }
             batch.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
             match value {
                 Some(value) => {
                     batch.hash.note("put", &name);
                     batch.hash.absorb_bytes(&value);
-                    batch.overlay.put(key, value);
+                    if is_stored {
+                        batch.overlay.put(key, value);
+                    }
                 }
                 None => {
                     batch.hash.note("delete", &name);
@@ -177,6 +194,10 @@ impl Machine for StructureMachine {
 
     fn record(&self) -> Bytes {
         self.progress.encode()
+    }
+
+    fn legacy(&self) -> Option<Parcel> {
+        self.deleted.clone().map(Parcel::new)
     }
 
     fn news_for_leader(&mut self) -> Option<Parcel> {

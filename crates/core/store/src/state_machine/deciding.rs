@@ -27,6 +27,9 @@ impl StateMachine {
         let fresh = || {
             let mut decider = self.kind.decider().expect("only kinds that decide are asked");
             decider.begin(term);
+            if let Some(legacy) = self.machine.legacy() {
+                decider.inherit(legacy);
+            }
             (term, decider)
         };
         let (_, mut decider) = known.unwrap_or_else(fresh);

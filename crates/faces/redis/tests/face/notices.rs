@@ -85,3 +85,23 @@ fn clients_hear_when_keys_that_they_keep_have_changed() {
     other.say("mset a 1 b 1");
     assert_eq!(client.answer(), ">[invalidate *[b]]");
 }
+
+#[test]
+fn a_sentinel_tracks_no_keys() {
+    let server = Server::start();
+    let mut client = server.connect_to_sentinel();
+    assert_eq!(client.say("client tracking on"), "-ERR a Sentinel has no keys to track");
+}
+
+#[test]
+fn expired_keys_are_counted() {
+    let server = Server::start();
+    let (mut client, mut listener) = (server.connect(), server.connect());
+    client.say("config set notify-keyspace-events Ex");
+    listener.say("subscribe __keyevent@0__:expired");
+    ["set a 1 px 10", "set b 1 px 10", "set c 1", "del c"].map(|line| client.say(line));
+    assert!([listener.answer(), listener.answer()].iter().all(|told| told.contains("expired")));
+    let report = client.say("info");
+    assert!(report.contains("\nexpired_keys:2\r"), "{report}");
+    assert!(report.contains("\nmaxclients:") && !report.contains("maxclients:0"), "{report}");
+}

@@ -142,3 +142,14 @@ fn a_transaction_that_only_reads_may_answer_much() {
     (0..21).for_each(|_| assert!(client.answer().starts_with('+')));
     assert!(client.answer().len() > 20 << 20);
 }
+
+#[test]
+fn short_commands_with_long_answers_are_limited_within_a_transaction() {
+    let server = Server::start();
+    let mut client = server.connect();
+    let names = format!("command docs{}", " set".repeat(10_000));
+    assert!(client.say(&format!("{names} set")).starts_with("-ERR a call asks about at most"));
+    client.say("multi");
+    (0..30).for_each(|_| assert_eq!(client.say(&names), "+QUEUED"));
+    assert!(client.say("exec").ends_with("-ERR the answers of this transaction are too large]"));
+}

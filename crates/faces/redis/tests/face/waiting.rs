@@ -38,7 +38,7 @@ fn elements_go_to_those_who_have_waited_longest() {
 }
 
 #[test]
-fn waiting_ends_with_its_time_and_with_the_client() {
+fn waiting_ends_with_its_time() {
     let server = Server::start();
     let (mut giver, mut client) = (server.connect(), server.connect());
     let begun = Instant::now();
@@ -49,13 +49,7 @@ fn waiting_ends_with_its_time_and_with_the_client() {
     }
     assert_eq!(giver.say("set text v"), "+OK");
     assert!(client.say("blpop text 0").starts_with("-WRONGTYPE"));
-    // Who has left takes nothing.
-    let mut leaving = server.connect();
-    leaving.write(&typed("blpop l 0"));
-    std::thread::sleep(Duration::from_millis(100));
-    drop(leaving);
-    std::thread::sleep(Duration::from_millis(1500));
-    assert_eq!([giver.say("rpush l a"), giver.say("llen l")], [":1", ":1"]);
+    assert_eq!(giver.say("rpush l a"), ":1");
     // Within a transaction, no command waits.
     let ran = ["multi", "blpop none 0", "blpop l 0", "exec"].map(|line| client.say(line));
     assert_eq!(ran[3], "*[*-1 *[l a]]");
@@ -172,4 +166,59 @@ fn long_patterns_hold_up_no_other_client() {
     assert_eq!(speaker.say(&format!("publish {slow}{slow} hello")), ":1");
     assert_eq!(client.answer(), format!("*[pmessage *a {slow}{slow} hello]"));
     assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+}
+
+fn await_blocked(client: &mut Client, count: usize) {
+    while !client.say("info clients").contains(&format!("blocked_clients:{count}")) {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+#[test]
+fn a_client_that_has_just_left_takes_nothing() {
+    let server = Server::start();
+    let mut giver = server.connect();
+    let pushed = ("rpush k job", "llen k", ":1");
+    let scored = ("zadd k 1 job", "zcard k", ":1");
+    let added = ("xadd k 1-1 job 1", "xpending k g - + 1", "*[]");
+    for (waiting, (gift, look, expected)) in [
+        ("blpop k 0", pushed),
+        ("brpop k 0", pushed),
+        ("brpoplpush k mine 0", pushed),
+        ("blmove k mine left left 0", pushed),
+        ("blmpop 0 1 k left", pushed),
+        ("bzpopmin k 0", scored),
+        ("bzpopmax k 0", scored),
+        ("bzmpop 0 1 k min", scored),
+        ("xreadgroup group g c block 0 streams k >", added),
+    ] {
+        giver.say("del k");
+        if waiting.starts_with('x') {
+            giver.say("xgroup create k g 0 mkstream");
+        }
+        let mut leaving = server.connect();
+        leaving.write(&typed(waiting));
+        while !giver.say("client list").contains("flags=b") {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        // With unread bytes before it, the end of a connection is noticed later.
+        leaving.write(&typed("ping"));
+        drop(leaving);
+        giver.say(gift);
+        await_blocked(&mut giver, 0);
+        assert_eq!(giver.say(look), expected, "{waiting}");
+    }
+}
+
+#[test]
+fn a_subscriber_hears_all_of_a_burst() {
+    let server = Server::start();
+    let (mut speaker, mut listener) = (server.connect(), server.connect());
+    listener.say("subscribe c");
+    let burst = b"for number = 1, 15000 do redis.call('publish', 'c', number) end";
+    assert_eq!(speaker.ask(&[b"eval", burst, b"0"]), "$-1");
+    speaker.say("publish c 15001");
+    for number in 1..=15_001 {
+        assert_eq!(listener.answer(), format!("*[message c {number}]"));
+    }
 }

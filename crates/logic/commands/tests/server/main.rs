@@ -1,10 +1,12 @@
 //! Commands on a group with one member, without a protocol.
 
 mod available;
+mod deleted_records;
 mod large_structures;
 mod scripting;
 mod scripts;
 mod sets;
+mod watched_keys;
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
@@ -38,13 +40,16 @@ impl Server {
     }
 
     fn with(decider: structures::NewDecider) -> Server {
-        let engine: Arc<dyn Engine> = Arc::new(MemEngine::new());
+        Server::on(Arc::new(MemEngine::new()), decider, 5)
+    }
+
+    fn on(engine: Arc<dyn Engine>, decider: structures::NewDecider, level: u32) -> Server {
         let kind = structures::kind(decider);
         let opened = StateMachine::open(Arc::clone(&engine), GROUP, kind, StoreLimits::default());
         let (machine, logged) = (opened.expect("it is empty"), VecDeque::new());
         let (now, applied_at) = (Monotonic(0), Monotonic(0));
         let mut server = Server { engine, machine, term: Term(1), now, applied_at, logged };
-        let rules = store::FrameCommand::RaiseRules { level: 4 }.encode();
+        let rules = store::FrameCommand::RaiseRules { level }.encode();
         let leaders =
             Envelope { session: SessionId::LEADER, command: rules, ..Envelope::default() };
         let content = Content::Command(leaders.encode());
