@@ -86,16 +86,27 @@ pub(super) fn upgrade(context: &Context, tally: &mut Tally) {
 
 /// Clients that ask for too much, on a node with little memory. Takes root, for a control group.
 pub(super) fn neighbours(context: &Context, tally: &mut Tally) {
-    let told = python_program(context, "neighbours", "checks.py").and_then(|mut checks| {
+    /// Redis' commands take longer than one program may.
+    const PARTS: usize = 12;
+    neighbour(context, tally, "checks", None);
+    neighbour(context, tally, "workflow_calls", None);
+    for part in 1..=PARTS {
+        neighbour(context, tally, "redis_commands", Some(format!("{part}/{PARTS}")));
+    }
+}
+
+fn neighbour(context: &Context, tally: &mut Tally, program: &str, part: Option<String>) {
+    let checks = python_program(context, "neighbours", &format!("{program}.py"));
+    let told = checks.and_then(|mut checks| {
         let directory = context.scratch("neighbours")?;
         let [shared, nodes] =
             ["postgres", "healing"].map(|one| context.root.join("xtask/clients").join(one));
         let path = std::env::join_paths([shared, nodes]).map_err(|error| error.to_string())?;
         checks.env("PYTHONPATH", path).arg(context.binary()).arg(directory).arg(FIRST_PORT);
-        told(tally, "neighbours", &mut checks)
+        told(tally, "neighbours", checks.args(part))
     });
     if let Err(why) = told {
-        tally.fail("neighbours: the checks run to their end", &why);
+        tally.fail(&format!("neighbours: {program} runs to its end"), &why);
     }
 }
 
