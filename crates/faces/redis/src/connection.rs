@@ -578,8 +578,8 @@ impl Connection {
 
 /// What a client is told of a call that reads or changes too much.
 pub(crate) const TOO_LARGE: &str = "ERR too large for one command or transaction: it changes and \
-     answers at most 15 MiB, or only reads, at most 256 MiB, and it runs for 2 seconds, its \
-     scripts for 1";
+     answers at most 15 MiB, or only reads, at most 256 MiB, and it runs for 1.5 s, its \
+     scripts for 1 s";
 
 /// Why the connection of a subscriber ends if it, or this node, is too far behind.
 pub(crate) const TOO_SLOW: &str = "it has missed messages";

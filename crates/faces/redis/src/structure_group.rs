@@ -1,7 +1,7 @@
 //! Structure Group: sends programs to the group that holds the keys, and reads from it.
 
 use crate::group_clock::GroupClock;
-use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, WATCHED_AT_ONCE};
+use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, WATCHED_AT_ONCE};
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::{
@@ -208,8 +208,16 @@ impl StructureGroup {
         &self,
         node: &NodeHandle,
         is_long: bool,
-        read: impl FnOnce(&NodeHandle, &Arc<AtomicBool>) -> Read + Send + 'static,
+        read: impl Fn(&NodeHandle, &Arc<AtomicBool>) -> Read + Send + 'static,
     ) -> Result<Ending, Failed> {
+        if !is_long {
+            let mut budget = node.read_budget().with_fuel(QUICK_READ_FUEL);
+            match budget.run(|| read(node, &Arc::default())) {
+                Ok(Ok(Ok(Ending::TooLarge))) | Err(Stopped::Fuel) => {}
+                Ok(read) => return read.unwrap_or_else(|error| Err(format!("ERR {error}"))),
+                Err(why) => return Err(stopped(why)),
+            }
+        }
         let node = node.clone();
         let framed = move |stop: &Arc<AtomicBool>| {
             let ran = node.read_budget().until(Arc::clone(stop)).run(|| read(&node, stop));
@@ -220,10 +228,10 @@ impl StructureGroup {
                 }
                 Err(why) => Err(stopped(why)),
             };
-            let share = is_long.then(|| share_for(&node, &mut ending));
+            let share = share_for(&node, &mut ending);
             (ending, share)
         };
-        self.apart(is_long, framed).await?.0
+        self.apart(true, framed).await?.0
     }
 
     /// Runs a read with a small result in a frame.

@@ -21,6 +21,10 @@ fn unblocked() -> Answer {
     Answer::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned())
 }
 
+fn gone() -> Ended {
+    Ended("the client left while it waited".to_owned())
+}
+
 impl Connection {
     /// Answers once something was taken, or the client has waited long enough.
     pub(crate) async fn wait_for(&mut self, mut call: Call) -> Result<Answer, Ended> {
@@ -76,11 +80,7 @@ impl Connection {
         let client = Arc::clone(&self.entry.client);
         loop {
             let ended = tokio::select! {
-                // What is taken for a client that has left is lost, so this is looked at first.
-                biased;
-                () = self.stream.ended() => {
-                    Some(Err(Ended("the client left while it waited".to_owned())))
-                }
+                () = self.stream.ended() => Some(Err(gone())),
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {
                     Some(Ok(Answer::NullList))
                 }
@@ -100,7 +100,8 @@ impl Connection {
                     }
                     None => Some(Err(Ended(TOO_SLOW.to_owned()))),
                 },
-                () = place.called.notified() => None,
+                // What is taken for a client that has left is lost.
+                () = place.called.notified() => has_left(&self.stream).await.then(|| Err(gone())),
             };
             if let Some(ended) = ended {
                 if let Ok(answer) = &ended {
@@ -184,6 +185,15 @@ impl Connection {
             Ok(_) => Some(Answer::Error(TOO_LARGE.to_owned())),
             Err(why) => Some(Answer::Error(why)),
         }
+    }
+}
+
+/// Looks once. A wait for the end of a connection with unread bytes notices it only after a pause.
+async fn has_left(stream: &SecureStream) -> bool {
+    tokio::select! {
+        biased;
+        () = tokio::task::coop::unconstrained(stream.ended()) => true,
+        () = std::future::ready(()) => false,
     }
 }
 

@@ -113,6 +113,12 @@ impl Budget {
         Budget { fuel, memory_bytes, pool, time, ..Budget::of_write(clock) }
     }
 
+    /// For a first attempt on a thread that others wait for.
+    #[must_use]
+    pub fn with_fuel(self, fuel: usize) -> Budget {
+        Budget { fuel, ..self }
+    }
+
     /// The work ends soon after this is set.
     #[must_use]
     pub fn until(self, has_left: Arc<AtomicBool>) -> Budget {

@@ -33,7 +33,7 @@ pub const RECORD_FUEL: usize = 64;
 pub const DECISION_MEMORY_BYTES: usize = 384 << 20;
 pub const READ_MEMORY_BYTES: usize = 768 << 20;
 /// Processor time of a decision and of a read. Fuel ends most long requests before that.
-pub const DECISION_TIME: Duration = Duration::from_secs(2);
+pub const DECISION_TIME: Duration = Duration::from_millis(1500);
 pub const READ_TIME: Duration = Duration::from_secs(10);
 /// What a request may take at the next leader, if the last one ended or hung while it had it.
 pub const REPETITION_MEMORY_BYTES: usize = 64 << 20;

@@ -71,7 +71,7 @@ fn time_ends_work_that_burns_little_and_stays_used_up() {
     let (reader, mut count) = (reader(), 0);
     let mut budget = Budget::of_write(Some(slow_clock));
     assert_eq!(budget.run(|| count = reads(&reader)), Err(Stopped::Time));
-    assert!((500..1000).contains(&count), "{count} reads");
+    assert!((400..600).contains(&count), "{count} reads");
     assert_eq!(budget.run(|| count = reads(&reader)), Err(Stopped::Time));
     assert!(count < 50, "{count} reads");
 }

@@ -99,7 +99,9 @@ fn expired_keys_are_counted() {
     let (mut client, mut listener) = (server.connect(), server.connect());
     client.say("config set notify-keyspace-events Ex");
     listener.say("subscribe __keyevent@0__:expired");
-    ["set a 1 px 10", "set b 1 px 10", "set c 1", "del c"].map(|line| client.say(line));
+    for line in ["set a 1 px 10", "set b 1 px 10", "set c 1", "del c"] {
+        client.say(line);
+    }
     assert!([listener.answer(), listener.answer()].iter().all(|told| told.contains("expired")));
     let report = client.say("info");
     assert!(report.contains("\nexpired_keys:2\r"), "{report}");

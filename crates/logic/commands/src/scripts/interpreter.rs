@@ -199,6 +199,8 @@ impl Interpreter {
         let call = &RefCell::new(call);
         self.lua.scope(|scope| {
             let run = |lua: &Lua, given: &MultiValue| {
+                // One command can take longer than all instructions between two looks.
+                Budget::spend(lua, 0)?;
                 given.iter().try_for_each(Budget::copy_value)?;
                 let answer = match values::arguments(given) {
                     Ok(arguments) => (call.borrow_mut())(arguments),
