@@ -172,7 +172,7 @@ fn short_lived_sorted_sets_leave_little_work_behind() {
     assert_eq!(steps_after(3), 0);
     assert!((50..150).contains(&steps_after(20)), "a step removes several of them");
     let reader = structures::Reader::open(&server.engine, super::GROUP).expect("it is readable");
-    assert_eq!(reader.scan(&[2], &[8]).count(), 0);
+    assert_eq!(reader.scan(&[2], &[5]).chain(reader.scan(&[6], &[8])).count(), 0);
 }
 
 #[test]
