@@ -9,6 +9,7 @@ use crate::available_writes::{Cause, Effect};
 use crate::command_table::{Access, Command, Merging, find};
 use crate::decider::{BROKEN, call_in, read_all};
 use crate::failure::{Failure, Result};
+use crate::limits::COPIED_PER_BYTE;
 use crate::program::{Call, Ending};
 use crate::records::Records;
 use crate::state::State;
@@ -20,7 +21,7 @@ use merging::limits::REMOVED_AT_ONCE;
 use merging::{Kind, Merger, Reader, Removal};
 use store::StoreFailure;
 use structures::Pending;
-use structures::frame::{Budget, Clock, Stopped};
+use structures::frame::{self, Budget, Clock, Stopped};
 
 const TOO_LARGE: &str = "ERR this reads too much between writes of an available database";
 
@@ -193,7 +194,13 @@ fn decide(merger: &mut Merger, call: &Call, date: WallTime, budget: &mut Budget)
     let records = Records::new(&known, &pending);
     let mut state = State::new(records, (time_ms, date.0), 0);
     state.is_available = true;
-    let answer = match budget.run(|| call_in(&mut state, call)) {
+    let answered = || -> Result<Answer> {
+        let answer = call_in(&mut state, call)?;
+        // It can name one value again and again, and no log entry limits it here.
+        frame::burn(answer.weight() / COPIED_PER_BYTE)?;
+        Ok(answer)
+    };
+    let answer = match budget.run(answered) {
         Err(Stopped::Panicked) => Err(Failure::Refused(BROKEN.to_owned())),
         ran => ran?,
     }?;

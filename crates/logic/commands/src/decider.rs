@@ -7,7 +7,9 @@ use crate::command_table::find;
 use crate::events::{self, Notices};
 use crate::expiry;
 use crate::failure::{Failure, Result};
-use crate::limits::{DATABASES, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES};
+use crate::limits::{
+    ANSWER_WEIGHT_MAX, DATABASES, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES,
+};
 use crate::program::{Call, Ending, Program, Watched};
 use crate::records::Records;
 use crate::scripts::{Clock, ScriptRunner};
@@ -231,7 +233,12 @@ fn run(state: &mut State<'_>, program: &Program, deletions: &Deletions) -> Check
             Err(Failure::Broken(failure)) => return Err(failure),
         }
     }
-    run_all(state, &program.calls, DECISION_BYTES)
+    Ok(match run_all(state, &program.calls, DECISION_BYTES)? {
+        Ending::Done(all) if all.iter().any(|one| one.weight() > ANSWER_WEIGHT_MAX) => {
+            Ending::TooLarge
+        }
+        ending => ending,
+    })
 }
 
 /// Runs calls until their answers and changes take too much memory.

@@ -32,6 +32,9 @@ pub(crate) const LOOKUP_RECORDS: u64 = 8;
 pub(crate) const READ_TOGETHER_BYTES: usize = 16 << 20;
 /// Answers of a transaction that only reads.
 pub(crate) const TRANSACTION_BYTES: usize = 64 << 20;
+/// An answer can name one value again and again. One of this weight fits into no decision, and is
+/// not even encoded.
+pub(crate) const ANSWER_WEIGHT_MAX: usize = 8 * structures::limits::DECISION_BYTES;
 /// What may be read at least to tell clients of what a program has done.
 pub(crate) const TELLING_BYTES: usize = 16 << 20;
 /// Expired keys are deleted as long as so much may still be read: one of them and its replacement.

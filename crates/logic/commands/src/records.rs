@@ -106,6 +106,7 @@ impl<'a> Records<'a> {
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
         if name.len() > NAME_BYTES_MAX + PREFIX_BYTES {
             // The engine takes no such names, so there is none.
+            frame::burn_record(name.len())?;
             return Ok(None);
         }
         let changed = self.changes.get(name).or_else(|| self.pending.get(name));

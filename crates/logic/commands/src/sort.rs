@@ -11,6 +11,7 @@ use crate::state::State;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
 use std::cmp::Ordering;
+use structures::frame;
 
 struct Options<'a> {
     by: Option<&'a Bytes>,
@@ -57,10 +58,11 @@ impl<'a> Options<'a> {
 
 /// What a pattern names for an element: a string, or the field of a hash behind `->`.
 fn look_up(state: &State<'_>, pattern: &Bytes, element: &Bytes) -> Result<Option<Bytes>> {
-    if **pattern == *b"#" {
-        return Ok(Some(element.clone()));
-    }
-    let Some(place) = pattern.iter().position(|byte| *byte == b'*') else { return Ok(None) };
+    let Some(place) = pattern.iter().position(|byte| *byte == b'*') else {
+        // It reads nothing, and any number of such patterns can come for each element.
+        frame::burn_record(pattern.len())?;
+        return Ok((**pattern == *b"#").then(|| element.clone()));
+    };
     let rest = &pattern[place + 1..];
     let arrow = rest.windows(2).position(|pair| pair == b"->");
     let (rest, field) = match arrow.filter(|arrow| arrow + 2 < rest.len()) {

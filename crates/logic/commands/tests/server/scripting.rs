@@ -281,3 +281,15 @@ fn functions_are_found_whatever_the_case_of_their_names() {
     answer(&mut server, Call { database: 0, arguments });
     server.expect(&[("fcall HELLO 0", "1"), ("fcall hello 0", "1"), ("fcall hell 0", "-ERR")]);
 }
+
+#[test]
+fn answers_that_repeat_a_value_without_reading_it_are_limited() {
+    let mut server = Server::new();
+    server.call(&format!("rpush l{}", " 1".repeat(20_000)));
+    server.call(&format!("rpush wide {}", "x".repeat(1 << 20)));
+    let gets = " get #".repeat(20_000);
+    for line in [format!("sort l{gets}"), format!("sort wide alpha{gets}")] {
+        let calls = vec![super::call(&line)];
+        assert!(server.run(&Program { wall_ms: 0, watched: vec![], calls }) == Ending::TooLarge);
+    }
+}
