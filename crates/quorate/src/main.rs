@@ -6,6 +6,7 @@
 mod arguments;
 mod bench;
 mod chaos;
+mod client_variables;
 mod completions;
 mod dev;
 mod etcd_command_line;
@@ -65,6 +66,10 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
+    let (arguments, note) = client_variables::add(arguments, |name| std::env::var_os(name));
+    if let Some(note) = note {
+        eprintln!("quorate: {note}");
+    }
     let arguments = match Arguments::try_parse_from(arguments) {
         Ok(arguments) => arguments,
         Err(error) => return arguments::refuse(&error),

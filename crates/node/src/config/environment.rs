@@ -92,8 +92,8 @@ pub(super) fn go_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Whether the variable is no setting: the log filter, or one that Kubernetes sets in every pod for
-/// a service called "quorate" or "quorate-…".
+/// Whether the variable is no setting: the log filter, one of the client commands, or one that
+/// Kubernetes sets in every pod for a service called "quorate" or "quorate-…".
 fn is_foreign(key: &str, value: &str) -> bool {
     let words: Vec<&str> = key.split('_').collect();
     let of_port = match words.iter().position(|word| *word == "PORT") {
@@ -104,7 +104,8 @@ fn is_foreign(key: &str, value: &str) -> bool {
             Some(number) => number.parse::<u16>().is_ok(),
         },
     };
-    key == "LOG" || words.contains(&"SERVICE") || of_port
+    let own = ["LOG", "ENDPOINTS", "CACERT", "CERT", "KEY", "USER", "PASSWORD"];
+    own.contains(&key) || words.contains(&"SERVICE") || of_port
 }
 
 /// The decoder's message without its list of all settings, some of which are hidden.

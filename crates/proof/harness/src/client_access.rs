@@ -165,7 +165,7 @@ impl ClientAccess {
             None => None,
             Some(user) => authenticate(channel.clone(), user).await?,
         };
-        Ok(InterceptedService::new(channel, Bearer(token)))
+        Ok(InterceptedService::new(channel, Bearer { header: "token", value: token }))
     }
 
     /// Connects to a port for Temporal's clients, where each call brings the password.
@@ -174,11 +174,14 @@ impl ClientAccess {
         endpoint: &str,
         timeout: Duration,
     ) -> Result<Transport, ConnectError> {
+        if self.lacks_tls(endpoint).await {
+            return Err(ConnectError::Refused(format!("{endpoint} speaks TLS: say --cacert")));
+        }
         let channel = self.connect(endpoint, timeout).await?;
-        let key = self.user().map(|(name, password)| format!("{name}:{password}").parse());
+        let key = self.user().map(|(name, password)| format!("Bearer {name}:{password}").parse());
         let key = key.transpose();
         let key = key.map_err(|_| ConnectError::Refused("the password is no plain text".into()))?;
-        Ok(InterceptedService::new(channel, Bearer(key)))
+        Ok(InterceptedService::new(channel, Bearer { header: "authorization", value: key }))
     }
 
     async fn connect(&self, endpoint: &str, timeout: Duration) -> Result<Channel, ConnectError> {
@@ -399,14 +402,17 @@ async fn authenticate(
     token.map(Some).map_err(unfit)
 }
 
-/// Adds the token to each request.
+/// Adds the token or password to each request.
 #[derive(Debug, Clone)]
-pub struct Bearer(Option<MetadataValue<Ascii>>);
+pub struct Bearer {
+    header: &'static str,
+    value: Option<MetadataValue<Ascii>>,
+}
 
 impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = &self.0 {
-            request.metadata_mut().insert("token", token.clone());
+        if let Some(value) = &self.value {
+            request.metadata_mut().insert(self.header, value.clone());
         }
         Ok(request)
     }

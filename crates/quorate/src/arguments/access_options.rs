@@ -23,8 +23,9 @@ pub(crate) struct AccessOptions {
     /// User to log in as: USER:PASSWORD, or USER with --password.
     #[arg(long, global = true)]
     user: Option<String>,
-    /// The user's password.
-    #[arg(long, global = true, requires = "user")]
+    /// The user's password. QUORATE_PASSWORD keeps it off the command line; so do QUORATE_USER,
+    /// QUORATE_CACERT, QUORATE_CERT, QUORATE_KEY and QUORATE_ENDPOINTS for their options.
+    #[arg(long, global = true)]
     password: Option<String>,
 }
 
@@ -34,7 +35,10 @@ impl AccessOptions {
         let files = [&self.cacert, &self.cert, &self.key];
         let [cacert, cert, key] = files.map(|file| file.as_deref());
         let access = ClientAccess::read(cacert, cert, key).map_err(Failure::Usage)?;
-        let Some(user) = &self.user else { return Ok(access) };
+        let Some(user) = &self.user else {
+            let alone = Failure::Usage("a password needs --user".to_owned());
+            return if self.password.is_some() { Err(alone) } else { Ok(access) };
+        };
         match (user.split_once(':'), &self.password) {
             (_, Some(password)) => Ok(access.as_user(user, password)),
             (Some((name, password)), None) => Ok(access.as_user(name, password)),

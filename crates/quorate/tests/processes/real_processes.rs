@@ -76,6 +76,24 @@ fn three_nodes_serve_survive_their_leader_and_restart_it() {
 }
 
 #[test]
+fn commands_for_workflows_log_in() {
+    let scratch = Scratch::new("dev-workflows");
+    let arguments = ["dev", "--json", "--secure", "--nodes", "1", "--offset", "23700"];
+    let mut dev = Running::start(&arguments, &scratch.0);
+    dev.members();
+    let password = std::fs::read_to_string(scratch.0.join("root-password")).expect("dev wrote it");
+    let list = |authority: Option<std::path::PathBuf>| {
+        let mut list = std::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
+        list.args(["workflows", "--temporal", "127.0.0.1:30933", "--user", "root"]);
+        list.envs(authority.map(|path| ("QUORATE_CACERT", path)));
+        list.env("QUORATE_PASSWORD", password.trim()).output().expect("it runs")
+    };
+    let listed = list(Some(scratch.0.join("tls/ca.pem")));
+    assert!(listed.status.success(), "{listed:?}");
+    assert!(String::from_utf8_lossy(&list(None).stderr).contains("speaks TLS"));
+}
+
+#[test]
 fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     let scratch = Scratch::new("dev-secure");
     let arguments = ["dev", "--json", "--secure", "--offset", "1400"];
