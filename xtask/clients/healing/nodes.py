@@ -77,6 +77,12 @@ class Node:
         with urllib.request.urlopen(f"http://{self.at['etcd']}/readyz", timeout=5) as answer:
             return answer.status == 200
 
+    def has_caught_up(self):
+        self.check_runs()
+        url = f"http://{self.at['admin']}/readyz/caught_up"
+        with urllib.request.urlopen(url, timeout=10) as answer:
+            return answer.status == 200
+
     def check_runs(self):
         if self.process.poll() is not None:
             last = (self.log.read_text(errors="replace").splitlines() or ["it said nothing"])[-1]

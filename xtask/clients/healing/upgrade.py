@@ -288,7 +288,7 @@ def an_upgrade_under_load_loses_nothing():
             node.process.send_signal(signal.SIGTERM)
             node.process.wait(60)
             node.start()
-            until(node.is_ready, 60, f"{node.name} is not ready")
+            until(node.has_caught_up, 60, f"{node.name} has not caught up")
             goes_on = lambda: load.failures or all(
                 load.counts[kind] > before[kind] + 50 for kind in before)
             until(goes_on, PATIENCE, f"clients stand still after {node.name}: {load.counts}")

@@ -54,7 +54,7 @@ fn common(router: Router<Endpoints>) -> Router<Endpoints> {
     for probe in Probe::LIVE {
         router = router.route(&format!("/livez/{}", probe.name()), get(one_probe(probe)));
     }
-    for probe in Probe::READY {
+    for probe in Probe::READY.into_iter().chain([Probe::CaughtUp]) {
         router = router.route(&format!("/readyz/{}", probe.name()), get(one_probe(probe)));
     }
     router

@@ -11,6 +11,9 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(1);
 /// Clients take their endpoints from the list of members, which they read once this one is ready.
 pub(super) const UNLISTED: &str = "the cluster does not list this member yet";
 
+/// A member counts as behind if it takes longer to apply what was committed.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(2);
+
 /// A health check, named as in etcd's `/livez` and `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Probe {
@@ -22,6 +25,9 @@ pub(super) enum Probe {
     LinearizableRead,
     /// This member has a vote, and the cluster lists its name and addresses.
     NonLearner,
+    /// This member has what all its groups have committed. Only Quorate has this check, and
+    /// `/readyz` leaves it out.
+    CaughtUp,
 }
 
 impl Probe {
@@ -42,6 +48,7 @@ impl Probe {
             Probe::SerializableRead => "serializable_read",
             Probe::LinearizableRead => "linearizable_read",
             Probe::NonLearner => "non_learner",
+            Probe::CaughtUp => "caught_up",
         }
     }
 
@@ -65,6 +72,7 @@ impl Probe {
             Probe::NonLearner if handle.is_learner() => Err("this member is a learner".to_owned()),
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
+            Probe::CaughtUp => handle.catch_up(CAUGHT_UP_WITHIN).await,
         }
     }
 }

@@ -35,7 +35,13 @@ pub(crate) fn of(members: &[MemberStatus]) -> String {
         Some(MemberStatus { name, complaint, .. }) => {
             format!("{all} of {all} serve, leader {leader}, but {name} reports {complaint}")
         }
-        None => format!("healthy: {all} of {all}, leader {leader}"),
+        None => match members.iter().find(|member| !member.behind.is_empty()) {
+            Some(MemberStatus { name, behind, .. }) => format!(
+                "{all} of {all} serve, leader {leader}, but {name} is {behind}; restart no other \
+                 member now"
+            ),
+            None => format!("healthy: {all} of {all}, leader {leader}"),
+        },
     }
 }
 
@@ -90,6 +96,15 @@ mod tests {
     fn a_whole_cluster_is_healthy() {
         assert_eq!(verdict(&["follower", "leader", "follower"]), "healthy: 3 of 3, leader n2");
         assert_eq!(verdict(&["follower", "leader", "learner"]), "healthy: 3 of 3, leader n2");
+    }
+
+    #[test]
+    fn a_cluster_is_not_healthy_while_a_member_is_behind() {
+        let mut members = [member("n1", "follower"), member("n2", "leader")];
+        members[0].behind = "behind in topics".to_owned();
+        let said =
+            "2 of 2 serve, leader n2, but n1 is behind in topics; restart no other member now";
+        assert_eq!(of(&members), said);
     }
 
     #[test]

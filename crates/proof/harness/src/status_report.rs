@@ -18,6 +18,9 @@ use crate::member_client::MemberClient;
 /// Time limit for each member.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A member that is behind waits for its groups before it says so.
+const CAUGHT_UP_TIMEOUT: Duration = Duration::from_secs(6);
+
 /// Roles of members whose status is unknown.
 const UNREACHABLE: &str = "unreachable";
 const REFUSED: &str = "refused";
@@ -55,6 +58,9 @@ pub struct MemberStatus {
     pub sync_p99_microseconds: u64,
     /// Why its status is unknown, or an error that it reports; empty if there is none.
     pub complaint: String,
+    /// In which groups it lacks what is committed, such as `behind in topics`; empty if in none.
+    /// `lag` counts only the keys.
+    pub behind: String,
 }
 
 /// The status of a whole cluster.
@@ -108,8 +114,12 @@ async fn ask(access: &ClientAccess, listed: Member) -> MemberStatus {
     if !member.answered() {
         return member;
     }
+    // Older versions and etcd lack this check.
+    if let Ok((503, said)) = http_get(access, &url, "/readyz/caught_up", CAUGHT_UP_TIMEOUT).await {
+        said.rsplit("failed: ").next().unwrap_or(&said).trim().clone_into(&mut member.behind);
+    }
     // Without metrics, the rest of the status is still useful.
-    if let Ok(metrics) = http_get(access, &url, "/metrics").await {
+    if let Ok((200, metrics)) = http_get(access, &url, "/metrics", TIMEOUT).await {
         let sync = "etcd_disk_wal_fsync_duration_seconds";
         member.sync_p50_microseconds = percentile_microseconds(&metrics, sync, 0.5);
         member.sync_p99_microseconds = percentile_microseconds(&metrics, sync, 0.99);
@@ -140,8 +150,13 @@ async fn ask_status(
     Ok(())
 }
 
-/// Returns the body of an answer with status 200. Uses HTTP/1.0, so that the answer has no chunks.
-async fn http_get(access: &ClientAccess, url: &str, path: &str) -> Result<String, String> {
+/// Returns status and body of the answer. Uses HTTP/1.0, so that the answer has no chunks.
+async fn http_get(
+    access: &ClientAccess,
+    url: &str,
+    path: &str,
+    within: Duration,
+) -> Result<(u16, String), String> {
     let address = host_and_port(url);
     let exchange = async {
         let mut stream = access.stream(url).await?;
@@ -152,16 +167,13 @@ async fn http_get(access: &ClientAccess, url: &str, path: &str) -> Result<String
         stream.take(METRICS_BYTES_MAX).read_to_end(&mut reply).await.map_err(failed)?;
         Ok::<Vec<u8>, String>(reply)
     };
-    let reply = tokio::time::timeout(TIMEOUT, exchange).await;
-    let reply = reply.map_err(|_| format!("{address}{path}: no answer within {TIMEOUT:?}"))??;
+    let reply = tokio::time::timeout(within, exchange).await;
+    let reply = reply.map_err(|_| format!("{address}{path}: no answer within {within:?}"))??;
     let reply = String::from_utf8_lossy(&reply);
     let (head, body) = reply.split_once("\r\n\r\n").unwrap_or((&reply, ""));
     let first = head.lines().next().unwrap_or("");
-    if first.split(' ').nth(1) != Some("200") {
-        return Err(format!("{address}{path}: {first}"));
-    }
-
-    Ok(body.to_owned())
+    let status = first.split(' ').nth(1).and_then(|status| status.parse().ok());
+    Ok((status.ok_or_else(|| format!("{address}{path}: {first}"))?, body.to_owned()))
 }
 
 /// The upper bound of the bucket in a Prometheus histogram that contains this percentile.

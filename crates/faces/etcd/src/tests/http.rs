@@ -130,6 +130,7 @@ fn liveness_and_readiness_can_be_asked_check_by_check() {
     let failed = "[-]linearizable_read failed: etcdserver: request timed out\n";
     assert!(body.contains(failed), "{body}");
     assert_eq!(get(&core, "/readyz/linearizable_read").0, 503);
+    assert_eq!(get(&core, "/readyz/caught_up").0, 503);
     assert_eq!(get(&core, "/readyz?exclude=linearizable_read").0, 200);
     assert_eq!(get(&core, "/livez").0, 200);
     assert_eq!(get(&core, "/livez/nothing").0, 404);
