@@ -11,6 +11,9 @@ use std::sync::Arc;
 use store::{Engine, StoreFailure};
 use topics::{BatchHeader, Partition, Reader};
 
+/// Markers in a row that are passed in search of an unread record. The next one counts as such.
+const MARKERS_PASSED_MAX: usize = 64;
+
 /// A topic and its partitions, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicReport {
@@ -194,9 +197,10 @@ impl TopicInspector {
                 let state = records.partition(at.id)?;
                 // Deleted records are not read any more.
                 let next = committed.offset.max(state.start);
-                let lag = state.end.saturating_sub(next);
-                let lag_ms =
-                    if lag == 0 { 0 } else { age(records, at.id, (next, &state), now_ms)? };
+                let unread = first_unread(records, at.id, next, &state)?;
+                let lag = unread.as_ref().map_or(0, |_| state.end.saturating_sub(next));
+                let written = unread.and_then(|header| u64::try_from(header.max_timestamp).ok());
+                let lag_ms = written.map_or(0, |written| now_ms.saturating_sub(written));
                 positions.push(ConsumerPosition {
                     topic: topic.name.clone(),
                     partition: place.index,
@@ -213,15 +217,23 @@ impl TopicInspector {
     }
 }
 
-/// Milliseconds since the first record at or after `from` was written.
-fn age(
+/// The first batch at or after `from` that consumers get. They commit no offset for the markers
+/// that end transactions.
+fn first_unread(
     records: &Reader,
     partition: u64,
-    (from, state): (u64, &Partition),
-    now_ms: u64,
-) -> Result<u64, StoreFailure> {
-    let found = records.fetch(partition, from, state.end, 1)?;
-    let header = found.batches.first().and_then(|batch| BatchHeader::read(batch).ok());
-    let written = header.and_then(|header| u64::try_from(header.max_timestamp).ok());
-    Ok(written.map_or(0, |written| now_ms.saturating_sub(written)))
+    mut from: u64,
+    state: &Partition,
+) -> Result<Option<BatchHeader>, StoreFailure> {
+    let mut markers = 0;
+    while from < state.end {
+        let found = records.fetch(partition, from, state.end, 1)?;
+        match found.batches.first().and_then(|batch| BatchHeader::read(batch).ok()) {
+            Some(header) if header.is_control() && markers < MARKERS_PASSED_MAX => {
+                (from, markers) = (header.last_offset() + 1, markers + 1);
+            }
+            other => return Ok(other),
+        }
+    }
+    Ok(None)
 }
