@@ -295,7 +295,9 @@ impl LogTask {
                 tracing::info!(%group, ?role, %term, leader = format!("{leader:x}"), "role");
             }
             LogEffect::ReadAt { group, members } => {
-                tracing::info!(%group, copy_at = ?members, "where its state is read");
+                let at = members.iter().flatten().map(ToString::to_string).collect::<Vec<_>>();
+                let at = if members.is_some() { at.join(",") } else { "this member".to_owned() };
+                tracing::debug!(%group, at, "where its state is read");
                 // A read may rely on what was applied since the log machine heard of it.
                 let applied = self.shared.progress_of(group).applied.load(Ordering::Acquire);
                 self.shared.copies.read_from(group, applied);
