@@ -12,6 +12,7 @@ mod dev;
 mod etcd_command_line;
 mod faces;
 mod failover;
+mod home_directory;
 mod join;
 mod keys;
 mod restore;

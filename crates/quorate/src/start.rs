@@ -163,7 +163,8 @@ pub(crate) fn settings(options: StartOptions, notes: Vec<String>) -> Result<Sett
         variables.retain(|(name, _)| !name.starts_with("ETCD_"));
     }
     let environment = Settings::from_environment(variables)?;
-    Ok(Settings { notes, ..flags(options) }.or(environment).or(etcds_file).or(file))
+    let settings = Settings { notes, ..flags(options) }.or(environment).or(etcds_file).or(file);
+    crate::home_directory::expand(settings)
 }
 
 /// The settings in a file, if one is given.
