@@ -440,8 +440,8 @@ pub(crate) struct SimOptions {
     /// Members of every cluster, 3 to 5 [default: chosen by the seed].
     #[arg(long, value_parser = parse_nodes)]
     pub(crate) nodes: Option<usize>,
-    /// Kind of faults: calm, swarm, hostile or wan. beyond-clock-bound and lying-fsync exceed what
-    /// the guarantees cover; these runs must find a violation.
+    /// Kind of faults: calm, swarm, hostile, wan or founding. beyond-clock-bound and lying-fsync
+    /// exceed what the guarantees cover; these runs must find a violation.
     #[arg(long, value_parser = parse_profile, default_value = "swarm")]
     pub(crate) profile: Profile,
     /// Write the events of the single seed to this file, as lines of JSON (docs/testing.md).

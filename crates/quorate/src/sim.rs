@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use simulator::{
-    Listener, Options, Recording, SeedReport, Totals, run_seed, run_seed_heard, shrink,
+    Listener, Options, Profile, Recording, SeedReport, Totals, run_seed, run_seed_heard, shrink,
     space_time_page, to_json,
 };
 
@@ -159,7 +159,7 @@ fn each_report(
 
 fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Failure> {
     crate::say(&found.totals);
-    let draws_all = how.profile == simulator::Profile::Swarm && how.nodes.is_none();
+    let draws_all = how.profile == Profile::Swarm && how.nodes.is_none();
     let never: Vec<_> = found.totals.marks.never().collect();
     if draws_all && found.totals.seeds >= ENOUGH_SEEDS.0 {
         never.iter().for_each(|mark| crate::say(format_args!("no seed reached {mark:?}")));
@@ -186,9 +186,18 @@ fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Fai
                 crate::say("caught, as it must be: this profile goes beyond what is promised");
                 return Ok(());
             }
-            Err(Failure::Failed(format!("to see it again: quorate sim --seed {}", first.seed)))
+            Err(Failure::Failed(format!("to see it again: {}", command(first.seed, how))))
         }
     }
+}
+
+/// The command that repeats a run: a seed alone means the default profile.
+fn command(seed: u64, how: &Options) -> String {
+    let profiles = Profile::ALL.into_iter().filter(|(_, profile)| *profile != Profile::Swarm);
+    let profile = profiles.filter(|(_, profile)| *profile == how.profile);
+    let profile: String = profile.map(|(name, _)| [" --profile ", name].concat()).collect();
+    let nodes = how.nodes.map(|nodes| format!(" --nodes {nodes}")).unwrap_or_default();
+    format!("quorate sim --seed {seed}{profile}{nodes}")
 }
 
 /// Shrinks a failure and writes a report about it.
@@ -211,7 +220,7 @@ fn explain(first: &SeedReport, how: &Options, options: &SimOptions) -> Result<()
     let recording = Recording::default();
     let _same = run_seed_heard(first.seed, &shrunk.options, recording.listener());
     let path = options.report.join(format!("quorate-sim-seed-{}.html", first.seed));
-    let page = space_time_page(first, &shrunk, &recording.into_events());
+    let page = space_time_page(&command(first.seed, how), first, &shrunk, &recording.into_events());
     let written =
         std::fs::create_dir_all(&options.report).and_then(|()| std::fs::write(&path, page));
     written
@@ -243,4 +252,16 @@ fn traced(seed: u64, how: &Options, path: &Path, options: &SimOptions) -> Result
     found.totals.add(&report);
     found.first_failure = report.violation.is_some().then_some(report);
     conclude(found, how, options)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_that_repeats_a_run_names_its_profile() {
+        assert_eq!(command(7, &Options::default()), "quorate sim --seed 7");
+        let calm = Options { profile: Profile::Calm, nodes: Some(5), ..Options::default() };
+        assert_eq!(command(7, &calm), "quorate sim --seed 7 --profile calm --nodes 5");
+    }
 }

@@ -39,15 +39,22 @@ const LABEL_HEIGHT: u64 = 13;
 /// Colours of the groups' leaders.
 const GROUP_COLOURS: [&str; 4] = ["#b45309", "#1d4ed8", "#047857", "#7e22ce"];
 
-/// The page about a seed that broke a promise; `events` are those of the run in `shrunk`.
+/// The page about a seed that broke a promise; `events` are those of the run in `shrunk`, and
+/// `command` repeats the first run.
 #[must_use]
-pub fn page(first: &SeedReport, shrunk: &Shrunk, events: &[(Instant, TraceEvent)]) -> String {
+pub fn page(
+    command: &str,
+    first: &SeedReport,
+    shrunk: &Shrunk,
+    events: &[(Instant, TraceEvent)],
+) -> String {
     let mut page = String::from(HEAD);
     let seed = first.seed;
     let write = |page: &mut String, text: std::fmt::Arguments| {
         page.write_fmt(text).expect("a string takes any text");
     };
     write(&mut page, format_args!("<h1>Seed {seed} breaks a promise</h1>"));
+    write(&mut page, format_args!("<p>To see it again: <code>{}</code></p>", escape(command)));
     if let Some(violation) = &shrunk.report.violation {
         let at = seconds(violation.at);
         write(
