@@ -41,10 +41,13 @@ fn read(reader: &Reader, after: &FeedPosition) -> Result<Feed, StoreFailure> {
 }
 
 /// Up to when notifications were removed.
-fn removed(reader: &Reader) -> Timestamp {
-    let row = reader.get(&REMOVED_NOTIFICATIONS, reader.clock()).ok().flatten();
+fn removed(reader: &Reader) -> Result<Timestamp, StoreFailure> {
+    let row = match reader.get(&REMOVED_NOTIFICATIONS, reader.clock()) {
+        Err(rows::ReadError::Failed(failure)) => return Err(failure),
+        read => read.ok().flatten(),
+    };
     let at = row.and_then(|value| value.first_chunk().copied());
-    at.map_or(Timestamp::default(), |at| Timestamp(u64::from_be_bytes(at)))
+    Ok(at.map_or(Timestamp::default(), |at| Timestamp(u64::from_be_bytes(at))))
 }
 
 impl Tables {
@@ -58,7 +61,7 @@ impl Tables {
         let from = after.clone();
         let found = host.read(move |engine| {
             let reader = Reader::open(engine, first)?;
-            Ok::<_, StoreFailure>((read(&reader, &from)?, removed(&reader)))
+            Ok::<_, StoreFailure>((read(&reader, &from)?, removed(&reader)?))
         });
         let found = found.await.ok_or("the node stops")?;
         let (feed, removed) = found.map_err(|error| error.to_string())?;

@@ -21,6 +21,9 @@ use std::sync::{Arc, Mutex};
 use store::StoreFailure;
 use transactions::{Direction, Route, Row, RowView, Unready};
 
+/// What an error of this member's engine begins with if a file is damaged.
+const DAMAGED: &str = "damaged data: ";
+
 pub struct SnapshotView {
     host: SharedHost,
     tables: Arc<Tables>,
@@ -175,9 +178,12 @@ impl SnapshotView {
     }
 
     /// The member that was read from is gone, and another one has the rows, too. By now that can be
-    /// this one. If its own engine fails, the node stops.
+    /// this one. Damage in its own files fails the statement.
     fn lost(&self, group: GroupId, failure: &StoreFailure) -> Result<Obstacle, Unready> {
         match failure {
+            StoreFailure::Engine(error) if error.0.starts_with(DAMAGED) => {
+                Err(Unready::Failed(failure.to_string()))
+            }
             StoreFailure::Engine(_) => Ok(Obstacle::Moving(group)),
             _ if !self.host.engine().holds(group) => Ok(Obstacle::Moving(group)),
             failure => Err(Unready::Failed(failure.to_string())),
