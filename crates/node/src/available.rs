@@ -268,7 +268,8 @@ impl NodeHandle {
         let available = &self.shared.available;
         let copies = calls.iter().map(|call| available.copies(call.index())).max().unwrap_or(1);
         let (done, answers) = oneshot::channel();
-        let input = Input::Run { program: AvailableProgram::new(calls), copies, done };
+        let program = AvailableProgram::new(calls).with_clock(crate::processor_time);
+        let input = Input::Run { program, copies, done };
         self.run_there(input, answers).await
     }
 
