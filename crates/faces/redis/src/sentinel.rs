@@ -61,6 +61,10 @@ impl Face for SentinelFace {
 
 impl Names {
     fn note(&self, name: &Bytes) {
+        // Subscribers split the news at spaces, so such a name could give them another address.
+        if name.is_empty() || name.iter().any(u8::is_ascii_whitespace) {
+            return;
+        }
         let mut names = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < SENTINEL_NAMES_MAX && name.len() <= SENTINEL_NAMES_MAX {
             names.insert(Bytes::copy_from_slice(name));
@@ -258,5 +262,18 @@ impl Connection {
             );
         }
         text(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_name_is_announced_that_could_pass_for_an_address() {
+        let names = Names::default();
+        names.note(&Bytes::from("mymaster x 0 127.0.0.1 1"));
+        names.note(&Bytes::from("jobs"));
+        assert_eq!(names.all(), ["jobs", "mymaster"].map(Bytes::from).into());
     }
 }
