@@ -167,6 +167,10 @@ impl Connection {
         if let Err(why) = self.may_take(call) {
             return Some(Answer::Error(why));
         }
+        // It may have given up while its node was paused or had no leader.
+        if !call.only_reads() && has_left(&self.stream).await {
+            return Some(Answer::Error("ERR the client has closed its side".to_owned()));
+        }
         let (group, calls) = (&self.shared.group, std::slice::from_ref(call));
         let ending = match call.only_reads() {
             true => group.read(&self.node, calls).await,
