@@ -194,6 +194,7 @@ pub(crate) fn stopped(why: Stopped, calls: usize) -> Ending {
         Stopped::Fuel | Stopped::Time | Stopped::Memory(_) | Stopped::Left => {
             return Ending::TooLarge;
         }
+        Stopped::Repeated if calls > 1 => return Ending::TooLarge,
         Stopped::Repeated => format!("ERR nothing was changed: {why}"),
         Stopped::Panicked => BROKEN.to_owned(),
     };
