@@ -130,6 +130,10 @@ fn forget(state: &mut State<'_>, kept: &mut Kept, own: u64) -> Result<()> {
     /// If they are small, so that members have time to read all of a burst.
     const SMALL_AT_ONCE: usize = 2;
     for deleted in 0..AT_ONCE {
+        // A later message goes on, so that a round of deadlines can end.
+        if !state.records.may_read(crate::limits::TELLING_BYTES / 2) {
+            break;
+        }
         if kept.forgotten.is_none() {
             kept.forgotten = bytes_before(state, kept.first)?;
         }
