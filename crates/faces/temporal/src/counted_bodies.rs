@@ -1,7 +1,7 @@
 //! Large messages take a share of the clients' memory: a request from when its bytes arrive until
 //! it is answered, and an answer until its client has read it.
 
-use crate::limits::COUNTED_FROM;
+use crate::limits::{ARRIVAL_TIME, COUNTED_FROM};
 use crate::refusals;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use structures::frame::Stopped;
+use tokio::time::{Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -38,11 +39,12 @@ impl CallShare {
     }
 }
 
-/// The body of a request, which fails once the memory for it is lacking.
+/// The body of a request, which fails once the memory for it is lacking, or it takes too long.
 pub(crate) struct Arriving {
     pub(crate) body: Body,
     pub(crate) share: CallShare,
     pub(crate) bytes: usize,
+    pub(crate) give_up: Option<Pin<Box<Sleep>>>,
 }
 
 impl http_body::Body for Arriving {
@@ -53,7 +55,13 @@ impl http_body::Body for Arriving {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
+            let give_up = self.give_up.get_or_insert_with(|| Box::pin(sleep(ARRIVAL_TIME)));
+            ready!(give_up.as_mut().poll(context));
+            return Poll::Ready(Some(Err(Status::deadline_exceeded(
+                "the request stopped arriving",
+            ))));
+        };
         if let Some(data) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
             self.bytes += data.len();
             self.share.resize(self.bytes)?;
@@ -119,7 +127,8 @@ mod tests {
         let unsent = poll_fn(|context| Pin::new(&mut answer).poll_frame(context)).await;
         drop(answer);
 
-        let mut request = Arriving { body: body(), share: CallShare::new(&pool), bytes: 0 };
+        let mut request =
+            Arriving { body: body(), share: CallShare::new(&pool), bytes: 0, give_up: None };
         let refused = poll_fn(|context| Pin::new(&mut request).poll_frame(context)).await;
         let code = refused.and_then(Result::err).map(|status| status.code());
         assert_eq!(code, Some(tonic::Code::ResourceExhausted));

@@ -2,7 +2,9 @@
 
 use crate::calls::{CALLS, Client, OPERATOR_CALLS, OWN_CALLS, Served};
 use crate::counted_bodies::{Arriving, CallShare, Leaving};
-use crate::limits::{ANSWER_BYTES_MAX, BEFORE_DEADLINE, COMPRESSED_FROM, MESSAGE_BYTES_MAX};
+use crate::limits::{
+    ANSWER_BYTES_MAX, BEFORE_DEADLINE, COMPRESSED_FROM, HEALTH_BYTES_MAX, MESSAGE_BYTES_MAX,
+};
 use crate::raw_codec::RawCodec;
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -83,6 +85,19 @@ struct Call {
     share: CallShare,
 }
 
+impl Call {
+    /// Refuses before the body is read, so that strangers take no memory.
+    async fn admit(&self) -> Result<(), Status> {
+        if self.is_health {
+            return Ok(());
+        }
+        let Dispatch { node, shared, certified } = &self.dispatch;
+        let (served, begun) = (self.served.clone()?, Instant::now());
+        let caller = shared.logins.caller(node, certified.as_deref(), &self.headers).await;
+        caller.map(drop).inspect_err(|_| shared.calls.add(served.name, begun.elapsed(), true))
+    }
+}
+
 impl UnaryService<Bytes> for Call {
     type Response = Bytes;
     type Future = BoxFuture<tonic::Response<Bytes>, Status>;
@@ -151,12 +166,17 @@ where
             body: ReplyBody::new(body),
             share: share.clone(),
             bytes: 0,
+            give_up: None,
         });
         Box::pin(async move {
+            if let Err(status) = call.admit().await {
+                return Ok(status.into_http());
+            }
+            let bytes_max = if call.is_health { HEALTH_BYTES_MAX } else { MESSAGE_BYTES_MAX };
             let mut grpc = Grpc::new(RawCodec)
                 .accept_compressed(CompressionEncoding::Gzip)
                 .send_compressed(CompressionEncoding::Gzip)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_decoding_message_size(bytes_max)
                 .max_encoding_message_size(ANSWER_BYTES_MAX);
             let reply = in_known_words(grpc.unary(call, request).await);
             Ok(reply.map(|body| ReplyBody::new(Leaving { body, share })))

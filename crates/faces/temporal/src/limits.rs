@@ -50,3 +50,7 @@ pub(crate) const BREAKERS_ASKED: usize = 100;
 /// Logins that are remembered, and for how long.
 pub(crate) const LOGINS_MAX: usize = 1000;
 pub(crate) const LOGIN_TIME: Duration = Duration::from_secs(300);
+/// How long a request may take to arrive, once it has paused for the first time.
+pub(crate) const ARRIVAL_TIME: Duration = Duration::from_secs(20);
+/// A health check names a service, and needs no login.
+pub(crate) const HEALTH_BYTES_MAX: usize = 1024;
