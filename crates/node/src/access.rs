@@ -9,6 +9,7 @@ use clocks::GroupId;
 use keyspace::command::{AuthCommand, Command, PermissionKind};
 use keyspace::reply::AuthError;
 use std::fmt;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::Caller;
 
@@ -91,7 +92,11 @@ impl Access for NodeHandle {
         resource: &str,
         kind: PermissionKind,
     ) -> Result<(), AuthError> {
-        self.accounts().may_use(caller, resource, kind)
+        let accounts = self.accounts();
+        if accounts.is_enabled() && self.meters().damage.has_old_rights.load(Ordering::Acquire) {
+            return Err(AuthError::PermissionDenied);
+        }
+        accounts.may_use(caller, resource, kind)
     }
 }
 

@@ -109,6 +109,8 @@ pub(crate) struct DamageLog {
     pub(crate) is_lasting: AtomicBool,
     /// Whether a committed entry needs damaged data, so that another start would stall too.
     pub(crate) is_stalled_for_good: AtomicBool,
+    /// Whether changes of users and rights no longer reach this member, while others make them.
+    pub(crate) has_old_rights: AtomicBool,
     /// Whether all files are to be read now, and quickly.
     pub(crate) wants_scrub: AtomicBool,
     /// Whether the log machine is to read its entries.

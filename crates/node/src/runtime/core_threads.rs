@@ -426,6 +426,8 @@ impl ApplierThread {
                 }
             }
             let damage = &self.shared.meters.damage;
+            let has_users = self.applier.groups().any(|group| group == GroupId::KEYSPACE);
+            damage.has_old_rights.fetch_or(has_users && list.members.len() > 1, Ordering::AcqRel);
             damage.is_stalled_for_good.fetch_or(self.is_applying, Ordering::AcqRel);
         }
         self.ending.fail(sentence);
