@@ -380,7 +380,12 @@ impl ApplierThread {
         for effect in &*effects {
             match effect {
                 ApplierEffect::Told { group: GroupId::KEYSPACE, news } => {
-                    self.shared.hear_of_keyspace(news.open().expect("a keyspace tells of itself"));
+                    let news = news.open().expect("a keyspace tells of itself");
+                    self.shared.hear_of_keyspace(news);
+                    if matches!(news, keyspace::News::Accounts(_)) {
+                        // The next start checks clients by the stored users until it has a leader.
+                        self.queue.push(ApplierEvent::FlushSoon);
+                    }
                 }
                 ApplierEffect::Log(event) => self.publish(event),
                 _ => {}
