@@ -5,7 +5,9 @@
 //! state.damaged/            set aside; the log and the new state have yet to be prepared
 //! state.damaged/ + state/   the member copies the groups
 //! ```
-//! Each step is one rename, and the work between two steps can be repeated after a crash.
+//! The file `copying` is there from the first step to the last, since operators may delete the
+//! damaged state. Each step is one rename, and the work between two steps can be repeated after a
+//! crash.
 
 use super::{DataDirectory, replace_durably};
 use crate::damage::{Damage, FileKind};
@@ -20,6 +22,7 @@ const MEMBERS: &str = "members";
 const DAMAGED: &str = "damaged";
 const SCRUBBED: &str = "scrubbed";
 const DAMAGED_STATE: &str = "state.damaged";
+const COPYING: &str = "copying";
 const NEW_STATE: &str = "state.new";
 
 impl DataDirectory {
@@ -62,8 +65,14 @@ impl DataDirectory {
 
     /// Moves the state aside.
     pub(crate) fn set_state_aside(&self) -> Result<(), String> {
-        self.remove_damaged_state()?;
+        replace_durably(&self.path, COPYING, "")?;
+        self.change(|| remove_all(&self.damaged_state()))?;
         self.change(|| std::fs::rename(self.state(), self.damaged_state()))
+    }
+
+    /// Whether the state was discarded, and may still lack groups.
+    pub(crate) fn is_copying(&self) -> bool {
+        self.path.join(COPYING).exists() || self.damaged_state().exists()
     }
 
     /// An empty place for the state that takes over from the damaged one.
@@ -89,7 +98,11 @@ impl DataDirectory {
 
     /// The member has all its copies again.
     pub(crate) fn remove_damaged_state(&self) -> Result<(), String> {
-        self.change(|| remove_all(&self.damaged_state()))
+        self.change(|| remove_all(&self.damaged_state()))?;
+        self.change(|| match std::fs::remove_file(self.path.join(COPYING)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        })
     }
 
     /// When the last scrub ended. Without one, when the directory was made.

@@ -13,6 +13,7 @@ use replica::GroupStatus;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use store::Engine;
 use tokio::time::sleep;
 
 /// How often the others are asked while there is damage, at least. A random part as long is added,
@@ -180,8 +181,13 @@ impl Healer {
         while !self.has_all_copies().await {
             sleep(COPY_INTERVAL).await;
         }
-        let directory = Arc::clone(&self.directory);
-        let removed = tokio::task::spawn_blocking(move || directory.remove_damaged_state()).await;
+        let (directory, engine) = (Arc::clone(&self.directory), Arc::clone(&self.engine));
+        let removed = tokio::task::spawn_blocking(move || {
+            // After a crash, the next start must not take an early part of the copy for all of it.
+            engine.flush().map_err(|error| error.to_string())?;
+            directory.remove_damaged_state()
+        });
+        let removed = removed.await;
         if let Ok(Err(sentence)) = removed {
             tracing::warn!("{sentence}");
         }

@@ -69,7 +69,7 @@ impl Renewal<'_> {
             }
             opened => opened,
         };
-        let is_copying = self.directory.damaged_state().exists();
+        let is_copying = self.directory.is_copying();
         self.damage.is_copying.store(is_copying, Ordering::Release);
         self.damage.is_behind.store(is_copying, Ordering::Release);
         opened
