@@ -49,6 +49,8 @@ pub(crate) struct Healer {
 struct Attempts {
     spared_since: Option<Instant>,
     handed_over: Option<Instant>,
+    /// How many repairs there had been at the last look.
+    repairs: u64,
     /// The objection that was logged last.
     told: String,
 }
@@ -93,11 +95,19 @@ impl Healer {
                 // A check has found all files sound, so this is a failure like any other.
                 (None, Some(stall)) => return Outcome::Failure(without_damage(&stall.sentence)),
                 (Some(worst), stall) => {
+                    // Values that are fetched one after the other cost no new copy.
+                    let repairs = self.damage().repairs();
+                    if std::mem::replace(&mut attempts.repairs, repairs) != repairs {
+                        attempts.spared_since = None;
+                    }
                     if self.may_discard(&worst, &mut attempts).await {
                         return self.discard(&worst).await;
                     }
                     // The request that has met the damage may not come again.
-                    if stall.as_ref().is_some_and(may_resume) && attempts.spared_since.is_none() {
+                    // But a start cuts a damaged log, which the others cannot spare now.
+                    let may_restart = self.damage().first(FileKind::Log).is_none()
+                        && attempts.spared_since.is_none();
+                    if may_restart && stall.as_ref().is_some_and(may_resume) {
                         return self.restart().await;
                     }
                 }
@@ -112,8 +122,9 @@ impl Healer {
     async fn may_discard(&self, worst: &Damage, attempts: &mut Attempts) -> bool {
         let level = self.node.shared.member_list.borrow().feature_level;
         let members = self.directory.known_members();
+        let has_others = members.len() > 1;
         let (objection, has_successor) = if level < HealthQuestion::FEATURE_LEVEL {
-            let is_first = attempts.handed_over.is_none() && members.len() > 1;
+            let is_first = attempts.handed_over.is_none() && has_others;
             (Some("a member runs an older version".to_owned()), is_first)
         } else {
             let reports = self.others.reports(members).await;
@@ -141,7 +152,9 @@ impl Healer {
             }
         }
         let is_due = attempts.handed_over.is_none_or(|at| at.elapsed() >= HAND_OVER_INTERVAL);
-        if has_successor && is_due && !self.damage().is_state_sound() {
+        // Groups come back to a member whose log is current, although it applies nothing.
+        let must_yield = has_others && self.damage().stall().is_some();
+        if (has_successor || must_yield) && is_due && !self.damage().is_state_sound() {
             attempts.handed_over = Some(Instant::now());
             self.node.hand_over(self.node.timings().election_timeout).await;
         }
