@@ -28,6 +28,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Bytes of the available databases that move as one batch.
 const MOVED_AT_ONCE: usize = 1 << 20;
 
+/// What the engine says of a full disk.
+const NO_ROOM: &str = "no space left on the disk";
+
 /// The start of a member, as far as damage concerns it.
 pub(crate) struct Renewal<'a> {
     pub(crate) directory: &'a DataDirectory,
@@ -119,6 +122,13 @@ impl Renewal<'_> {
                 let empty = LsmEngine::open(&self.directory.begin_new_state()?, self.limits);
                 empty.map_err(|error| error.to_string())?;
             }
+            // The others have the available databases too, but for what the log of changes tells.
+            Err(error) if error.0.contains(NO_ROOM) => {
+                let new = self.directory.begin_new_state()?;
+                salvage_engine(&damaged, &self.directory.available())?;
+                self.directory.empty_damaged_state()?;
+                LsmEngine::open(&new, self.limits).map_err(|error| error.to_string())?;
+            }
             Err(error) => return Err(error.to_string()),
         }
         self.directory.use_new_state()?;
@@ -141,6 +151,9 @@ impl Renewal<'_> {
             batch.put(key, value);
             if bytes >= MOVED_AT_ONCE {
                 new.write(std::mem::take(&mut batch))?;
+                if !new.can_flush(0) {
+                    return Err(EngineError(NO_ROOM.to_owned()));
+                }
                 bytes = 0;
             }
         }
