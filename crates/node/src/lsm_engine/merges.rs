@@ -64,6 +64,7 @@ impl Shared {
     pub(super) fn merge_tables(&self, reclaim: bool) -> Result<Reclaimed, EngineError> {
         let met_damage = lock(&self.chores).met_damage;
         let is_damaged = met_damage.is_some_and(|at| at.elapsed() < DAMAGE_INTERVAL);
+        let repairs = self.damage.repairs();
         let merged = self.written_behind(|| {
             if is_damaged {
                 return self.flush_sealed().map(|()| Reclaimed::Damaged);
@@ -88,7 +89,8 @@ impl Shared {
                 if self.damage.first(FileKind::Values).is_none() {
                     self.find_damaged_table(&[], &mut |_| !lock(&self.chores).stopping);
                 }
-                if self.damage.findings() == 0 && !lock(&self.chores).stopping {
+                let was_sound = self.damage.is_state_sound() && self.damage.repairs() == repairs;
+                if was_sound && !lock(&self.chores).stopping {
                     // So a write or a sync has failed, which is final.
                     return Err(EngineError(without_damage(&error.0)));
                 }
