@@ -48,7 +48,7 @@ impl NodeHandle {
     ///
     /// # Errors
     /// What it still lacks when the time is over, in words for operators.
-    pub async fn catch_up(&self, within: Duration) -> Result<(), String> {
+    pub async fn await_groups(&self, within: Duration) -> Result<(), String> {
         let until = tokio::time::Instant::now() + within;
         let status = self.status(within).await.map_err(|error| error.to_string())?;
         let founded = self.cluster().and_then(|core| core.groups());

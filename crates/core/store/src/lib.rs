@@ -12,6 +12,7 @@ extern crate mutants;
 
 mod chain_hash;
 pub mod codec;
+mod counting_engine;
 mod decider;
 mod engine;
 mod envelope;
@@ -34,6 +35,7 @@ mod state_view;
 
 pub use chain_hash::ChainHash;
 pub use codec::DecodeError;
+pub use counting_engine::{CountingEngine, Looks};
 pub use decider::Decider;
 pub use engine::{
     Checkpoint, Checkpoints, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot,

@@ -72,7 +72,7 @@ impl Probe {
             Probe::NonLearner if handle.is_learner() => Err("this member is a learner".to_owned()),
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
-            Probe::CaughtUp => handle.catch_up(CAUGHT_UP_WITHIN).await,
+            Probe::CaughtUp => handle.await_groups(CAUGHT_UP_WITHIN).await,
         }
     }
 }

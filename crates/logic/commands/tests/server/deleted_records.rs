@@ -1,101 +1,24 @@
-//! A request costs what it touches, not what was once deleted. The engine here keeps every
-//! tombstone, as a real one does until it merges, and counts the entries that are looked at.
+//! A request costs what it touches, not what was once deleted.
 
 use super::{Bytes, Ending, Program, Server, call};
-use clocks::GroupId;
-use std::collections::BTreeMap;
-use std::ops::Bound;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
-use store::{Checkpoint, Engine, EngineError, EngineSnapshot, Gaps, Pair, WriteBatch};
+use store::{CountingEngine, Gaps};
 
-type Entries = BTreeMap<Bytes, Option<Bytes>>;
-type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
-
-/// These tests write while no snapshot is in use, so one copy of the entries is enough.
-#[derive(Clone, Default)]
-struct Tombstones {
-    entries: Arc<Mutex<Entries>>,
-    looks: Arc<AtomicUsize>,
-}
-
-#[derive(Default)]
-struct CountingEngine {
-    state: Tombstones,
-    gaps: Gaps,
-}
-
-impl Tombstones {
-    fn pairs(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, ascends: bool) -> Pairs<'_> {
-        let mut rest = (from.map(Bytes::copy_from_slice), to.map(Bytes::copy_from_slice));
-        Box::new(std::iter::from_fn(move || {
-            let entries = self.entries.lock().expect("no test has panicked");
-            let mut range = entries.range::<Bytes, _>(rest.clone());
-            loop {
-                self.looks.fetch_add(1, Ordering::Relaxed);
-                let (key, value) = if ascends { range.next() } else { range.next_back() }?;
-                let Some(value) = value else { continue };
-                *(if ascends { &mut rest.0 } else { &mut rest.1 }) = Bound::Excluded(key.clone());
-                return Some(Ok((key.clone(), value.clone())));
-            }
-        }))
-    }
-}
-
-impl EngineSnapshot for Tombstones {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.looks.fetch_add(1, Ordering::Relaxed);
-        Ok(self.entries.lock().expect("no test has panicked").get(key).cloned().flatten())
-    }
-
-    fn scan<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
-        self.pairs(from, to, true)
-    }
-
-    fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
-        self.pairs(from, to, false)
-    }
-}
-
-impl Engine for CountingEngine {
-    fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.gaps.write(batch, |batch| {
-            self.state.entries.lock().expect("no test has panicked").extend(batch.changes);
-            Ok(())
-        })
-    }
-
-    fn snapshot(&self) -> Box<dyn EngineSnapshot> {
-        self.gaps.snapshot(|| self.state.clone())
-    }
-
-    fn flush(&self) -> Result<(), EngineError> {
-        Ok(())
-    }
-
-    fn checkpoint_by(&self, _: GroupId, _: Checkpoint) {}
-
-    fn disk_bytes(&self) -> u64 {
-        0
-    }
-}
-
-fn counting_server() -> (Server, Arc<AtomicUsize>) {
-    let engine = CountingEngine::default();
-    let looks = Arc::clone(&engine.state.looks);
-    (Server::on(Arc::new(engine), commands::decider, 5), looks)
+fn counting_server() -> (Server, Arc<CountingEngine>) {
+    let engine = Arc::new(CountingEngine::new(Some(Gaps::default())));
+    (Server::on(Arc::clone(&engine) as _, commands::decider, 5), engine)
 }
 
 /// Runs the lines for 5,000 jobs, whose numbers stand for `#`. The last ones must cost little.
 fn stays_cheap(setup: &[&str], lines: &[&str]) {
     const JOBS: usize = 5000;
     const COUNTED: usize = 200;
-    let (mut server, looks) = counting_server();
+    let (mut server, engine) = counting_server();
     setup.iter().for_each(|line| drop(server.call(line)));
     for job in 1..=JOBS {
         if job == JOBS - COUNTED {
-            looks.store(0, Ordering::Relaxed);
+            engine.take_looks();
         }
         for line in lines.iter().map(|line| line.replace('#', &job.to_string())) {
             if line == "expire" {
@@ -112,7 +35,7 @@ fn stays_cheap(setup: &[&str], lines: &[&str]) {
         }
         while server.machine.background_step(1000).expect("the engine works") {}
     }
-    let each = looks.load(Ordering::Relaxed) / COUNTED / lines.len();
+    let each = engine.take_looks().entries / COUNTED / lines.len();
     assert!(each < 150, "{lines:?}: {each} looks for each command");
 }
 
@@ -177,10 +100,10 @@ fn short_lived_sorted_sets_leave_little_work_behind() {
 
 #[test]
 fn a_program_does_not_pass_again_what_it_has_deleted_itself() {
-    let (mut server, looks) = counting_server();
+    let (mut server, engine) = counting_server();
     let members: Vec<String> = (0..4000).map(|job| format!("{job} job{job}")).collect();
     server.call(&format!("zadd z {}", members.join(" ")));
-    looks.store(0, Ordering::Relaxed);
+    engine.take_looks();
     let mut calls = [call("zpopmin z"), call("zpopmax z")]
         .iter()
         .cycle()
@@ -192,5 +115,6 @@ fn a_program_does_not_pass_again_what_it_has_deleted_itself() {
     let Ending::Done(answers) = ending else { panic!("{ending:?}") };
     let last: Vec<String> = answers[3001..].iter().map(super::text).collect();
     assert_eq!(last, ["[early 7]", "[late 3990]", "[job1500 1500]"]);
-    assert!(looks.load(Ordering::Relaxed) < 10 * 3000, "{looks:?} looks");
+    let looks = engine.take_looks().entries;
+    assert!(looks < 10 * 3000, "{looks} looks");
 }

@@ -182,7 +182,7 @@ fn a_transaction_that_does_not_commit_has_no_effects() {
     begin_leading(&mut cluster, 0);
     cluster.run(commit(&client, 0, true));
     cluster.pass(SECOND);
-    assert_eq!(records(&mut cluster).concat(), []);
+    assert!(records(&mut cluster).concat().is_empty());
     assert_eq!(puts(&mut cluster), [0; TRANSACTIONS as usize]);
     cluster.run(commit(&client, 1, false));
     cluster.pass(SECOND);

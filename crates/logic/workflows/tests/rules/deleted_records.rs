@@ -5,107 +5,23 @@ use crate::limited_queues::{order, steps, take_all};
 use crate::operators::finish;
 use crate::server::{Server, queue};
 use crate::{complete, signal, timer};
-use bytes::Bytes;
-use clocks::GroupId;
 use prost::Message;
-use std::collections::BTreeMap;
-use std::ops::Bound;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
-use store::{Checkpoint, Engine, EngineError, EngineSnapshot, Gaps, Pair, WriteBatch};
+use std::sync::Arc;
+use store::{CountingEngine, Gaps};
 use temporal_api::workflowservice::v1::*;
 use workflows::{Ask, Call, operator_reading};
 
-type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
-
-/// Records and tombstones, and how many of the latter scans have passed. These tests read nothing
-/// while they write, so a snapshot need not be a copy.
-#[derive(Clone, Default)]
-struct State {
-    entries: Arc<Mutex<BTreeMap<Bytes, Option<Bytes>>>>,
-    passed: Arc<AtomicUsize>,
-}
-
-/// An engine that never drops a tombstone.
-struct NeverMerging {
-    state: State,
-    /// As a node has them. Without, the rules are on their own.
-    gaps: Option<Gaps>,
-}
-
-impl State {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<Bytes, Option<Bytes>>> {
-        self.entries.lock().expect("no test has panicked")
-    }
-
-    fn range(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Vec<(Bytes, Option<Bytes>)> {
-        let entries = self.entries();
-        entries
-            .range::<[u8], _>((from, to))
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect()
-    }
-
-    fn live(&self, (key, value): (Bytes, Option<Bytes>)) -> Option<Result<Pair, EngineError>> {
-        self.passed.fetch_add(usize::from(value.is_none()), Ordering::Relaxed);
-        Some(Ok((key, value?)))
-    }
-}
-
-impl EngineSnapshot for State {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.entries().get(key).cloned().flatten())
-    }
-
-    fn scan<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
-        Box::new(self.range(from, to).into_iter().filter_map(|entry| self.live(entry)))
-    }
-
-    fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
-        Box::new(self.range(from, to).into_iter().rev().filter_map(|entry| self.live(entry)))
-    }
-}
-
-impl Engine for NeverMerging {
-    fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        let write = |batch: WriteBatch| {
-            self.state.entries().extend(batch.changes);
-            Ok(())
-        };
-        match &self.gaps {
-            Some(gaps) => gaps.write(batch, write),
-            None => write(batch),
-        }
-    }
-
-    fn snapshot(&self) -> Box<dyn EngineSnapshot> {
-        let open = || self.state.clone();
-        self.gaps.as_ref().map_or_else(|| Box::new(open()) as _, |gaps| gaps.snapshot(open))
-    }
-
-    fn flush(&self) -> Result<(), EngineError> {
-        Ok(())
-    }
-
-    fn checkpoint_by(&self, _: GroupId, _: Checkpoint) {}
-
-    fn disk_bytes(&self) -> u64 {
-        0
-    }
-}
-
 /// Tombstones that a round passes on average, in the last tenth of all rounds.
 fn passed(gaps: Option<Gaps>, rounds: usize, mut round: impl FnMut(&mut Server, usize)) -> usize {
-    let state = State::default();
-    let passed = Arc::clone(&state.passed);
-    let mut server = Server::on(Arc::new(NeverMerging { state, gaps }));
+    let engine = Arc::new(CountingEngine::new(gaps));
+    let mut server = Server::on(Arc::clone(&engine) as _);
     for number in 0..rounds {
         if number == rounds - rounds / 10 {
-            passed.store(0, Ordering::Relaxed);
+            engine.take_looks();
         }
         round(&mut server, number);
     }
-    passed.load(Ordering::Relaxed) / (rounds / 10)
+    engine.take_looks().tombstones / (rounds / 10)
 }
 
 #[test]

@@ -29,7 +29,7 @@ fn few_faults_are_left_and_break_the_same_promise() {
     let recording = Recording::default();
     let again = run_seed_heard(report.seed, &shrunk.options, recording.listener());
     assert_eq!(again, shrunk.report);
-    let page = space_time_page(&report, &shrunk, &recording.into_events());
+    let page = space_time_page("quorate sim", &report, &shrunk, &recording.into_events());
     assert!(page.contains("breaks a promise") && page.contains("<svg"), "{page}");
     // Machines have the numbers that the text gives them, and the end of the run comes first.
     let name = |number| format!(" y=20>node {number}</text>");
