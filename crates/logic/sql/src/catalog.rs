@@ -34,8 +34,8 @@ pub(crate) use partition::{
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
     ABANDONED_STORAGE, FIRST_STORAGE, Root, SEQUENCE_STORAGE, changed_descriptors, clear, create,
-    descriptor_key, differing_descriptors, load, next_temporary_root, root_key, save,
-    storage_prefix,
+    descriptor_key, differing_descriptors, load, load_sequence, next_temporary_root, root_key,
+    save, storage_prefix,
 };
 
 use crate::error::{Error, state};

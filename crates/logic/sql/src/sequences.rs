@@ -175,6 +175,7 @@ impl Sequences {
     pub(crate) fn note_epoch(&mut self, oid: u32, epoch: i64) {
         if self.epochs.insert(oid, epoch).is_some_and(|before| before != epoch) {
             self.repeated.remove(&oid);
+            self.spent.retain(|(spent, _)| *spent != oid);
         }
     }
 
@@ -199,7 +200,9 @@ impl Sequences {
     /// ones cannot have them: others may have greater numbers by then.
     pub(crate) fn left_over(&mut self) -> Option<(u32, VecDeque<i64>)> {
         let mut left = std::iter::from_fn(|| self.taken.pop_first());
-        left.find(|(oid, numbers)| !numbers.is_empty() && !temporary::is_number(*oid))
+        // Giving back to an own one would wait for the transaction's own lock.
+        let is_shared = |oid: &u32| !temporary::is_number(*oid) && !self.own.contains(oid);
+        left.find(|(oid, numbers)| !numbers.is_empty() && is_shared(oid))
     }
 
     /// The statement runs again: its numbers are free again, in the same order.

@@ -116,7 +116,10 @@ impl ReservedRows {
         tables.sort_unstable();
         while tables.len() > TABLE_SPANS_MAX {
             let gap = |at: &usize| number(&tables[*at].start).abs_diff(number(&tables[at - 1].end));
-            let nearest = (1..tables.len()).min_by_key(gap).expect("there are several");
+            // Sequences share a storage, and their holder takes numbers from those between them.
+            let shares = |at: &usize| number(&tables[*at].start) == number(&tables[at - 1].start);
+            let nearest = (1..tables.len()).min_by_key(|at| (shares(at), gap(at)));
+            let nearest = nearest.expect("there are several");
             tables[nearest - 1].end = tables.remove(nearest).end;
         }
         self.version += 1;

@@ -194,6 +194,19 @@ pub(crate) fn load(
     Ok(Arc::new(catalog))
 }
 
+/// How a sequence counts in the transaction's view. Its commit relies on that.
+pub(crate) fn load_sequence(
+    transaction: &mut Transaction,
+    database: u32,
+    oid: u32,
+) -> Result<Option<super::Sequence>> {
+    let stored = transaction.get(&descriptor_key(database, oid), Check::AtCommit)?;
+    match stored.map(|value| serde_json::from_slice(&value)).transpose().map_err(damaged)? {
+        Some(Descriptor::Relation(relation)) => Ok(relation.sequence),
+        _ => Ok(None),
+    }
+}
+
 fn descriptors(database: u32) -> Span {
     Span { start: descriptor_key(database, 1), end: descriptor_key(database + 1, 0) }
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use rows::{Span, Timestamp};
 use transactions::RowView;
 
-use super::Context;
+use super::{Context, Isolation};
 use crate::catalog::footprint::Footprint;
 use crate::catalog::{self, Catalog, Root, root_key};
 use crate::outcome::Result;
@@ -26,6 +26,8 @@ pub(super) struct Base {
     newer: Option<Root>,
     /// All forms that its descriptors have had. ROLLBACK TO may bring any of them back.
     own: BTreeSet<Bytes>,
+    /// The commit has asked for a view of its own.
+    is_ending: bool,
 }
 
 impl Context {
@@ -34,7 +36,7 @@ impl Context {
         let view = self.transaction()?.view();
         if !self.writes_root() {
             let (since, own) = (view.timestamp(), BTreeSet::new());
-            self.base = Some(Base { view: Some(view), since, newer: None, own });
+            self.base = Some(Base { view: Some(view), since, newer: None, own, is_ending: false });
         }
         if let Some(base) = &mut self.base {
             base.own.extend(catalog::changed_descriptors(before, after));
@@ -86,6 +88,12 @@ impl Context {
     pub(crate) fn commit_catalog(&mut self) -> Result<()> {
         if self.base.is_none() || !self.writes_root() {
             return Ok(());
+        }
+        // The last statement may have run for long, and others have changed the root meanwhile.
+        if self.base.as_mut().is_some_and(|base| !std::mem::replace(&mut base.is_ending, true))
+            && self.isolation == Isolation::ReadCommitted
+        {
+            (self.view_is_current, self.catalog_is_current) = (false, false);
         }
         let catalog = self.catalog()?;
         let Some(Base { since, newer, .. }) = self.base else { return Ok(()) };

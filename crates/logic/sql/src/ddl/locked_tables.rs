@@ -50,7 +50,7 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
         let view = lock.table.is_view().then(|| lock.table.clone());
         add_with_partitions(before, lock, &mut wanted);
         // The writers of a view write elsewhere, where only their commits can be kept away.
-        if let Some(view) = view.filter(|view| is_writable(view)) {
+        if let Some(view) = view.filter(|view| !view.is_temporary() && is_writable(view)) {
             add_tables_behind(context, &view, TableMode::Commits, &mut wanted)?;
         }
     }

@@ -9,7 +9,7 @@ use transactions::{Check, Direction, Pieces};
 
 use super::{Cursor, evaluate, is_true};
 use crate::bind::{Dependence, bind_indexes, partition_rows};
-use crate::catalog::{Index, Relation, storage_prefix};
+use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};
 use crate::context::Context;
 use crate::inverted::{Elements, Range, entry_prefix};
 use crate::limits::CHUNK_BYTES;
@@ -52,11 +52,19 @@ pub(super) fn open(scan: &Scan, context: &mut Context) -> Result<Box<dyn Cursor>
     Ok(Box::new(table_scan(scan.clone(), check, sees_earlier, context)?))
 }
 
-/// Whether the scan names its row by the primary key.
+/// Whether the scan names its row by a primary key that refers to no other row.
 fn finds_one_row(scan: &Scan) -> bool {
     let Access::Index { index, values, .. } = &scan.access else { return false };
     let index = &scan.table.indexes[*index];
-    index.primary && values.len() == index.keys.len()
+    let refers = |column: usize| {
+        let mut kinds = scan.table.constraints.iter().map(|one| &one.kind);
+        kinds.any(
+            |kind| matches!(kind, ConstraintKind::ForeignKey(key) if key.columns.contains(&column)),
+        )
+    };
+    index.primary
+        && values.len() == index.keys.len()
+        && !index.keys.iter().filter_map(|key| key.column).any(refers)
 }
 
 fn table_scan(

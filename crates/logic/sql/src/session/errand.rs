@@ -10,7 +10,7 @@ use std::sync::Arc;
 use transactions::{Check, RowView, Transaction};
 
 use super::Session;
-use crate::catalog::{Sequence, databases};
+use crate::catalog::{Sequence, databases, load_sequence};
 use crate::context::Context;
 use crate::error::{Error, state};
 use crate::outcome::{Fail, Result};
@@ -30,6 +30,7 @@ pub(super) struct Errand {
 
 enum Change {
     Take {
+        database: u32,
         sequence: Sequence,
         name: String,
         count: i64,
@@ -64,7 +65,8 @@ impl Errand {
     pub(super) fn take_numbers(context: &Context, oid: u32, count: i64) -> Option<Self> {
         let relation = context.known_catalog.relation(oid)?;
         let sequence = relation.sequence.clone()?;
-        let change = Change::Take { sequence, name: relation.name.clone(), count };
+        let (database, name) = (context.known_catalog.database, relation.name.clone());
+        let change = Change::Take { database, sequence, name, count };
         Some(Self::new(oid, change))
     }
 
@@ -133,7 +135,10 @@ impl Errand {
             }
             Change::Catalog(_) => unreachable!("it concerns no sequence"),
             Change::Read(sequence) => return Ok(Work::Seen(state(sequence)?)),
-            Change::Take { sequence, name, count } => {
+            Change::Take { database, sequence, name, count } => {
+                // It may have waited for a change of the steps or limits.
+                let newest = load_sequence(&mut transaction, *database, self.oid)?;
+                let sequence = newest.as_ref().unwrap_or(sequence);
                 let mut next = state(sequence)?;
                 self.numbers = next.advance(sequence, name, *count)?;
                 next

@@ -399,3 +399,34 @@ fn a_repeated_writer_keeps_its_numbers_unless_the_sequence_was_set_back() {
         run(&mut migration, insert, &format!("id\n{next}\nINSERT 0 1"));
     }
 }
+
+#[test]
+fn a_repeated_writer_drops_a_number_from_before_a_restart_that_it_has_met() {
+    let schema = "create table s (id serial, x int); select setval('s_id_seq', 2)";
+    let (mut migration, mut writer) = clients(Nodes::Two, schema);
+    let insert = "insert into s (x) values (0)";
+    works(&mut writer, &format!("begin; {insert}"));
+    works(&mut migration, "truncate s restart identity");
+    works(&mut writer, insert);
+    fails(&writer.query("commit", ""), "40001");
+    is_done(&writer.repeat(&format!("{insert}; {insert}")), insert);
+    works(&mut migration, &format!("{insert}; {insert}"));
+    run(&mut migration, "select count(*) - count(distinct id) doubled from s", "doubled\n0");
+}
+
+#[test]
+fn a_number_follows_the_steps_that_were_committed_last() {
+    let (mut migration, mut other) = clients(Nodes::Two, "create sequence s; select nextval('s')");
+    works(&mut other, "begin isolation level repeatable read; select 1");
+    works(&mut migration, "alter sequence s increment by 100");
+    run(&mut other, "select nextval('s')", "nextval\n101");
+}
+
+#[test]
+fn dropping_a_temporary_view_locks_no_table() {
+    let (mut first, _) = clients(Nodes::Two, SCHEMA);
+    works(&mut first, "create temporary view own as select * from t");
+    first.reservations = 0;
+    works(&mut first, "begin; drop view own");
+    assert_eq!(first.reservations, 0);
+}

@@ -160,3 +160,13 @@ fn a_claim_goes_on_behind_rows_that_plain_writers_hold() {
     run(&mut worker, &claim("update"), "id\n81\n82");
     run(&mut worker, &claim("no key update"), "id\n1\n81");
 }
+
+#[test]
+fn a_search_for_a_child_by_its_primary_key_counts_as_a_look() {
+    let (mut holder, mut client) = clients(Nodes::Two, &schema(CHILDREN[2]));
+    works(&mut holder, &format!("begin; {}", lock("update")));
+    run(&mut holder, "select count(*) from items where cart = 1", "count\n0");
+    works(&mut client, "insert into items values (1)");
+    works(&mut holder, "update carts set x = 1 where id = 1");
+    fails(&holder.query("commit", ""), "40001");
+}
