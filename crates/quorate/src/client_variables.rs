@@ -1,7 +1,7 @@
 //! Environment variables that stand for the options of client commands. Flags win over them.
 //!
 //! `QUORATE_ENDPOINTS` comes before etcdctl's `ETCDCTL_ENDPOINTS`. etcdctl's other variables count
-//! only with that one, since they belong to its cluster. Not here: the settings of a node (`start`).
+//! only with that one, since they belong to its cluster. Not here: the settings of a node.
 
 use std::ffi::OsString;
 

@@ -90,7 +90,8 @@ fn a_run_ends_however_large_its_activities_are() {
         assert_eq!(server.ask(Call::Signal, &signal("a", ""), Ask::default()).code, 5);
         (0..4).for_each(|_| server.pass(0));
         assert_eq!(records(&server, Space::Deadlines).len(), 1, "only its retention is left");
-        assert_eq!(records(&server, Space::Deleted).len(), usize::from(call == Call::Delete));
+        // So few records are left that they go at once.
+        assert_eq!(records(&server, Space::Elements).is_empty(), call == Call::Delete);
     }
 }
 
