@@ -71,7 +71,13 @@ pub(crate) fn may_run_when_failed(statement: &Statement) -> bool {
 /// Begins a plan. What it writes is written when this returns.
 pub(crate) fn start(plan: &Plan, context: &mut Context) -> Result<Running> {
     let columns = plan.columns.clone();
-    crate::ddl::lock_referring(context, &plan.resolved)?;
+    let changed = match &plan.kind {
+        PlanKind::Update(update) => Some(update.table.oid),
+        PlanKind::Delete(delete) => Some(delete.table.oid),
+        PlanKind::Merge(merge) => Some(merge.table.oid),
+        PlanKind::Query { .. } | PlanKind::Insert(_) | PlanKind::Call(_) => None,
+    };
+    crate::ddl::lock_referring(context, &plan.resolved, changed)?;
     context.run.resolved = Some(plan.resolved.clone());
     context.run.collects_first = plan.calls_programs;
     match &plan.kind {

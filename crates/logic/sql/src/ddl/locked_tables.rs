@@ -67,7 +67,14 @@ pub(super) fn lock_rows(context: &mut Context, relation: u32) -> Result<()> {
 
 /// Locks those of these tables that refer to an exclusively locked one, before they are read. In
 /// PostgreSQL such a lock keeps new references away.
-pub(crate) fn lock_referring(context: &mut Context, tables: &[u32]) -> Result<()> {
+///
+/// Open writers of the `changed` one are waited for. They may hold rows that the statement needs,
+/// and could not commit any more.
+pub(crate) fn lock_referring(
+    context: &mut Context,
+    tables: &[u32],
+    changed: Option<u32>,
+) -> Result<()> {
     if !context.holds_tables() || !context.can_unwind() {
         return Ok(());
     }
@@ -75,7 +82,9 @@ pub(crate) fn lock_referring(context: &mut Context, tables: &[u32]) -> Result<()
     for table in tables.iter().filter_map(|oid| catalog.relation(*oid)) {
         let mut referred = table.constraints.iter().filter_map(referred);
         if referred.any(|oid| context.holds_table(oid, TableMode::Exclusive)) {
-            let lock = TableLock { table: table.clone(), mode: TableMode::Commits };
+            let mode =
+                if changed == Some(table.oid) { TableMode::Share } else { TableMode::Commits };
+            let lock = TableLock { table: table.clone(), mode };
             add_with_partitions(&catalog, lock, &mut wanted);
         }
     }

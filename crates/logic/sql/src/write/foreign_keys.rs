@@ -296,7 +296,8 @@ fn is_among_rows(
 
 /// Must come before rows are looked for that refer to a row which is gone.
 fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Result<()> {
-    crate::ddl::lock_referring(context, &[table.oid])?;
+    let changed = (usage == TableUse::Write).then_some(table.oid);
+    crate::ddl::lock_referring(context, &[table.oid], changed)?;
     context.note_search(table.oid);
     context.use_table(table.oid, usage)
 }

@@ -430,3 +430,18 @@ fn dropping_a_temporary_view_locks_no_table() {
     works(&mut first, "begin; drop view own");
     assert_eq!(first.reservations, 0);
 }
+
+#[test]
+fn a_migration_waits_for_the_open_writers_of_a_child_before_it_changes_its_rows() {
+    for change in ["update child set parent = 2", "delete from parent where id = 1"] {
+        let (mut migration, mut writer) = clients(Nodes::One, SCHEMA);
+        works(&mut writer, "begin; delete from child");
+        works(&mut migration, "begin; alter table parent add y int");
+        migration.reservations = 0;
+        waits(&mut migration, change);
+        assert_eq!(migration.reservations, 0, "that would keep the writer from committing");
+        works(&mut writer, "commit");
+        is_done(&migration.resume(), change);
+        works(&mut migration, "commit");
+    }
+}
