@@ -19,8 +19,8 @@ const PAGES: [&str; 4] = ["docs/kafka.md", "docs/sql.md", "docs/redis.md", "docs
 const PROGRAMS: [(&str, &str); 3] =
     [("psql", "postgresql-client"), ("redis-cli", "redis-tools"), ("etcdctl", "etcd-client")];
 
-/// Stands for a value of the reader's.
-const PLACEHOLDER: &str = "PASSWORD";
+/// They stand for values of the reader's.
+const PLACEHOLDERS: [&str; 2] = ["PASSWORD", "QUORATE_HOST"];
 
 /// Numbers of groups depend on what was created before.
 const NAMES_A_GROUP: &str = " to group ";
@@ -85,8 +85,9 @@ fn samples(page: &str) -> Vec<Sample> {
     };
     let sample = |block: &str| {
         let (language, text) = block.split_once('\n')?;
+        let is_complete = !PLACEHOLDERS.iter().any(|placeholder| text.contains(placeholder));
         match language {
-            "" if text.replace("\\\n", "").lines().all(is_ours) && !text.contains(PLACEHOLDER) => {
+            "" if text.replace("\\\n", "").lines().all(is_ours) && is_complete => {
                 Some(Sample::Shell(text.to_owned()))
             }
             "sql" => {
