@@ -25,3 +25,4 @@ mod sql_migrations;
 mod sql_session;
 mod start_dev;
 mod topics;
+mod users_after_crash;
