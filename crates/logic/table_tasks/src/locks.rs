@@ -248,6 +248,8 @@ impl Tables {
             let answer = self.call_leader(host, first, &call).await;
             if let Some(LockAnswer::Given(given)) = &answer {
                 if !asking.note(given) {
+                    // The old leader may be this member, which answers without any wait.
+                    host.pause(RETRY_INTERVAL).await;
                     continue;
                 }
                 let ending = ending(&wish, given);

@@ -27,6 +27,8 @@ const ENDS: Chance = Chance(3_000);
 const DELAY: u64 = 50_000;
 /// Mean nanoseconds that a job takes.
 const JOB: u64 = MILLISECOND / 2;
+/// Tasks that look at the clock so often without a wait spin, and time would never pass.
+const LOOKS_MAX: u32 = 1_000_000;
 
 /// One wait of one task.
 pub(crate) type WaitId = u64;
@@ -64,6 +66,8 @@ struct Answering {
 
 struct State {
     now: Monotonic,
+    /// How often `now` was read since the world set it.
+    looks: u32,
     wall_ms: i64,
     visible: BTreeMap<GroupId, LogIndex>,
     led: BTreeMap<GroupId, Term>,
@@ -187,7 +191,10 @@ impl Host for Handle {
     }
 
     fn now(&self) -> Monotonic {
-        self.0.state().now
+        let mut state = self.0.state();
+        state.looks += 1;
+        assert!(state.looks < LOOKS_MAX, "a task repeats something without ever waiting");
+        state.now
     }
 
     fn wall_ms(&self) -> i64 {
@@ -258,6 +265,7 @@ impl Tasks {
     pub(crate) fn new(engine: &MemEngine, rng: Rng) -> Tasks {
         let state = State {
             now: Monotonic(0),
+            looks: 0,
             wall_ms: 0,
             visible: BTreeMap::new(),
             led: BTreeMap::new(),
@@ -408,7 +416,7 @@ impl World {
             tasks.host.engine.route(*group, None);
         }
         let mut state = tasks.host.state();
-        (state.now, state.visible) = (now, visible);
+        (state.now, state.looks, state.visible) = (now, 0, visible);
         state.wall_ms = i64::try_from(wall.0).unwrap_or(i64::MAX);
         state.led.clone_from(&tasks.led);
         true

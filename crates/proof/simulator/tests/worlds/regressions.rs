@@ -90,3 +90,12 @@ fn what_a_crash_keeps_may_be_read() {
     let report = run_seed(2_287_121_176, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
+
+/// A member had told a new leader its locks, but still believed that it led. It asked itself for a
+/// lock, dropped the answer as too old, and asked again without a pause. Features as the seed draws
+/// them.
+#[test]
+fn a_leader_that_was_replaced_does_not_spin_on_its_own_locks() {
+    let report = run_seed(2_258_455_229, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}
