@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use checkers::record_log::{Offset, Record};
 use clients::kafka_connection::{Failure, succeeded};
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::task::{JoinHandle, spawn_local};
@@ -196,11 +196,16 @@ impl TopicLoad {
 
 async fn create_topics(members: &Rc<[String]>) -> Result<(), String> {
     let replicas = i16::try_from(REPLICAS.min(members.len())).expect("a small number");
+    // A leader whose clock is set back by hours would refuse records as too new.
+    let any_time = CreatableTopicConfig::default()
+        .with_name(StrBytes::from_static_str("message.timestamp.after.max.ms"))
+        .with_value(Some(StrBytes::from_string(i64::MAX.to_string())));
     let topic = |name| {
         CreatableTopic::default()
             .with_name(TopicName(StrBytes::from_static_str(name)))
             .with_num_partitions(PARTITIONS)
             .with_replication_factor(replicas)
+            .with_configs(vec![any_time.clone()])
     };
     let patience = i32::try_from(CREATION_PATIENCE.as_millis()).expect("some seconds");
     for name in TOPICS {
