@@ -70,6 +70,10 @@ fn sweep(context: &Context, tally: &mut Tally) {
     tally.check("Paxos holds in every state with two ballots", || {
         says(&mut lab(context, "explore paxos --ballots 2")?, "held in all")
     });
+    tally.check("with three ballots, the search finds Brooker's bug", || {
+        let search = "explore paxos --ballots 3 --case promise-not-raised";
+        says(&mut lab(context, search)?, "broken: agreement")
+    });
 }
 
 fn cases(context: &Context, tally: &mut Tally) {
