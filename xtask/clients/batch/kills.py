@@ -4,6 +4,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import time
 
 import report
 import texts
@@ -152,5 +153,25 @@ def a_graph_writes_each_row_and_record_once_although_everything_is_killed():
         assert records == ["last one", *expected], f"{len(records)} records differ"
 
 
+def a_job_is_cancelled_although_the_machine_of_its_output_is_gone():
+    with Site("cancel") as site:
+        text, begun, go = (site.directory / name for name in ("text", "begun", "go"))
+        text.write_text("line\n")
+        site.start_workers()
+        mapper = f"echo $mapreduce_job_id > {begun}; until test -e {go}; do sleep 0.1; done; cat"
+        first, second = (node.name for node in site.nodes[:2])
+        job = site.spawn(site.said, "mapreduce", "--input", f"{first}:{text}", "--mapper", mapper,
+                         "--output", f"{second}:{site.directory}/out")
+        until(lambda: begun.exists() and begun.read_text(), 60, "the mapper does not begin")
+        site.workers[1].kill()
+        go.touch()
+        until(lambda: list(site.store.glob("*/*.lines")), 60, "the mapper does not end")
+        time.sleep(2)  # The output's task waits for the dead worker.
+        site.run("batch", "cancel", begun.read_text().strip(), "--endpoints", site.all("etcd"))
+        equal(job.wait(timeout=60), 1)
+        assert not (site.directory / "out").exists()
+
+
 report.run([word_count_equals_the_shells_with_a_worker_and_the_leader_killed,
-            a_graph_writes_each_row_and_record_once_although_everything_is_killed])
+            a_graph_writes_each_row_and_record_once_although_everything_is_killed,
+            a_job_is_cancelled_although_the_machine_of_its_output_is_gone])

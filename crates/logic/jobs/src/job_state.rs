@@ -32,6 +32,7 @@ pub struct JobState {
     pub ending: Option<Ending>,
     /// Why no further task starts.
     pub(crate) stopped: Option<Ending>,
+    is_cancel_asked: bool,
     pub(crate) open: BTreeMap<AttemptId, OpenAttempt>,
     /// When each timer fires, by the id of its event.
     pub(crate) timers: BTreeMap<i64, u64>,
@@ -113,6 +114,7 @@ impl JobState {
             backups: 0,
             ending: None,
             stopped: None,
+            is_cancel_asked: false,
             open: BTreeMap::new(),
             timers: BTreeMap::new(),
             roster: None,
@@ -184,9 +186,9 @@ impl JobState {
                 let why = "the job's history is full: use fewer and larger tasks";
                 self.stop(Ending::Failed(why.to_owned()));
             }
-            // Rows that have arrived cannot be taken back, so a commit that has begun goes on.
-            Event::WorkflowExecutionCancelRequestedEventAttributes(_) if !self.is_publishing() => {
-                self.stop(Ending::Cancelled);
+            Event::WorkflowExecutionCancelRequestedEventAttributes(_) => {
+                self.is_cancel_asked = true;
+                self.cancel_if_possible();
             }
             Event::WorkflowExecutionCompletedEventAttributes(_) => {
                 self.ending = Some(Ending::Completed);
@@ -240,6 +242,7 @@ impl JobState {
                 {
                     self.close_without_win(attempt);
                     self.tasks[attempt.task].unstarted += 1;
+                    self.cancel_if_possible();
                     return None;
                 }
                 let why = format!("its worker {} is silent", self.open[&attempt].queue);
@@ -360,9 +363,14 @@ impl JobState {
         gone.into_iter().filter_map(|attempt| self.on_error(attempt, cause.clone())).collect()
     }
 
-    fn is_publishing(&self) -> bool {
-        let is_commit = |task: usize| matches!(self.kind(task), TaskKind::Publish { .. });
-        (0..self.tasks.len()).any(|task| self.tasks[task].attempts > 0 && is_commit(task))
+    /// Rows that have arrived cannot be taken back, so a commit that may have begun goes on.
+    fn cancel_if_possible(&mut self) {
+        let is_publishing = self.tasks.iter().enumerate().any(|(task, state)| {
+            state.attempts > state.unstarted && matches!(self.kind(task), TaskKind::Publish { .. })
+        });
+        if self.is_cancel_asked && !is_publishing {
+            self.stop(Ending::Cancelled);
+        }
     }
 
     /// The first reason counts.
