@@ -17,10 +17,10 @@ use std::path::Path;
 
 use jobs::attempt::{AttemptError, AttemptId, Counters, Order, Part, Report, Work};
 use jobs::commit::{self, Commit, Draft, Progress, Store};
-use jobs::location::{Location, Place};
+use jobs::location::{Location, Place, RawPath};
 use jobs::payload;
 use jobs::plan::{Source, Task};
-use jobs::splits::{Records, Split};
+use jobs::splits::{InputFile, Records, Split};
 use sorting::{Run, RunSet, WholeLines};
 use temporal_api::common::v1::Payloads;
 use tokio::runtime::Handle;
@@ -36,6 +36,9 @@ use cancellation::Cancellation;
 use delivery::Delivery;
 use process::Shell;
 use products::Products;
+
+/// In the id of a workflow that looks at a machine, this follows the id of the job that asks.
+pub(crate) const SURVEY: &str = ".survey-";
 
 /// What an attempt has of its worker.
 pub(crate) struct Attempt<'a> {
@@ -56,7 +59,8 @@ impl Attempt<'_> {
         order: &Order,
         stored: io::Result<&StoredJob>,
     ) -> Result<Payloads, AttemptError> {
-        let delivery = Delivery::new(self.cluster, self.runtime);
+        let tables = stored.as_ref().ok().map(|stored| &stored.tables);
+        let delivery = Delivery::new(self.cluster, self.runtime, tables);
         let mut store = DirectoryStore { job: self.job, directory: self.store, delivery };
         let mut report = Report::default();
         match &order.work {
@@ -97,10 +101,20 @@ impl Attempt<'_> {
                 report.files = files.map_err(of_attempt)?;
             }
             Work::Vacant(Place { path, .. }) => {
-                directory_store::check_vacant(path_of(path)).map_err(of_attempt)?;
+                report.files.extend(self.own_output(path).map_err(of_attempt)?);
             }
         }
         Ok(payload::encode(&report))
+    }
+
+    /// The directory, if the job that asks has written it. Fails if something else is there.
+    fn own_output(&self, path: &RawPath) -> io::Result<Option<InputFile>> {
+        let asking = self.job.rsplit_once(SURVEY).map_or(self.job, |(job, _)| job);
+        if !directory_store::is_output_of(asking, path_of(path)) {
+            return directory_store::check_vacant(path_of(path)).map(|()| None);
+        }
+        let (path, name) = (path.clone(), path.clone());
+        Ok(Some(InputFile { path, name, bytes: 0, compression: None, version: None }))
     }
 
     fn publish(

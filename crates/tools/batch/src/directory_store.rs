@@ -102,6 +102,10 @@ pub(crate) fn occupant(output: &Path) -> io::Result<Occupant> {
     }
 }
 
+pub(crate) fn is_output_of(job: &str, output: &Path) -> bool {
+    matches!(occupant(output), Ok(Occupant::Job(writer)) if writer == job)
+}
+
 pub(crate) fn check_vacant(output: &Path) -> io::Result<()> {
     if occupant(output)? == Occupant::Nothing {
         return Ok(());

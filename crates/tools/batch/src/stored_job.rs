@@ -26,8 +26,8 @@ pub(crate) struct StoredJob {
     pub(crate) plan: Plan,
     pub(crate) files: Vec<ShippedFile>,
     pub(crate) rules: Rules,
-    /// What tells the job's cluster from others; none if it uses no cluster.
-    pub(crate) cluster: Option<String>,
+    /// The oid of each table that it writes, by its location.
+    pub(crate) tables: BTreeMap<String, u32>,
     /// Those that it reads or writes, by name.
     pub(crate) topics: BTreeMap<String, PlannedTopic>,
 }
@@ -57,10 +57,10 @@ pub struct Rules {
 }
 
 impl StoredJob {
-    /// The plan appears last and at once, so a job that has one is whole.
-    pub(crate) fn save(&self, directory: &Path) -> io::Result<()> {
-        let draft = directory.join("plan.new");
-        write_synced(&draft, &serde_json::to_vec(self)?)?;
+    /// The plan appears last and at once, so a job that has one is whole. Returns its digest.
+    pub(crate) fn save(&self, directory: &Path) -> io::Result<String> {
+        let (draft, bytes) = (directory.join("plan.new"), serde_json::to_vec(self)?);
+        write_synced(&draft, &bytes)?;
         // Whatever the umask is, exactly those who may read the directory may read its files.
         let mode = directory.metadata().map_err(at(directory))?.permissions().mode() & 0o664;
         for file in std::fs::read_dir(directory).map_err(at(directory))? {
@@ -69,7 +69,11 @@ impl StoredJob {
         }
         sync(directory)?;
         std::fs::rename(&draft, directory.join(PLAN)).map_err(at(&draft))?;
-        sync(directory)
+        sync(directory).map(|()| digest(&bytes))
+    }
+
+    pub(crate) fn exists(directory: &Path) -> bool {
+        directory.join(PLAN).exists()
     }
 
     /// The job and its digest.

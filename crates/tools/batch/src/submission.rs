@@ -10,7 +10,6 @@ mod planner;
 mod progress;
 mod ticket;
 
-use std::io::ErrorKind;
 use std::path::Path;
 
 use jobs::driver::start_request;
@@ -28,7 +27,7 @@ use crate::{BatchError, interruption, note, random_token};
 use definition::Definition;
 use planner::{Planner, Venue};
 use progress::Progress;
-use ticket::Ticket;
+use ticket::{Entry, Phase, Ticket};
 
 /// Slots that a job is planned for while its cluster has no worker.
 const SLOTS_ASSUMED: u32 = 8;
@@ -149,92 +148,130 @@ impl Submitted {
             self.ticket.discard(&self.job)?;
             return Err(failure);
         }
-        let obstacle = match planner.venue {
-            Venue::Local => planner.own,
-            Venue::Cluster(_) => self.ticket.path(),
-        };
-        Err(BatchError::Failed(format!(
-            "{failure}\nlines may have arrived at {}, and a new job would write them again: to \
-             start one, remove {}",
-            written.join(" and "),
-            obstacle.display()
-        )))
+        let warning = would_double(&written, obstacle(planner, &self.ticket));
+        Err(BatchError::Failed(format!("{failure}\n{warning}")))
+    }
+}
+
+fn would_double(outputs: &[String], obstacle: &Path) -> String {
+    format!(
+        "lines may have arrived at {}, and a new job would write them again: to start one, remove \
+         {}",
+        outputs.join(" and "),
+        obstacle.display()
+    )
+}
+
+/// What a user removes to give a job up.
+fn obstacle<'a>(planner: &Planner<'a>, ticket: &'a Ticket) -> &'a Path {
+    match planner.venue {
+        Venue::Local => planner.own,
+        Venue::Cluster(_) => ticket.path(),
     }
 }
 
 async fn submit(planner: &Planner<'_>, client: &TemporalClient) -> Result<Submitted, BatchError> {
     let Planner { definition, store, .. } = *planner;
+    let cluster = planner.cluster_identity().await?;
     let mut ticket = Ticket::lock(store, &definition.digest(&client.namespace))?;
-    if let Some(job) = ticket.job()? {
-        if let Some(headline) = resume(planner, client, &job).await? {
-            return Ok(Submitted { job, headline, ticket: ticket.unlock()? });
-        }
-        directory_store::remove(&store.join(job))?;
-    }
-    let job = format!("{}-{}", definition.name, random_token());
-    ticket.set_job(&job)?;
-    let started = async {
-        planner.plan(&job).await?;
-        let (stored, digest) = StoredJob::load(&store.join(&job))?;
-        match start(client, &job, &stored.outline(digest)).await {
-            // It may still arrive.
-            Err(error) if is_transient(&error) => Ok(Err(error)),
-            result => Ok(Ok(result.map(|()| stored)?)),
+    let job = match ticket.entry()? {
+        None => None,
+        Some(entry) => {
+            match resume(planner, client, (&ticket, &entry), cluster.as_deref()).await? {
+                Earlier::Follow(headline) => {
+                    return Ok(Submitted { job: entry.job, headline, ticket: ticket.unlock()? });
+                }
+                next => {
+                    directory_store::remove(&store.join(&entry.job))?;
+                    (next == Earlier::Unstarted).then_some(entry.job)
+                }
+            }
         }
     };
-    let stored = match started.await {
-        Ok(started) => started?,
-        // The plan must not outlive a refusal: its inputs would be old when it starts.
-        Err(error) => {
+    let job = job.unwrap_or_else(|| format!("{}-{}", definition.name, random_token()));
+    let appended = definition.outputs().filter(|output| !matches!(output, Location::Files(_)));
+    let appended = appended.map(Location::to_string).collect();
+    ticket.begin(&Entry { job: job.clone(), cluster, appended, phase: Phase::Planning })?;
+    match plan_and_start(planner, client, &job, &mut ticket).await {
+        Ok(headline) => Ok(Submitted { job, headline, ticket: ticket.unlock()? }),
+        Err(Unstarted::Undecided(error)) => Err(error),
+        Err(Unstarted::Refused(error)) => {
             directory_store::remove(&store.join(&job))?;
             ticket.discard(&job)?;
-            return Err(error);
+            Err(error)
         }
-    };
-    let headline = format!("job {job}: {}", progress::size(&stored.plan));
-    Ok(Submitted { job, headline, ticket: ticket.unlock()? })
+    }
 }
 
-/// The headline of the job that an earlier command has left. None if a new one is due.
-async fn resume(
+enum Unstarted {
+    Refused(BatchError),
+    /// The job may run.
+    Undecided(BatchError),
+}
+
+/// Returns the headline. Only a plan that this command has made is started: whoever can write the
+/// store need not have the right to run commands.
+async fn plan_and_start(
     planner: &Planner<'_>,
     client: &TemporalClient,
     job: &str,
-) -> Result<Option<String>, BatchError> {
-    let stored = match StoredJob::load(&planner.store.join(job)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => None,
-        loaded => Some(loaded?),
-    };
-    if let Some((StoredJob { cluster: Some(began), .. }, _)) = &stored
-        && planner.cluster_identity().await?.as_ref() != Some(began)
-    {
-        return Err(BatchError::Refused(format!(
-            "job {job} was interrupted, and belongs to the cluster {began}: finish it there"
-        )));
+    ticket: &mut Ticket,
+) -> Result<String, Unstarted> {
+    let (stored, digest) = planner.plan(job).await.map_err(Unstarted::Refused)?;
+    ticket.reach(Phase::Sent).map_err(|error| Unstarted::Refused(error.into()))?;
+    match start(client, job, &stored.outline(digest)).await {
+        Err(error) if is_transient(&error) => return Err(Unstarted::Undecided(error.into())),
+        started => started.map_err(|error| Unstarted::Refused(error.into()))?,
     }
-    let goes_on = Some(format!("job {job} goes on"));
-    let Some(progress) = Progress::read(client, job).await? else {
-        let Some((stored, digest)) = stored else { return Ok(None) };
-        // The earlier start may still arrive, so this one has the same id.
-        start(client, job, &stored.outline(digest)).await?;
-        return Ok(goes_on);
-    };
-    Ok(match progress.ending() {
-        None => goes_on,
-        Some(Ending::Cancelled) => None,
-        Some(Ending::Completed) if !has_left_output(planner, job).await => None,
-        Some(_) => Some(format!("job {job} has ended since this command started it")),
-    })
+    ticket.reach(Phase::Started).map_err(|error| Unstarted::Undecided(error.into()))?;
+    Ok(format!("job {job}: {}", progress::size(&stored.plan)))
 }
 
-async fn has_left_output(planner: &Planner<'_>, job: &str) -> bool {
-    for output in planner.definition.outputs() {
-        match output {
-            Location::Files(place) if !planner.is_taken(job, place).await => {}
-            _ => return true,
-        }
+/// What is to be done about the job that an earlier command has left.
+#[derive(PartialEq, Eq)]
+enum Earlier {
+    /// With its headline.
+    Follow(String),
+    /// Its start may still arrive, so the new one has the same id.
+    Unstarted,
+    Over,
+}
+
+async fn resume(
+    planner: &Planner<'_>,
+    client: &TemporalClient,
+    (ticket, entry): (&Ticket, &Entry),
+    cluster_now: Option<&str>,
+) -> Result<Earlier, BatchError> {
+    let (Entry { job, cluster, appended, phase }, obstacle) = (entry, obstacle(planner, ticket));
+    if let Some(began) = cluster.as_deref().filter(|began| Some(*began) != cluster_now) {
+        return Err(BatchError::Refused(format!(
+            "job {job} was interrupted, and belongs to the cluster {began}: finish it there, or \
+             remove {}",
+            obstacle.display()
+        )));
     }
-    false
+    let Some(progress) = Progress::read(client, job).await? else {
+        // A job removes its plan when it ends.
+        let has_run = *phase == Phase::Started
+            || *phase == Phase::Sent && !StoredJob::exists(&planner.store.join(job));
+        return match has_run {
+            false => Ok(Earlier::Unstarted),
+            true if appended.is_empty() => Ok(Earlier::Over),
+            true => Err(BatchError::Refused(format!(
+                "job {job} has ended, and the cluster no longer knows how\n{}",
+                would_double(appended, obstacle)
+            ))),
+        };
+    };
+    Ok(match progress.ending() {
+        None => Earlier::Follow(format!("job {job} goes on")),
+        Some(Ending::Cancelled) => Earlier::Over,
+        Some(Ending::Completed) if appended.is_empty() && !planner.has_outputs_of(job).await => {
+            Earlier::Over
+        }
+        Some(_) => Earlier::Follow(format!("job {job} has ended since this command started it")),
+    })
 }
 
 async fn start(client: &TemporalClient, job: &str, outline: &Outline) -> Result<(), Status> {

@@ -82,6 +82,62 @@ fn a_graph_joins_a_topic_and_a_table_and_writes_each_row_and_record_once() {
         assert_eq!(ask("select count(*) from copies"), ["3"]);
         ask("delete from copies");
     }
+    // Nor does a command that was changed after the failure.
+    folder.write("two.toml", stages.replace("mkdir -p", "echo"));
+    let changed = format!("quorate batch run two.toml --workers 1 --env HERE=$HERE {at}");
+    folder.fails(&changed, 2, &["have changed", "may have arrived at table:postgres.copies"]);
+    folder.write("twice.toml", GRAPH.replace("table:postgres.totals", "topic:news"));
+    let twice = format!("quorate batch run twice.toml --store store {at}");
+    folder.fails(&twice, 2, &["two stages write topic:news"]);
+}
+
+#[test]
+fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
+    let folder = JobFolder::new("left-over");
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "2310"];
+    let mut dev = Running::start(&arguments, &folder.path("data"));
+    let member = dev.members().remove(0);
+    let mut sql = SqlSession::open(&member.postgres).expect("it serves");
+    let mut ask = |text: &str| sql.ask(text).expect("it answers").expect("it succeeds");
+    ask("create table lines (line text)");
+    folder.done("mkdir store && echo one > a && echo two > b");
+    let at = format!("--endpoints {}", member.etcd);
+    let _worker = start(folder.shell(&format!("{WORKER} --allow-anyone {at}")));
+    let waits = "touch $HERE/waits; until test -e $HERE/go; do sleep 0.1; done; cat";
+    let any = format!("quorate mapreduce --store store {at}");
+    let job = format!("{any} --input a --mapper '{waits}' --env HERE=$HERE --output");
+    // The command is killed, and its job ends without it.
+    let detach = |output: &str, meanwhile: &mut dyn FnMut()| {
+        folder.done("rm -rf waits go kept && mkdir kept");
+        let running = start(folder.shell(&format!("exec {job} {output}")));
+        folder.until("test -e waits && grep -x started store/*.ticket");
+        drop(running);
+        meanwhile();
+        folder.done("cp store/*.ticket store/*/plan.json kept && touch go");
+        folder.until("! ls store/*/plan.json");
+    };
+
+    detach("out", &mut || ());
+    folder.done(&format!("rm -r out && {any} --input b --output out"));
+    folder.fails(&format!("{job} out"), 2, &["exists already"]);
+
+    // Somebody else puts a plan into the store, for a job that has not started yet.
+    let rename = "s/\"job\":\"[^\"]*\"/\"job\":\"other\"/";
+    folder.done(&format!(
+        "rm -r out && mkdir store/other && sed s/waits/foreign/ kept/plan.json > \
+         store/other/plan.json && sed '{rename}; /^started/d' kept/*.ticket > \
+         store/$(basename kept/*.ticket)"
+    ));
+    folder.done(&format!("{job} out && test ! -e foreign && grep other out/_SUCCESS"));
+
+    detach("table:lines", &mut || drop(ask("drop table lines; create table lines (line text)")));
+    folder.fails(&format!("{job} table:lines"), 1, &["was replaced since the job began"]);
+    // The cluster has forgotten a job, as it does after a week.
+    folder.done(&format!("sed -i '{rename}; s/other/forgotten/' store/*.ticket"));
+    folder.fails(&format!("{job} table:lines"), 2, &["no longer knows", "may have arrived"]);
+    folder.done("sed -i 's/\"cluster\":\"/&0/' store/*.ticket");
+    folder.fails(&format!("{job} table:lines"), 2, &["belongs to the cluster"]);
+    assert_eq!(ask("select count(*) from lines"), ["0"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! repetition finds the marker, or conflicts with the transaction that inserts it. Records leave
 //! through the transactional outbox (`quorate.send`).
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
@@ -25,16 +26,19 @@ const MARKERS: &str = "public.quorate_batch_pieces";
 pub(crate) struct Delivery<'a> {
     cluster: &'a Cluster,
     runtime: &'a Handle,
+    /// As the job's plan has them.
+    tables: Option<&'a BTreeMap<String, u32>>,
     /// Invariant: it is in no transaction.
     idle: Option<SqlConnection>,
 }
 
-/// Checks that the user can write to a table or topic, and creates the table of markers.
-pub(crate) async fn prepare(cluster: &Cluster, output: &Location) -> io::Result<()> {
+/// Checks that the user can write to a table or topic, and creates the table of markers. Returns the
+/// oid of a table.
+pub(crate) async fn prepare(cluster: &Cluster, output: &Location) -> io::Result<Option<u32>> {
     let trial = match output {
         Location::Table(table) => format!("select from {} limit 0", quoted(&table.name)),
         Location::Topic(topic) => format!("begin; {}; rollback", send(topic, b"key\tvalue\n")),
-        Location::Files(_) => return Ok(()),
+        Location::Files(_) => return Ok(None),
     };
     let markers = format!(
         "create table if not exists {MARKERS} (job text, part text, start bigint, \
@@ -42,12 +46,27 @@ pub(crate) async fn prepare(cluster: &Cluster, output: &Location) -> io::Result<
     );
     let mut connection = cluster.database(database(output)).await?;
     connection.execute(&trial).await?;
-    Ok(connection.execute(&markers).await.map(drop)?)
+    connection.execute(&markers).await?;
+    Ok(oid(&mut connection, output).await?)
+}
+
+/// `None`: the output is no table.
+async fn oid(connection: &mut SqlConnection, output: &Location) -> Result<Option<u32>, SqlError> {
+    let Location::Table(table) = output else { return Ok(None) };
+    let (name, mut line) = (quoted(&table.name).replace('\'', "''"), Vec::new());
+    let copy = format!("copy (select '{name}'::regclass::oid) to stdout");
+    connection.copy(&copy, &[], &mut line).await?;
+    let oid = String::from_utf8_lossy(&line).trim().parse();
+    Ok(Some(oid.map_err(|_| permanent(format!("the server tells no oid of {output}")))?))
 }
 
 impl<'a> Delivery<'a> {
-    pub(crate) fn new(cluster: &'a Cluster, runtime: &'a Handle) -> Delivery<'a> {
-        Delivery { cluster, runtime, idle: None }
+    pub(crate) fn new(
+        cluster: &'a Cluster,
+        runtime: &'a Handle,
+        tables: Option<&'a BTreeMap<String, u32>>,
+    ) -> Delivery<'a> {
+        Delivery { cluster, runtime, tables, idle: None }
     }
 
     /// Returns the offset of the next piece.
@@ -109,6 +128,11 @@ impl<'a> Delivery<'a> {
                 let why = "a line is `\\.` or ends with a backslash, or a trigger skips rows";
                 return Err(permanent(format!("{count} lines gave {rows} rows: {why}")).into());
             }
+        }
+        // The markers would stand for rows that went with an earlier table of this name.
+        let planned = self.tables.and_then(|tables| tables.get(&output.to_string()));
+        if oid(&mut connection, output).await? != planned.copied() {
+            return Err(permanent(format!("{output} was replaced since the job began")).into());
         }
         connection.execute("commit").await?;
         self.idle = Some(connection);

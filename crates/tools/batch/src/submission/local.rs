@@ -28,7 +28,7 @@ use super::Completed;
 use super::definition::Definition;
 use super::planner::{Planner, Venue, needs_cluster};
 use super::progress::Progress;
-use super::ticket::Ticket;
+use super::ticket::{Entry, Phase, Ticket};
 use crate::cluster::Cluster;
 use crate::cluster::temporal_client::{TemporalClient, execution};
 use crate::directory_store::{self, check_vacant, create_durably, remove_drafts};
@@ -41,6 +41,7 @@ use crate::{BatchError, interruption, note, random_token};
 /// The namespace that every node has.
 const NAMESPACE: &str = "default";
 const MACHINE: &str = "local";
+const CHANGED: &str = "the command or its files have changed";
 /// Marks a directory as one that may be removed.
 const MARK: &str = "README";
 const MARK_TEXT: &str =
@@ -138,27 +139,30 @@ impl JobDirectory {
     /// Whether the interrupted job is of no use, since the command or an input has changed.
     fn is_outdated(&self, definition: &Definition) -> Result<bool, BatchError> {
         let Some(ticket) = Ticket::all(&self.store()).pop() else { return Ok(false) };
-        let job = Ticket::job_in(&ticket)?.unwrap_or_default();
-        let stored = StoredJob::load(&self.store().join(&job)).ok().map(|(stored, _)| stored);
         let is_same = ticket.file_stem() == Some(definition.digest(NAMESPACE).as_ref());
+        let Some(Entry { job, appended, phase, .. }) = Ticket::entry_in(&ticket)? else {
+            return Ok(!is_same);
+        };
+        if !appended.is_empty() && phase != Phase::Planning {
+            // Its rows arrive only once if it goes on. A task that needs a changed input fails it.
+            return match is_same {
+                true => Ok(false),
+                false => Err(BatchError::Refused(format!(
+                    "{CHANGED} since job {job} began\n{}",
+                    super::would_double(&appended, &self.path)
+                ))),
+            };
+        }
+        let stored = StoredJob::load(&self.store().join(&job)).ok().map(|(stored, _)| stored);
         let Some(StoredJob { plan, .. }) = &stored else { return Ok(!is_same) };
         let why = match self.changed_input(definition, plan) {
-            _ if !is_same => "the command or its files have changed".to_owned(),
+            _ if !is_same => CHANGED.to_owned(),
             Some(why) => why,
             None => return Ok(false),
         };
         for output in plan.stages.iter().filter_map(|stage| stage.output.as_ref()) {
-            match output {
-                Location::Files(place) => remove_drafts(&job, path_of(&place.path)),
-                // Its rows arrive only once if it goes on. A task that needs the input fails it.
-                _ if is_same => return Ok(false),
-                _ => {
-                    return Err(BatchError::Refused(format!(
-                        "{why} since job {job} was interrupted, which may have written to \
-                         {output}: finish it with the old command, or remove {}",
-                        self.path.display()
-                    )));
-                }
+            if let Location::Files(place) = output {
+                remove_drafts(&job, path_of(&place.path));
             }
         }
         note(format!("{why} since job {job} was interrupted, so a new job begins"));

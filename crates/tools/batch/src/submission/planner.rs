@@ -3,7 +3,7 @@
 //! A table is copied into the store, since sessions cannot share a snapshot. Paths on other
 //! machines are looked at by their workers, in a short workflow of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -19,11 +19,11 @@ use jobs::splits::{Extent, InputFile, Records};
 
 use super::definition::Definition;
 use super::progress::Progress;
-use crate::attempts::delivery;
+use crate::attempts::{SURVEY, delivery};
 use crate::cluster::Cluster;
 use crate::cluster::sql_connection::quoted;
 use crate::cluster::temporal_client::TemporalClient;
-use crate::directory_store::{check_vacant, create_durably};
+use crate::directory_store::{check_vacant, create_durably, is_output_of};
 use crate::error::{about, of_cluster};
 use crate::input_files::{self, path_of};
 use crate::limits::{CHUNK_BYTES, INPUT_FILES_MAX};
@@ -56,19 +56,10 @@ pub(super) enum Venue<'a> {
 }
 
 impl Planner<'_> {
-    pub(super) async fn plan(&self, job: &str) -> Result<(), BatchError> {
+    /// Returns the job as it is stored, and its digest.
+    pub(super) async fn plan(&self, job: &str) -> Result<(StoredJob, String), BatchError> {
         let Definition { graph, files, rules, split_bytes, .. } = self.definition;
-        for output in self.definition.outputs() {
-            match output {
-                Location::Files(place) if place.machine.is_some() => {
-                    self.survey(job, TaskKind::Vacant(place.clone())).await?;
-                }
-                Location::Files(place) => check_vacant(path_of(&place.path))?,
-                _ => delivery::prepare(self.cluster, output)
-                    .await
-                    .map_err(|it| about(output, &it))?,
-            }
-        }
+        let tables = self.prepare_outputs(job).await?;
         let directory = &self.store.join(job);
         create_durably(directory)?;
         // Workers may run as other users, with whom the store is shared.
@@ -93,8 +84,34 @@ impl Planner<'_> {
             }
             shipped.push(ShippedFile { name: name.clone(), digest });
         }
-        let (rules, cluster) = (rules.clone(), self.cluster_identity().await?);
-        Ok(StoredJob { plan, files: shipped, rules, cluster, topics }.save(directory)?)
+        let stored = StoredJob { plan, files: shipped, rules: rules.clone(), tables, topics };
+        let digest = stored.save(directory)?;
+        Ok((stored, digest))
+    }
+
+    /// Checks that the job can write its outputs. Returns the oids of the tables among them.
+    async fn prepare_outputs(&self, job: &str) -> Result<BTreeMap<String, u32>, BatchError> {
+        let (mut tables, mut topics) = (BTreeMap::new(), BTreeSet::new());
+        for output in self.definition.outputs() {
+            match output {
+                Location::Files(place) if place.machine.is_some() => {
+                    self.survey(job, TaskKind::Vacant(place.clone())).await?;
+                }
+                Location::Files(place) => check_vacant(path_of(&place.path))?,
+                // Each stage would take the records of the other for its own, and end too early.
+                Location::Topic(name) if !topics.insert(name) => {
+                    return Err(BatchError::Refused(format!(
+                        "two stages write {output}: give that output to one stage that needs both"
+                    )));
+                }
+                _ => {
+                    let prepared = delivery::prepare(self.cluster, output).await;
+                    let oid = prepared.map_err(|error| about(output, &error))?;
+                    tables.extend(oid.map(|oid| (output.to_string(), oid)));
+                }
+            }
+        }
+        Ok(tables)
     }
 
     /// A job goes on only with the cluster that it began with.
@@ -118,12 +135,22 @@ impl Planner<'_> {
         Ok(topics)
     }
 
-    /// Whether a directory that the job writes is there.
-    pub(super) async fn is_taken(&self, job: &str, output: &Place) -> bool {
-        match output.machine {
-            None => check_vacant(path_of(&output.path)).is_err(),
-            Some(_) => self.survey(job, TaskKind::Vacant(output.clone())).await.is_err(),
+    /// Whether all directories that the job has written are still there, and not those of others.
+    pub(super) async fn has_outputs_of(&self, job: &str) -> bool {
+        for output in self.definition.outputs() {
+            let is_there = match output {
+                Location::Files(Place { machine: None, path }) => is_output_of(job, path_of(path)),
+                Location::Files(place) => {
+                    let found = self.survey(job, TaskKind::Vacant(place.clone())).await;
+                    found.is_ok_and(|own| !own.is_empty())
+                }
+                _ => true,
+            };
+            if !is_there {
+                return false;
+            }
         }
+        true
     }
 
     async fn extents(&self, job: &str, input: &Location) -> Result<Vec<Extent>, BatchError> {
@@ -186,7 +213,7 @@ impl Planner<'_> {
         let name = format!("the look at {machine}");
         let outline =
             Outline::new(vec![StageOutline { name, needs: Vec::new(), tasks: vec![task] }]);
-        let id = format!("{job}.survey-{}", random_token());
+        let id = format!("{job}{SURVEY}{}", random_token());
         let mut request = start_request(&client.namespace, &id, &outline);
         request.workflow_execution_timeout = payload::duration(SURVEY_MS);
         client.patiently(request).await?;

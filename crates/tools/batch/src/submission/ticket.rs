@@ -1,7 +1,8 @@
 //! Idempotency key of a command: a file in the store that has the id of the command's job.
 //!
 //! It is named after the job's definition. It is written before the job starts, and removed by a
-//! command that has told its user how the job ended.
+//! command that has told its user how the job ended. It outlives the job's plan and its workflow.
+//! Its first line is the entry; each later phase appends a line, so a crash loses no earlier one.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -9,6 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use jobs::location::is_name;
+use serde::{Deserialize, Serialize};
 
 use crate::named_file::{at, sync};
 
@@ -17,6 +19,38 @@ const EXTENSION: &str = "ticket";
 pub(super) struct Ticket {
     path: PathBuf,
     file: File,
+}
+
+/// What a ticket says of its job.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) job: String,
+    /// What tells the job's cluster from others; none if it uses no cluster.
+    pub(super) cluster: Option<String>,
+    /// Its outputs that are tables or topics. A second job would write their lines again.
+    pub(super) appended: Vec<String>,
+    #[serde(skip)]
+    pub(super) phase: Phase,
+}
+
+/// How far a command has come with the start of its job.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Phase {
+    #[default]
+    Planning,
+    /// The start may have arrived, or may still do so.
+    Sent,
+    Started,
+}
+
+impl Phase {
+    fn line(self) -> &'static str {
+        match self {
+            Phase::Planning => "planning",
+            Phase::Sent => "sent",
+            Phase::Started => "started",
+        }
+    }
 }
 
 impl Ticket {
@@ -41,27 +75,39 @@ impl Ticket {
         paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION)).collect()
     }
 
-    pub(super) fn job_in(path: &Path) -> io::Result<Option<String>> {
-        match std::fs::read_to_string(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            text => {
-                Ok(Some(text.map_err(at(path))?).filter(|it| is_name(it) && !it.starts_with('.')))
-            }
-        }
+    pub(super) fn entry_in(path: &Path) -> io::Result<Option<Entry>> {
+        let text = match std::fs::read_to_string(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            text => text.map_err(at(path))?,
+        };
+        let has = |phase: &Phase| text.lines().any(|line| line == phase.line());
+        let phase = [Phase::Started, Phase::Sent].into_iter().find(has).unwrap_or_default();
+        let entry = text.lines().next().and_then(|line| serde_json::from_str::<Entry>(line).ok());
+        let entry = entry.filter(|entry| is_name(&entry.job) && !entry.job.starts_with('.'));
+        Ok(entry.map(|entry| Entry { phase, ..entry }))
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(super) fn job(&self) -> io::Result<Option<String>> {
-        Ticket::job_in(&self.path)
+    pub(super) fn entry(&self) -> io::Result<Option<Entry>> {
+        Ticket::entry_in(&self.path)
     }
 
-    pub(super) fn set_job(&mut self, job: &str) -> io::Result<()> {
-        let written = self.file.set_len(0).and_then(|()| self.file.write_all_at(job.as_bytes(), 0));
-        written.and_then(|()| self.file.sync_all()).map_err(at(&self.path))?;
+    pub(super) fn begin(&mut self, entry: &Entry) -> io::Result<()> {
+        self.file.set_len(0).map_err(at(&self.path))?;
+        self.append(&serde_json::to_string(entry)?)?;
         sync(self.path.parent().unwrap_or(&self.path))
+    }
+
+    pub(super) fn reach(&mut self, phase: Phase) -> io::Result<()> {
+        self.append(&format!("\n{}", phase.line()))
+    }
+
+    fn append(&mut self, text: &str) -> io::Result<()> {
+        let written = self.file.write_all_at(text.as_bytes(), self.file.metadata()?.len());
+        written.and_then(|()| self.file.sync_all()).map_err(at(&self.path))
     }
 
     pub(super) fn unlock(self) -> io::Result<Ticket> {
@@ -71,7 +117,7 @@ impl Ticket {
     /// Removes it, unless it is that of a later job by now.
     pub(super) fn discard(self, job: &str) -> io::Result<()> {
         self.file.lock().map_err(at(&self.path))?;
-        if self.job()?.as_deref() != Some(job) {
+        if self.entry()?.is_none_or(|entry| entry.job != job) {
             return Ok(());
         }
         std::fs::remove_file(&self.path).map_err(at(&self.path))
