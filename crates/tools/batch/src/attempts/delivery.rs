@@ -22,6 +22,9 @@ use crate::limits::{PIECE_BYTES, PIECE_LINES};
 use crate::named_file::NamedFile;
 
 const MARKERS: &str = "public.quorate_batch_pieces";
+/// A worker that stands still in a transaction would keep its marker locked against the next one.
+const BEGIN: &str = "begin; set local idle_in_transaction_session_timeout = '10s'; \
+                     set local statement_timeout = '30s'";
 
 pub(crate) struct Delivery<'a> {
     cluster: &'a Cluster,
@@ -115,7 +118,7 @@ impl<'a> Delivery<'a> {
             Some(connection) => connection,
             None => self.cluster.database(database(output)).await?,
         };
-        if connection.execute(&format!("begin; {marker}")).await? == 1 {
+        if connection.execute(&format!("{BEGIN}; {marker}")).await? == 1 {
             let rows = match output {
                 Location::Table(table) => {
                     let copy = format!("copy {} from stdin", quoted(&table.name));
