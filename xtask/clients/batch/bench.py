@@ -1,4 +1,5 @@
-"""Word count and a sort beside their peers, and a worker's memory. BINARY DIRECTORY [--quick]
+"""Word count and a sort beside their peers, and a worker's memory.
+BINARY DIRECTORY [--quick | --rounds N]
 
 Each contestant is a process, measured from its start to its end, and writes its result to files.
 Spark also reports the time after its start. All counts must equal the shell's."""
@@ -18,6 +19,8 @@ import texts
 BINARY, DIRECTORY = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2]).resolve()
 IS_QUICK = "--quick" in sys.argv
 BYTES, ROUNDS = (50_000_000, 1) if IS_QUICK else (10**9, 3)
+if "--rounds" in sys.argv:
+    ROUNDS = int(sys.argv[-1])
 OUT = DIRECTORY / "out"
 WORD_COUNT = ["--mapper", texts.MAPPER, "--reducer", "uniq -c"]
 

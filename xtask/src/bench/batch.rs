@@ -14,8 +14,8 @@ use crate::suites::{Context, batch_steps};
 pub(super) fn run(context: &Context, words: &[&str]) -> ExitCode {
     let mut words = words.to_vec();
     let binary = crate::take_option(&mut words, "--quorate-binary").map(PathBuf::from);
-    if !matches!(words[..], [] | ["--quick"]) {
-        eprintln!("usage: cargo xtask bench batch [--quick] [--quorate-binary PATH]");
+    if !matches!(words[..], [] | ["--quick"] | ["--rounds", _]) {
+        eprintln!("usage: cargo xtask bench batch [--quick | --rounds N] [--quorate-binary PATH]");
         return ExitCode::from(2);
     }
     match measure(context, binary, &words) {
@@ -34,7 +34,7 @@ fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Resu
     let (mut program, directory) = batch_steps::program(context, "bench.py")?;
     run_to_end(program.arg(binary).arg(&directory).args(options))?;
     println!("load average before: {load_before}");
-    if !options.is_empty() {
+    if options == ["--quick"] {
         return Ok(());
     }
     let text = super::read(&directory.join("figures.json"))?;
