@@ -38,8 +38,8 @@ pub enum TaskKind {
     Clear,
     /// Lists the files that a pattern matches, before there is a plan.
     List(Place),
-    /// Checks that an output can be made, before there is a plan. It reports one that the job has
-    /// made itself as a file.
+    /// Checks that an output can be made, before there is a plan. The job's own output passes,
+    /// and is listed in the report's files.
     Vacant(Place),
 }
 

@@ -194,8 +194,8 @@ async fn submit(planner: &Planner<'_>, client: &TemporalClient) -> Result<Submit
     ticket.begin(&Entry { job: job.clone(), cluster, appended, phase: Phase::Planning })?;
     match plan_and_start(planner, client, &job, &mut ticket).await {
         Ok(headline) => Ok(Submitted { job, headline, ticket: ticket.unlock()? }),
-        Err(Unstarted::Undecided(error)) => Err(error),
-        Err(Unstarted::Refused(error)) => {
+        Err(StartError::Undecided(error)) => Err(error),
+        Err(StartError::Refused(error)) => {
             directory_store::remove(&store.join(&job))?;
             ticket.discard(&job)?;
             Err(error)
@@ -203,27 +203,27 @@ async fn submit(planner: &Planner<'_>, client: &TemporalClient) -> Result<Submit
     }
 }
 
-enum Unstarted {
+enum StartError {
     Refused(BatchError),
     /// The job may run.
     Undecided(BatchError),
 }
 
-/// Returns the headline. Only a plan that this command has made is started: whoever can write the
-/// store need not have the right to run commands.
+/// Plans the job, starts its workflow, and returns the headline. A plan found in the store is never
+/// started, since the right to write the store is not the right to run commands.
 async fn plan_and_start(
     planner: &Planner<'_>,
     client: &TemporalClient,
     job: &str,
     ticket: &mut Ticket,
-) -> Result<String, Unstarted> {
-    let (stored, digest) = planner.plan(job).await.map_err(Unstarted::Refused)?;
-    ticket.reach(Phase::Sent).map_err(|error| Unstarted::Refused(error.into()))?;
+) -> Result<String, StartError> {
+    let (stored, digest) = planner.plan(job).await.map_err(StartError::Refused)?;
+    ticket.reach(Phase::Sent).map_err(|error| StartError::Refused(error.into()))?;
     match start(client, job, &stored.outline(digest)).await {
-        Err(error) if is_transient(&error) => return Err(Unstarted::Undecided(error.into())),
-        started => started.map_err(|error| Unstarted::Refused(error.into()))?,
+        Err(error) if is_transient(&error) => return Err(StartError::Undecided(error.into())),
+        started => started.map_err(|error| StartError::Refused(error.into()))?,
     }
-    ticket.reach(Phase::Started).map_err(|error| Unstarted::Undecided(error.into()))?;
+    ticket.reach(Phase::Started).map_err(|error| StartError::Undecided(error.into()))?;
     Ok(format!("job {job}: {}", progress::size(&stored.plan)))
 }
 

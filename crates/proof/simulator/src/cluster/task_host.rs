@@ -27,7 +27,7 @@ const ENDS: Chance = Chance(3_000);
 const DELAY: u64 = 50_000;
 /// Mean nanoseconds that a job takes.
 const JOB: u64 = MILLISECOND / 2;
-/// Tasks that look at the clock so often without a wait spin, and time would never pass.
+/// Limit on reads of the clock between two waits. A task beyond it spins, and fails the run.
 const LOOKS_MAX: u32 = 1_000_000;
 
 /// One wait of one task.

@@ -121,7 +121,7 @@ fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
     folder.done(&format!("rm -r out && {any} --input b --output out"));
     folder.fails(&format!("{job} out"), 2, &["exists already"]);
 
-    // Somebody else puts a plan into the store, for a job that has not started yet.
+    // A forged plan lies in the store, with the ticket of an unstarted job. It must not run.
     let rename = "s/\"job\":\"[^\"]*\"/\"job\":\"other\"/";
     folder.done(&format!(
         "rm -r out && mkdir store/other && sed s/waits/foreign/ kept/plan.json > \
