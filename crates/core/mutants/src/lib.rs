@@ -179,9 +179,17 @@ pub enum Bug {
     DriverKeepsRefusedState,
     /// The store of a job is cleared before its commit is recorded.
     StoreClearedBeforeCommit,
+    /// A scan that reads backward takes its ranges in ascending order.
+    RangesNotReversed,
+    /// A scan that stops at its limit does not rely on its last row.
+    LastRowUnchecked,
 }
 
 impl Bug {
+    /// Those that generated queries catch, without a simulation.
+    pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
+
+    /// Those that a simulation catches.
     pub const ALL: [Bug; 81] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,

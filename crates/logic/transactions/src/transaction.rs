@@ -174,6 +174,8 @@ impl Transaction {
     /// The first `limit` rows of `span` that this transaction sees. Fewer mean that there are no
     /// more. To go on, ask for the rest of the span. Of a long row, it gives the names of its
     /// pieces: see [`Transaction::whole`].
+    ///
+    /// A check covers the span up to the last row, or all of it if the rows ran out.
     pub fn scan(
         &mut self,
         span: &Span,
@@ -210,7 +212,14 @@ impl Transaction {
             // Own writes have hidden some of the rows.
             wanted = (limit - rows.len()).max(ROWS_READ_AGAIN);
         }
-        self.note(check, || span);
+        self.note(check, || match rows.last().filter(|_| rows.len() == limit) {
+            Some((last, _)) if planted(Bug::LastRowUnchecked) => match direction {
+                Direction::Ascending => Span { end: last.clone(), ..span },
+                Direction::Descending => Span { start: Span::key(last).end, ..span },
+            },
+            Some((last, _)) => cut(&span, last, direction).0,
+            None => span,
+        });
         Ok(rows)
     }
 
@@ -457,8 +466,25 @@ mod tests {
         assert_eq!(keys(last), ["d", "c"]);
 
         let commit = transaction.commit();
-        assert_eq!(commit.reads, [read(all, 7)], "a read that is never checked is not sent");
+        let fetched = Span { start: bytes("a"), end: bytes("c\0") };
+        assert_eq!(commit.reads, [read(fetched, 7)], "a read that is never checked is not sent");
         assert_eq!(commit.writes.len(), 2);
+    }
+
+    #[test]
+    fn a_scan_relies_on_what_it_has_fetched() {
+        let span = |start, end| Span { start: bytes(start), end: bytes(end) };
+        for (direction, limit, relied_on) in [
+            (Direction::Ascending, 1, span("0", "a\0")),
+            (Direction::Ascending, 3, span("0", "c\0")),
+            (Direction::Ascending, 4, span("0", "z")),
+            (Direction::Descending, 2, span("b", "z")),
+            (Direction::Descending, 4, span("0", "z")),
+        ] {
+            let mut transaction = transaction();
+            transaction.scan(&span("0", "z"), direction, limit, Check::AtCommit).unwrap();
+            assert_eq!(transaction.commit().reads, [read(relied_on, 7)], "{direction:?} {limit}");
+        }
     }
 
     #[test]
