@@ -141,6 +141,15 @@ impl Aggregate {
         self.kind == Kind::Grouping
     }
 
+    /// For `min` and `max`: how its value compares with the others.
+    pub fn extreme(&self) -> Option<std::cmp::Ordering> {
+        match self.kind {
+            Kind::Least => Some(std::cmp::Ordering::Less),
+            Kind::Greatest => Some(std::cmp::Ordering::Greater),
+            _ => None,
+        }
+    }
+
     /// The types that the arguments get, and that of the result.
     pub fn signature(&self, types: &[DataType]) -> Result<(Vec<DataType>, DataType), Error> {
         let known = |kind: DataType| if kind.oid == oid::UNKNOWN { DataType::TEXT } else { kind };

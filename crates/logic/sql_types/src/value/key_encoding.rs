@@ -4,6 +4,7 @@
 //! other. Documents are the exception to the order: see [`sorts_as_value`]. Not here: reading keys;
 //! rows hold all their values.
 
+use super::data_type::{category, oid};
 use super::datum::Datum;
 use super::json::Json;
 
@@ -35,6 +36,24 @@ pub fn sorts_as_value(value: &Datum) -> bool {
         Datum::Record(record) => record.values.iter().all(sorts_as_value),
         _ => true,
     }
+}
+
+/// Whether the keys of all values of a type sort as the values do, and only equal values share one.
+pub fn keeps_order(data_type: u32) -> bool {
+    matches!(category(data_type), 'B' | 'D' | 'E' | 'N' | 'S' | 'T')
+        || matches!(data_type, oid::UUID | oid::BYTEA)
+}
+
+/// Appends what the keys of all values but NULL begin with.
+pub fn encode_any_value(out: &mut Vec<u8>) {
+    out.push(VALUE);
+}
+
+/// Appends what the keys of all texts with this beginning begin with.
+pub fn encode_beginning(beginning: &str, descending: bool, out: &mut Vec<u8>) {
+    encode(&Datum::text(beginning), descending, false, out);
+    // Without the two bytes that end a text.
+    out.truncate(out.len() - 2);
 }
 
 /// Whether two values have the same key. Equal documents need not: they keep 1 and 1.0 apart.

@@ -132,10 +132,19 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
+    decode_columns(bytes, 8, |_| true)
+}
+
+/// Decodes the wanted columns, and leaves NULL in the others. The row has room for `width` values.
+pub fn decode_columns(
+    bytes: &[u8],
+    width: usize,
+    is_wanted: impl Fn(usize) -> bool,
+) -> Result<Row, Error> {
     let mut reader = Reader { rest: bytes, failure: None };
-    let mut row = Row::with_capacity(8);
+    let mut row = Row::with_capacity(width);
     while !reader.rest.is_empty() {
-        let value = reader.value(0);
+        let value = if is_wanted(row.len()) { reader.value(0) } else { reader.skip() };
         row.push(value.ok_or_else(|| reader.failure.take().unwrap_or_else(damaged))?);
     }
     Ok(row)
@@ -188,6 +197,23 @@ impl<'a> Reader<'a> {
         let count =
             usize::try_from(self.number()?).ok().filter(|&count| count <= self.rest.len())?;
         (0..count).map(|_| self.value(depth + 1)).collect()
+    }
+
+    /// Passes a value, and returns NULL in its place.
+    fn skip(&mut self) -> Option<Datum> {
+        match *self.rest.first()? {
+            TEXT | FOLDED | BYTES | JSON | WIDE_NUMERIC => {
+                self.take(1)?;
+                self.bytes()?;
+            }
+            NUMERIC => {
+                self.take(1)?;
+                self.number()?;
+                self.take(16)?;
+            }
+            _ => drop(self.value(0)?),
+        }
+        Some(Datum::Null)
     }
 
     fn value(&mut self, depth: usize) -> Option<Datum> {
@@ -263,5 +289,10 @@ mod tests {
         assert_eq!(decode_row(&bytes).unwrap(), row);
         assert!(decode_row(&bytes[..bytes.len() - 1]).is_err());
         assert!(decode_row(&[200]).is_err());
+        for wanted in 0..row.len() {
+            let mut expected = vec![Datum::Null; row.len()];
+            expected[wanted] = row[wanted].clone();
+            assert_eq!(decode_columns(&bytes, 0, |column| column == wanted).unwrap(), expected);
+        }
     }
 }
