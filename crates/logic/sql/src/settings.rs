@@ -20,6 +20,14 @@ const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
+/// Hosts ask for these several times a statement.
+const TIMEOUTS: [&str; 4] = [
+    "statement_timeout",
+    "lock_timeout",
+    "idle_in_transaction_session_timeout",
+    "idle_session_timeout",
+];
+
 /// Changes that clients are told about without asking.
 const REPORTED: [&str; 11] = [
     "server_version",
@@ -63,6 +71,8 @@ pub(crate) struct Settings {
     pub(crate) searches_english: bool,
     /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
     pub(crate) is_replica: bool,
+    /// One for each of [`TIMEOUTS`].
+    timeouts_millis: [u64; TIMEOUTS.len()],
 }
 
 impl Settings {
@@ -80,6 +90,7 @@ impl Settings {
             search_path: Arc::from([]),
             searches_english: true,
             is_replica: false,
+            timeouts_millis: [0; TIMEOUTS.len()],
         };
         settings.refresh();
         settings
@@ -176,10 +187,18 @@ impl Settings {
 
     /// Milliseconds; 0 for none.
     pub(crate) fn duration_millis(&self, name: &str) -> u64 {
+        match TIMEOUTS.iter().position(|timeout| *timeout == name) {
+            Some(place) => self.timeouts_millis[place],
+            None => self.parsed_millis(name),
+        }
+    }
+
+    fn parsed_millis(&self, name: &str) -> u64 {
         self.get(name).and_then(read_duration).unwrap_or(0)
     }
 
     fn refresh(&mut self) {
+        self.timeouts_millis = TIMEOUTS.map(|name| self.parsed_millis(name));
         let value = |name| self.get(name).unwrap_or_default();
         let digits = value("extra_float_digits").parse::<i32>();
         let style = Style {

@@ -43,6 +43,8 @@ pub struct Transaction {
     /// For each statement that runs now, the innermost last: what had been written under the keys
     /// that were written since [`Transaction::keep_earlier`].
     earlier: Vec<Option<Earlier>>,
+    /// The last row that a get has found in the view. A writer asks for it again.
+    last_found: Option<Row>,
 }
 
 type Earlier = BTreeMap<Bytes, Option<Option<Bytes>>>;
@@ -66,6 +68,7 @@ impl Transaction {
             undo: Vec::new(),
             held_bytes: 0,
             earlier: vec![None],
+            last_found: None,
         }
     }
 
@@ -133,7 +136,7 @@ impl Transaction {
 
     /// From now on, reads these rows. What was read before is still checked as of then.
     pub fn set_view(&mut self, view: Arc<dyn RowView>) {
-        self.view = view;
+        (self.view, self.last_found) = (view, None);
     }
 
     /// The committed rows, without its own writes.
@@ -156,6 +159,12 @@ impl Transaction {
         self.view.count(storage)
     }
 
+    /// How many rows of a span it has written and not deleted, among its first `limit` writes.
+    pub fn count_written(&self, span: &Span, limit: usize) -> usize {
+        let written = self.writes.range(span.start.clone()..span.end.clone());
+        written.take(limit).filter(|(_, value)| value.is_some()).count()
+    }
+
     /// Cuts a span where its rows change groups, with the number of each group.
     pub fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         self.view.places(span)
@@ -166,9 +175,22 @@ impl Transaction {
         if let Some(written) = self.writes.get(key) {
             return Ok(written.clone());
         }
-        let value = self.view.get(key)?;
+        let value = match &self.last_found {
+            Some((known, value)) if known == key => Some(value.clone()),
+            _ => self.view.get(key)?,
+        };
+        if let Some(value) = &value {
+            self.last_found = Some((key.clone(), value.clone()));
+        }
         self.note(check, || Span::key(key));
         Ok(value)
+    }
+
+    /// Has the commit refused if this row changes, as a checked get does, without reading it.
+    pub fn rely_on_row(&mut self, key: &Bytes) {
+        if !self.writes(key) {
+            self.note(Check::AtCommit, || Span::key(key));
+        }
     }
 
     /// The first `limit` rows of `span` that this transaction sees. Fewer mean that there are no
@@ -727,6 +749,16 @@ mod tests {
         transaction.get(&bytes("a"), Check::AtCommit).expect_err("it cannot be read");
         transaction.scan(&all, Direction::Ascending, 1, Check::AtCommit).expect_err("nor these");
         assert_eq!(transaction.commit().reads, []);
+    }
+
+    #[test]
+    fn a_row_is_read_again_in_a_new_view() {
+        let mut transaction = transaction();
+        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("old"))));
+        transaction.set_view(Arc::new(Fixed([(bytes("a"), bytes("new"))].into(), Timestamp(8))));
+        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("new"))));
+        transaction.get(&bytes("a"), Check::AtCommit).expect("it is known");
+        assert_eq!(transaction.commit().reads, [read(Span::key(&bytes("a")), 8)]);
     }
 
     #[test]

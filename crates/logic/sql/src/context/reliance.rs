@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rows::{Read, Span};
-use transactions::{Check, ReadMark, Transaction};
+use transactions::{ReadMark, Transaction};
 
 use super::{Context, TableUse};
 use crate::catalog::{Relation, descriptor_key};
@@ -76,7 +76,8 @@ impl Context {
 
     pub(super) fn rely_on_descriptor(&mut self, oid: u32) -> Result<()> {
         let key = descriptor_key(self.known_catalog.database, oid);
-        self.get(&key, Check::AtCommit).map(drop)
+        self.transaction()?.rely_on_row(&key);
+        Ok(())
     }
 
     /// Rows of `table` that refer to a row which was just locked would be written within `span`.
