@@ -330,13 +330,16 @@ fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Re
 
 fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
     let key = foreign_key(&check.constraint);
-    // A deferred check counts only if the row is still there.
-    let still_there = context.transaction.deferred.is_empty()
-        || !read_rows(&check.table, &key.columns, &check.values, context)?.is_empty();
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
     context.use_table(referred.oid, TableUse::Refer)?;
-    if !still_there || is_there(referred, check, context)? {
+    if is_there(referred, check, context)? {
+        return Ok(());
+    }
+    // A deferred check counts only if the row is still there.
+    if !context.transaction.deferred.is_empty()
+        && read_rows(&check.table, &key.columns, &check.values, context)?.is_empty()
+    {
         return Ok(());
     }
     let (table, name) = (&check.table, &check.constraint.name);

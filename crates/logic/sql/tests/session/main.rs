@@ -12,6 +12,7 @@ mod notifications;
 mod other_changes;
 mod programs;
 mod row_locks;
+mod rows_read;
 mod scripts;
 mod shared_locks;
 mod storages;

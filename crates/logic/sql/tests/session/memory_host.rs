@@ -24,6 +24,21 @@ type Versions = BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>;
 struct Store {
     rows: Versions,
     clock: u64,
+    reads: Reads,
+}
+
+/// What the host was asked for, in tables and indexes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Reads {
+    pub(crate) gets: usize,
+    pub(crate) scans: usize,
+    /// Those that scans have returned, and one for each get.
+    pub(crate) rows: usize,
+}
+
+/// Whether a key lies in a table or index, and not in the catalog.
+fn is_of_table(key: &[u8]) -> bool {
+    key >= &16_384_u32.to_be_bytes()[..]
 }
 
 impl Store {
@@ -104,19 +119,26 @@ impl RowView for View {
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.wait(key, &[])?;
-        let store = self.store.lock().unwrap();
+        let mut store = self.store.lock().unwrap();
+        store.reads.gets += usize::from(is_of_table(key));
+        store.reads.rows += usize::from(is_of_table(key));
         Ok(store.rows.get(key).and_then(|versions| self.seen(versions)))
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
         self.wait(&span.start, &span.end)?;
-        let store = self.store.lock().unwrap();
+        let mut store = self.store.lock().unwrap();
         let rows = store.rows.range(span.start.clone()..span.end.clone());
         let seen = |(key, versions): (&Bytes, &Vec<_>)| Some((key.clone(), self.seen(versions)?));
-        Ok(match direction {
+        let rows: Vec<Row> = match direction {
             Direction::Ascending => rows.filter_map(seen).take(limit).collect(),
             Direction::Descending => rows.rev().filter_map(seen).take(limit).collect(),
-        })
+        };
+        if is_of_table(&span.start) {
+            store.reads.scans += 1;
+            store.reads.rows += rows.len();
+        }
+        Ok(rows)
     }
 
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
@@ -407,6 +429,14 @@ impl Client {
                 step => return Some(step),
             }
         }
+    }
+
+    /// Runs a query that must succeed. Returns its answer, and what it has read.
+    pub(crate) fn measure(&mut self, text: &str) -> (String, Reads) {
+        self.store.lock().unwrap().reads = Reads::default();
+        let answer = self.query(text, "");
+        assert!(!answer.contains("ERROR"), "{text}: {answer}");
+        (answer, self.store.lock().unwrap().reads)
     }
 
     /// Number of rows that the session wanted to write when others had changed some of them.
