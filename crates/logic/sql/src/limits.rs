@@ -90,6 +90,9 @@ pub const LOCKED_ROWS: usize = 10_000;
 /// How often a statement begins anew for a table lock. It takes further ones all at once.
 pub const TABLE_LOCK_RESTARTS: u32 = 8;
 
+/// The same for locks of rows.
+pub const ROW_LOCK_RESTARTS: u32 = 4;
+
 /// How often a statement that locks several tables waits for one without the others. Then it keeps
 /// them, so that writers cannot hold them in turns for ever.
 pub const TABLE_LOCK_YIELDS: u32 = 4;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use sql_types::error::Error;
 
 use super::Run;
+use super::postponed_claims::PostponedClaims;
 use super::sleep::Sleep;
 use super::tables_in_use::TablesInUse;
 use super::waiting::Waiting;
@@ -28,6 +29,7 @@ pub(crate) struct StatementState {
     /// Rows that it was about to write when others changed one of them.
     pub(super) overtaken: Vec<Bytes>,
     pub(super) tables_in_use: TablesInUse,
+    pub(super) postponed_claims: PostponedClaims,
     pub(super) waiting: Waiting,
     pub(super) sleep: Sleep,
     /// Each attempt begins with these.
@@ -37,6 +39,7 @@ pub(crate) struct StatementState {
 impl StatementState {
     pub(super) fn begin(&mut self, now: i64, cursors: &Cursors) {
         self.start = now;
+        self.postponed_claims = PostponedClaims::default();
         self.waiting = Waiting::default();
         self.sleep = Sleep::default();
         self.cursors_before = cursors.clone();

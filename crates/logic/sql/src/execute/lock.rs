@@ -98,10 +98,10 @@ impl Lock {
         let enough = if self.keys.len() == 1 { self.wanted } else { usize::MAX };
         let second = match self.mode {
             RowLock::Update => {
-                return context.claim_all(&keys, Strength::Exclusive, patience, enough);
+                return context.claim_rows(&keys, Strength::Exclusive, patience, enough);
             }
             RowLock::KeyShare => {
-                return context.claim_all(&keys, Strength::Shared, patience, enough);
+                return context.claim_rows(&keys, Strength::Shared, patience, enough);
             }
             RowLock::Share => Strength::Shared,
             RowLock::NoKeyUpdate => Strength::Exclusive,
@@ -110,13 +110,13 @@ impl Lock {
         // another row takes its place.
         let is_chosen = |key: &&Bytes| context.claim_of(&second_lock(key)) == Claim::Ours;
         let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
-        context.claim_all(&chosen, Strength::Shared, patience, usize::MAX)?;
+        context.claim_rows(&chosen, Strength::Shared, patience, usize::MAX)?;
         let is_open = |key: &&Bytes| {
             let is_done = context.has_claimed_alone(key) && patience != Patience::Skips;
             !is_done && context.claim_of(key) != Claim::Others && !crate::temporary::is_key(key)
         };
         let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
-        context.claim_all(&open, second, patience, enough)
+        context.claim_rows(&open, second, patience, enough)
     }
 
     /// Whether the session has the row now.

@@ -222,7 +222,8 @@ impl Session {
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
         let result = self.execute(&portal.statement.clone());
-        match self.context.lock_postponed(result) {
+        let result = self.context.lock_postponed(result);
+        match self.context.claim_postponed(result) {
             Ok(running) => {
                 let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
                     if matches!(**statement, Statement::Lock(_)));

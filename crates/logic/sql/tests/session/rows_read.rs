@@ -16,3 +16,35 @@ fn a_deferred_foreign_key_reads_no_siblings() {
     client.measure("insert into sales values (-1, 2); delete from sales where id = -1");
     assert!(client.query("insert into sales values (-1, 2)", "").contains("23503"));
 }
+
+const LOCKING_TRIGGER: &str = "
+    create table stock (id int primary key); insert into stock select generate_series(1, 100);
+    create table sold (id int);
+    create function look() returns trigger language plpgsql as $$
+    begin perform from stock where id = new.id for MODE; return new; end $$;
+    create trigger look before insert on sold for each row execute function look()";
+
+#[test]
+fn a_trigger_that_locks_rows_one_by_one_runs_a_few_times() {
+    for mode in ["update", "no key update", "share", "key share"] {
+        let mut host = MemoryHost::with_shared_locks();
+        let (mut client, mut other) = (host.connect(), host.another_node().connect());
+        client.measure(&LOCKING_TRIGGER.replace("MODE", mode));
+        let (_, reads) = client.measure("begin; insert into sold select generate_series(1, 100)");
+        assert!(reads.rows < 1000, "{mode}: {reads:?}");
+        let free = other.query("select id from stock for update skip locked", "");
+        assert_eq!(free, "id\n", "{mode}: the leader knows all locks");
+    }
+}
+
+#[test]
+fn a_postponed_lock_waits_for_its_holder() {
+    let mut host = MemoryHost::with_shared_locks();
+    let (mut client, mut other) = (host.connect(), host.another_node().connect());
+    client.measure(&LOCKING_TRIGGER.replace("MODE", "update"));
+    other.measure("begin; select from stock where id = 90 for update");
+    assert_eq!(client.query("insert into sold select generate_series(1, 100)", ""), "waits\n");
+    other.measure("commit");
+    assert_eq!(client.resume(), "INSERT 0 100\n");
+    assert_eq!(client.query("select count(*) from sold", ""), "count\n100\n");
+}

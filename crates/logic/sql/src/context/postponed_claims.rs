@@ -1,0 +1,73 @@
+//! Postponed claims: row locks that a statement asks the leader for at its end, all at once.
+//!
+//! Each request to the leader begins the statement anew, so a function that locks n rows one by one
+//! would run n times. After a few restarts the statement goes on with the locks of its node alone.
+//!
+//! Invariant: such a run has no effect unless the leader's locks turn out to be unneeded. The next
+//! run finds them taken.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use transactions::{Patience, is_advisory};
+
+use super::{Claim, Context};
+use crate::limits::ROW_LOCK_RESTARTS;
+use crate::locks::Strength;
+use crate::outcome::{Fail, Result};
+
+/// Of one statement.
+#[derive(Default)]
+pub(super) struct PostponedClaims {
+    /// How often it has begun anew to ask for rows.
+    restarts: u32,
+    /// In the order in which the run came to them.
+    wanted: Vec<(Bytes, Strength)>,
+}
+
+impl Context {
+    /// As [`Context::claim_all`], for rows. Claims that wait may be left for the statement's end.
+    pub(crate) fn claim_rows(
+        &mut self,
+        keys: &[Bytes],
+        strength: Strength,
+        patience: Patience,
+        enough: usize,
+    ) -> Result<()> {
+        let may_postpone = patience == Patience::Waits && self.can_unwind();
+        let claims = &mut self.statement.postponed_claims;
+        if may_postpone && claims.restarts >= ROW_LOCK_RESTARTS {
+            claims.wanted.extend(keys.iter().map(|key| (key.clone(), strength)));
+            return Ok(());
+        }
+        let claimed = self.claim_all(keys, strength, patience, enough);
+        self.statement.postponed_claims.restarts += u32::from(claimed.is_err());
+        claimed
+    }
+
+    /// Must follow each run of a statement.
+    pub(crate) fn claim_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
+        let wanted = std::mem::take(&mut self.statement.postponed_claims.wanted);
+        if wanted.is_empty() || matches!(result, Err(Fail::Pause(_))) {
+            return result;
+        }
+        for strength in [Strength::Exclusive, Strength::Shared] {
+            let mut seen = BTreeSet::new();
+            let keys = wanted.iter().filter(|(key, own)| *own == strength && seen.insert(key));
+            let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();
+            if let Err(fail) = self.claim_all(&keys, strength, Patience::Waits, usize::MAX) {
+                self.free_unclaimed();
+                return Err(fail);
+            }
+        }
+        result
+    }
+
+    /// Frees what the run has locked at this node only: the holder of the leader's lock needs it.
+    fn free_unclaimed(&mut self) {
+        let is_unclaimed = |key: &&Bytes| !is_advisory(key) && self.claim_of(key) != Claim::Ours;
+        let unclaimed: BTreeSet<Bytes> =
+            self.transaction.held.keys().filter(is_unclaimed).cloned().collect();
+        self.free_new_locks(|key| unclaimed.contains(key));
+    }
+}
