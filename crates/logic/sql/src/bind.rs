@@ -1,6 +1,6 @@
 //! Binder: names and types of a statement become places and functions.
 //!
-//! Not here: the choice of indexes and the order of joins (`plan::push_down`).
+//! Not here: the choice of indexes and the order of joins (`planner`).
 
 mod column_parts;
 mod data_types;
@@ -58,6 +58,7 @@ use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::parser::Command;
 use crate::plan::{AggregateCall, Expr, Plan, WindowCall};
+use crate::planner::KeptPlan;
 use crate::prepared::Prepared;
 
 /// An expression with its type.
@@ -104,8 +105,8 @@ pub(crate) struct Binder<'a> {
     wanted: Vec<DataType>,
     /// The outermost scope that anything has referred to since this was last set.
     reach: usize,
-    /// Kept rows that were referred to.
-    kept: std::collections::BTreeSet<usize>,
+    /// How often kept rows were referred to.
+    kept: std::collections::BTreeMap<usize, usize>,
     next_result: usize,
     uses_catalog: bool,
     has_effects: bool,
@@ -170,8 +171,8 @@ fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
         });
     }
     let (uses_catalog, calls_programs) = (binder.uses_catalog, binder.calls_programs);
-    let (parameters, resolved) = (binder.parameters, Arc::default());
-    Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind })
+    let (parameters, resolved, kept) = (binder.parameters, Arc::default(), KeptPlan::default());
+    Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind, kept })
 }
 
 /// Binds an expression of a program that needs no query.
@@ -253,7 +254,7 @@ impl<'a> Binder<'a> {
             common_tables: Vec::new(),
             calls: Calls { place: Place::ALONE, ..Calls::default() },
             reach: usize::MAX,
-            kept: std::collections::BTreeSet::new(),
+            kept: std::collections::BTreeMap::new(),
             next_result: 0,
             uses_catalog: false,
             has_effects: false,

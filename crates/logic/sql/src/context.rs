@@ -44,6 +44,7 @@ use self::transaction_state::TransactionState;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
 use crate::catalog::{self, Catalog, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
+use crate::execute::{Lookups, Meter};
 use crate::limits;
 use crate::locks::{Attempt, Locks, Owner, Strength};
 use crate::notifications::Notifications;
@@ -85,8 +86,10 @@ pub(crate) struct Run {
     pub(crate) results: BTreeMap<usize, Arc<Vec<Row>>>,
     /// Recursive tables of WITH of which only the beginning is read, so none are kept.
     pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
-    /// The values of such subqueries, where others are looked for among them.
-    pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Datum>>>,
+    /// The rows of such subqueries, where others are looked for among them.
+    pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Row>>>,
+    pub(crate) lookups: Lookups,
+    pub(crate) meter: Meter,
     /// Parts of the statement write: no part sees that.
     pub(crate) sees_earlier: bool,
     /// Functions of users write, perhaps to tables that the statement reads. So it reads them
@@ -437,11 +440,11 @@ impl Context {
     pub(crate) fn scan_earlier(
         &mut self,
         span: &Span,
+        direction: Direction,
         limit: usize,
         check: Check,
     ) -> Result<Vec<transactions::Row>> {
-        let transaction = self.transaction()?;
-        let rows = transaction.scan_earlier(span, Direction::Ascending, limit, check)?;
+        let rows = self.transaction()?.scan_earlier(span, direction, limit, check)?;
         self.burn(1 + rows.len())?;
         Ok(rows)
     }

@@ -23,7 +23,7 @@ use crate::limits;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{Copy, CopyFormat, CopyOptions, CopySource};
-use crate::plan::{Access, Expr, Node, OutputColumn, Scan};
+use crate::plan::{Expr, Node, OutputColumn, Scan};
 use crate::step::{Format, Step};
 use crate::write::TableWriter;
 
@@ -37,7 +37,7 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
     let (root, columns) = match &copy.source {
         CopySource::Query(query) => {
             let bound = Binder::new(context, Vec::new()).settled_query(query)?;
-            (crate::plan::push_down::optimize(bound.node), bound.columns)
+            (crate::planner::plan_query(bound.node, context)?, bound.columns)
         }
         CopySource::Table { name, columns } => {
             let table = Binder::new(context, Vec::new()).table(name)?;
@@ -47,19 +47,14 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
                 OutputColumn::computed(&column.name, column.data_type)
             };
             let columns = chosen.iter().map(output).collect();
-            let scan = Scan {
-                table: table.clone(),
-                access: Access::All,
-                condition: None,
-                with_key: false,
-            };
+            let input = Arc::new(Node::Scan(Scan::of(&table, false)));
             let values = chosen.into_iter().map(Expr::Column).collect();
-            (Node::Project { input: Arc::new(Node::Scan(scan)), values }, columns)
+            (Arc::new(Node::Project { input, values }), columns)
         }
     };
     let names = columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
     let quoted = places(&names, &copy.options.force_quote, "FORCE_QUOTE")?;
-    let cursor = Restartable::open(&Arc::new(root), context)?;
+    let cursor = Restartable::open(&root, context)?;
     Ok(Running::CopyOut(Box::new(CopyOut {
         cursor,
         columns,

@@ -8,11 +8,14 @@ mod function_scan;
 mod join;
 mod lock;
 mod locked_rows;
+mod lookup;
 mod merge;
+mod meter;
 mod recursion;
 mod restart;
 mod scan;
 mod sort;
+pub(crate) mod spans;
 mod window;
 mod writes;
 
@@ -23,17 +26,45 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 use sqlparser::ast::Statement;
 
-use self::evaluate::{evaluate, evaluate_all, is_true, with_outer};
+use self::evaluate::{evaluate, evaluate_all, is_true};
 use crate::context::Context;
 use crate::copy::{CopyIn, CopyOut};
 use crate::outcome::{Result, refuse};
-use crate::plan::{CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey};
+use crate::plan::{
+    CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,
+};
 
+pub(crate) use lookup::Lookups;
+pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::Restartable;
 pub(crate) use scan::{read_rows, row_key, stored_row};
 
 pub(crate) trait Cursor: Send {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>>;
+}
+
+/// How many rows of a cursor will be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Demand {
+    All,
+    /// Probably so many. Scans size their first read by it.
+    About(usize),
+    /// Certainly no more. A sort keeps only these.
+    AtMost(usize),
+}
+
+impl Demand {
+    /// For the input of a node that may drop rows.
+    fn loosened(self) -> Self {
+        match self {
+            Self::AtMost(rows) => Self::About(rows),
+            other => other,
+        }
+    }
+
+    fn most(self) -> Option<usize> {
+        if let Self::AtMost(rows) = self { Some(rows) } else { None }
+    }
 }
 
 /// A statement that runs, or has run.
@@ -70,8 +101,15 @@ pub(crate) fn may_run_when_failed(statement: &Statement) -> bool {
 
 /// Begins a plan. What it writes is written when this returns.
 pub(crate) fn start(plan: &Plan, context: &mut Context) -> Result<Running> {
+    let chosen = plan.kept.for_run(&plan.kind, context)?;
+    context.statement.run.meter.watch(&chosen);
+    start_as(plan, &chosen.kind, context)
+}
+
+/// Begins a plan with the nodes that the planner has made for it.
+pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> Result<Running> {
     let columns = plan.columns.clone();
-    let changed = match &plan.kind {
+    let changed = match kind {
         PlanKind::Update(update) => Some(update.table.oid),
         PlanKind::Delete(delete) => Some(delete.table.oid),
         PlanKind::Merge(merge) => Some(merge.table.oid),
@@ -80,7 +118,7 @@ pub(crate) fn start(plan: &Plan, context: &mut Context) -> Result<Running> {
     crate::ddl::lock_referring(context, &plan.resolved, changed)?;
     context.statement.run.resolved = Some(plan.resolved.clone());
     context.statement.run.collects_first = plan.calls_programs;
-    match &plan.kind {
+    match kind {
         PlanKind::Query { root, has_effects } => {
             if plan.calls_programs {
                 // The query does not see what functions write meanwhile.
@@ -135,12 +173,15 @@ pub(crate) fn collect(cursor: &mut dyn Cursor, context: &mut Context) -> Result<
 }
 
 pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cursor>> {
+    open_for(node, Demand::All, context)
+}
+
+fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
+    let loose = demand.loosened();
     Ok(match &**node {
         Node::Values(_) => Box::new(Values { node: node.clone(), next: 0 }),
-        Node::Scan(scan) => scan::open(scan, context)?,
-        Node::Append { table, router, inputs, restrictions } => {
-            append::open(table, router, inputs, restrictions, context)?
-        }
+        Node::Scan(_) => scan::open(node, demand, context)?,
+        Node::Append { .. } => append::open(node, demand, context)?,
         Node::SystemScan { relation } => {
             let rows = crate::catalog::relation_rows::rows(relation, context)?;
             Box::new(Ready(rows.into()))
@@ -153,49 +194,62 @@ pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cu
             None => recursion::open_late(*id, context),
         },
         Node::Filter { input, .. } => {
-            Box::new(Filter { input: open(input, context)?, node: node.clone() })
+            Box::new(Filter { input: open_for(input, loose, context)?, node: node.clone() })
         }
         Node::Project { input, .. } => {
-            let collects = context.statement.run.collects_first && reads_as_it_goes(input);
-            let mut input = open(input, context)?;
-            if collects {
-                input = Box::new(Ready(collect(input.as_mut(), context)?.into()));
-            }
+            // Rows that LIMIT leaves out must not be locked.
+            let is_limited_lock =
+                demand.most().is_some() && matches!(input.unmeasured(), Node::Lock { .. });
+            let collects =
+                context.statement.run.collects_first && !is_limited_lock && reads_as_it_goes(input);
+            let input = match collects {
+                true => Box::new(Ready(collect(open(input, context)?.as_mut(), context)?.into())),
+                false => open_for(input, demand, context)?,
+            };
             Box::new(Project { input, node: node.clone() })
         }
         Node::ProjectSet { input, calls } => {
-            function_scan::open_set(open(input, context)?, calls.clone())
+            function_scan::open_set(open_for(input, loose, context)?, calls.clone())
         }
-        Node::Join(join) => join::open(join, context)?,
-        Node::Aggregate { input, groups, sets, calls } => {
-            aggregate::open(input, groups, sets, calls, context)?
-        }
+        Node::Join(_) => join::open(node, loose, context)?,
+        Node::Lookup { input, lookup } => lookup::open(input, lookup, loose, context)?,
+        Node::Aggregate { .. } => aggregate::open(node, loose, context)?,
         Node::Window { input, calls } => window::open(input, calls, context)?,
-        Node::Sort { input, keys } => sort::open(input, keys, None, context)?,
-        Node::Distinct { input, on } => combine::open_distinct(open(input, context)?, on.clone()),
+        Node::Sort { input, keys, presorted } => {
+            sort::open(input, keys, *presorted, demand, context)?
+        }
+        Node::Distinct { input, on } => {
+            combine::open_distinct(open_for(input, loose, context)?, on.clone())
+        }
         Node::Limit { input, offset, count, ties } => {
             open_limit(input, [offset, count], ties, context)?
         }
         Node::Combine { left, right, operation, all } => {
-            combine::open(left, right, *operation, *all, context)?
+            combine::open([left, right], *operation, *all, loose, context)?
         }
         Node::With { tables, body } => {
-            if tables.iter().any(|table| matches!(table.plan, CommonTablePlan::Write(_))) {
-                context.transaction()?.keep_earlier();
-                (context.statement.run.sees_earlier, context.statement.run.notes_written) =
-                    (true, true);
-            }
-            for (place, table) in tables.iter().enumerate() {
-                if place + 1 == tables.len() && recursion::put_off(table, body, context) {
-                    continue;
-                }
-                let rows = combine::common_table(table, context)?;
-                context.statement.run.results.insert(table.id, Arc::new(rows));
-            }
-            open(body, context)?
+            compute_tables(tables, body, context)?;
+            open_for(body, demand, context)?
         }
-        Node::Lock { .. } => lock::open(node, None, context)?,
+        Node::Lock { .. } => lock::open(node, demand, context)?,
+        Node::Measured { input, id, .. } => meter::open(input, *id, demand, context)?,
     })
+}
+
+/// Keeps the rows of the tables of a WITH.
+fn compute_tables(tables: &[CommonTable], body: &Node, context: &mut Context) -> Result<()> {
+    if tables.iter().any(|table| matches!(table.plan, CommonTablePlan::Write(_))) {
+        context.transaction()?.keep_earlier();
+        (context.statement.run.sees_earlier, context.statement.run.notes_written) = (true, true);
+    }
+    for (place, table) in tables.iter().enumerate() {
+        if place + 1 == tables.len() && recursion::put_off(table, body, context) {
+            continue;
+        }
+        let rows = combine::common_table(table, context)?;
+        context.statement.run.results.insert(table.id, Arc::new(rows));
+    }
+    Ok(())
 }
 
 /// Whether a node may still read tables once it is open, in a statement that
@@ -207,6 +261,7 @@ fn reads_as_it_goes(node: &Node) -> bool {
         Node::With { body: input, .. }
         | Node::Filter { input, .. }
         | Node::Limit { input, .. }
+        | Node::Measured { input, .. }
         | Node::ProjectSet { input, .. } => reads_as_it_goes(input),
         Node::Combine { left, right, .. } => reads_as_it_goes(left) || reads_as_it_goes(right),
         _ => true,
@@ -260,6 +315,7 @@ impl Cursor for Filter {
             if is_true(condition, &row, context)? {
                 return Ok(Some(row));
             }
+            context.statement.run.meter.note_removed();
         }
         Ok(None)
     }
@@ -320,12 +376,12 @@ fn open_limit(
     };
     let skipped = number(offset, "OFFSET")?.unwrap_or(0);
     let left = number(count, "LIMIT")?.unwrap_or(u64::MAX);
-    // A sort below needs to keep no more than is asked for.
-    let most = usize::try_from(skipped.saturating_add(left)).ok().filter(|_| ties.is_empty());
-    let input = match &**input {
-        Node::Sort { input, keys } => sort::open(input, keys, most, context)?,
-        _ => lock::open(input, most, context)?,
+    let demand = match usize::try_from(skipped.saturating_add(left)) {
+        Ok(rows) if ties.is_empty() => Demand::AtMost(rows),
+        Ok(rows) => Demand::About(rows.saturating_add(1)),
+        Err(_) => Demand::All,
     };
+    let input = open_for(input, demand, context)?;
     Ok(Box::new(Limit { input, skipped, left, ties: ties.to_vec(), last: None }))
 }
 

@@ -37,8 +37,8 @@
 //!    until the catalog (`catalog.rs`) or the search path changes.
 //! 3. `bind.rs` makes one. `bind/from.rs` finds the table, `bind/expression.rs` gives each
 //!    expression a type, and `bind/select.rs` builds the nodes (`plan/node.rs`).
-//! 4. `plan/push_down.rs` moves the condition to the scan, and `plan/index_choice.rs` chooses the
-//!    index for it.
+//! 4. At the first run, `planner.rs` moves the condition to the scan, and `planner/scans.rs`
+//!    chooses the index for it.
 //! 5. `execute.rs` opens a cursor for each node. `execute/scan.rs` reads rows through the
 //!    transaction in `context.rs`, and `execute/evaluate.rs` computes expressions.
 //! 6. The first read finds no view of the rows. It unwinds the statement (`outcome.rs`), the host
@@ -70,6 +70,7 @@ mod outcome;
 mod parser;
 mod partitions;
 mod plan;
+mod planner;
 mod plpgsql;
 mod prepared;
 mod related_tables;

@@ -97,6 +97,21 @@ pub const ROW_LOCK_RESTARTS: u32 = 4;
 /// them, so that writers cannot hold them in turns for ever.
 pub const TABLE_LOCK_YIELDS: u32 = 4;
 
+/// Index entries that the planner counts for one estimate.
+pub const PROBED_ENTRIES: usize = 1000;
+
+/// Tables whose order the planner chooses at once. The first ones of a longer list count as one.
+pub const ORDERED_TABLES: usize = 60;
+
+/// Tables that the planner tries as the start of a join.
+pub const JOIN_STARTS: usize = 12;
+
+/// Nodes that the planner plans before it stops to compare plans of whole subqueries.
+pub const PLANNING_STEPS: usize = 5000;
+
+/// Rows that any run may read without having its statement planned anew.
+pub const UNWATCHED_READS: u64 = 1000;
+
 /// Rounds in which foreign keys may change further rows.
 pub const CASCADES: usize = 1000;
 

@@ -1,11 +1,13 @@
 //! Plan: what a statement does, with all names resolved.
 //!
-//! Nodes take rows from nodes below them. A plan is made once and run often: it holds no state.
+//! Nodes take rows from nodes below them. The binder makes a tree that says what the statement
+//! means, and `planner` makes a cheaper one of the same nodes. Neither holds the state of a run.
 
 mod expression;
-pub(crate) mod index_choice;
+pub(crate) mod indexed;
 mod node;
-pub(crate) mod push_down;
+mod scan;
+mod traversal;
 
 use std::sync::Arc;
 
@@ -17,12 +19,14 @@ pub(crate) use expression::{
     Call, Comparison, Expr, ProgramCall, Quantifier, Subquery, SubqueryKind,
 };
 pub(crate) use node::{
-    Access, AggregateCall, CommonTable, CommonTablePlan, Exclusion, Frame, FrameBound, FrameLimits,
-    FrameUnits, Guard, Join, JoinKind, Node, RowLock, Scan, SetOperation, SortKey, Waiting,
+    AggregateCall, CommonTable, CommonTablePlan, Estimate, Exclusion, Frame, FrameBound,
+    FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation, SortKey, Waiting,
     WindowCall, WindowFunction,
 };
+pub(crate) use scan::{Access, Guard, KeyBound, KeyPart, KeyRange, Scan};
 
 use crate::catalog::Relation;
+use crate::planner::KeptPlan;
 use crate::write::TableWriter;
 
 #[derive(Clone, Debug)]
@@ -54,10 +58,13 @@ pub(crate) struct Plan {
     pub(crate) resolved: Arc<[u32]>,
     /// Functions of users write, perhaps to tables that are being read.
     pub(crate) calls_programs: bool,
+    /// As it is bound.
     pub(crate) kind: PlanKind,
+    /// What the planner has made of it for earlier runs.
+    pub(crate) kept: KeptPlan,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum PlanKind {
     Query {
         root: Arc<Node>,
@@ -70,6 +77,53 @@ pub(crate) enum PlanKind {
     Merge(Merge),
     /// CALL of a procedure.
     Call(Expr),
+}
+
+impl PlanKind {
+    /// The rows that a query returns, or that a write works through.
+    pub(crate) fn source_mut(&mut self) -> Option<&mut Arc<Node>> {
+        match self {
+            Self::Query { root, .. } => Some(root),
+            Self::Insert(insert) => Some(&mut insert.source),
+            Self::Update(update) => Some(&mut update.source),
+            Self::Delete(delete) => Some(&mut delete.source),
+            Self::Merge(merge) => Some(&mut merge.source),
+            Self::Call(_) => None,
+        }
+    }
+
+    /// The expressions outside its source.
+    pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        fn values(assignments: &mut [(usize, Expr)]) -> impl Iterator<Item = &mut Expr> {
+            assignments.iter_mut().map(|(_, value)| value)
+        }
+        let mut all = Vec::new();
+        match self {
+            Self::Query { .. } => {}
+            Self::Insert(insert) => {
+                all.extend(&mut insert.returning);
+                if let Some(update) = insert.conflict.as_mut().and_then(|on| on.update.as_mut()) {
+                    all.extend(values(&mut update.assignments).chain(&mut update.condition));
+                }
+            }
+            Self::Update(update) => {
+                all.extend(values(&mut update.assignments).chain(&mut update.returning));
+            }
+            Self::Delete(delete) => all.extend(&mut delete.returning),
+            Self::Merge(merge) => {
+                for clause in &mut merge.clauses {
+                    all.extend(&mut clause.condition);
+                    match &mut clause.step {
+                        MergeStep::Insert(row) => all.extend(row),
+                        MergeStep::Update(assignments) => all.extend(values(assignments)),
+                        MergeStep::Delete | MergeStep::Nothing => {}
+                    }
+                }
+            }
+            Self::Call(call) => all.push(call),
+        }
+        all
+    }
 }
 
 /// `source` returns a row of the source, then the old row of the table and its key, or NULL for

@@ -12,6 +12,8 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+use crate::planner::PlanChoice;
+
 /// The version whose catalogs and answers clients find here.
 pub const SERVER_VERSION: &str = "15.18";
 
@@ -19,6 +21,8 @@ pub const SERVER_VERSION: &str = "15.18";
 const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
+
+const PLAN_CHOICE: &str = "quorate.plan";
 
 /// Hosts ask for these several times a statement.
 const TIMEOUTS: [&str; 4] = [
@@ -71,6 +75,7 @@ pub(crate) struct Settings {
     pub(crate) searches_english: bool,
     /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
     pub(crate) is_replica: bool,
+    pub(crate) plan_choice: PlanChoice,
     /// One for each of [`TIMEOUTS`].
     timeouts_millis: [u64; TIMEOUTS.len()],
 }
@@ -90,6 +95,7 @@ impl Settings {
             search_path: Arc::from([]),
             searches_english: true,
             is_replica: false,
+            plan_choice: PlanChoice::Cheapest,
             timeouts_millis: [0; TIMEOUTS.len()],
         };
         settings.refresh();
@@ -228,8 +234,10 @@ impl Settings {
         let path = path.map(|part| if part == "$user" { user } else { part });
         let path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
         let is_replica = value("session_replication_role") == "replica";
+        let plan_choice = PlanChoice::named(value(PLAN_CHOICE)).unwrap_or(PlanChoice::Cheapest);
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
         self.is_replica = is_replica;
+        self.plan_choice = plan_choice;
         self.style = Arc::new(style);
         self.search_path = path;
     }
@@ -299,6 +307,7 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
             ["postgres", "postgres_verbose", "sql_standard", "iso_8601"].contains(&lower.as_str())
         }
         "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
+        PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
         "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
         "default_transaction_isolation" | "transaction_isolation" => {
             ["read committed", "read uncommitted", "repeatable read", "serializable"]

@@ -19,7 +19,6 @@ use super::{Binder, Typed};
 use crate::limits;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::plan::push_down::optimize;
 use crate::plan::{Comparison, Expr, Quantifier, Subquery, SubqueryKind};
 
 impl Binder<'_> {
@@ -652,7 +651,7 @@ impl Binder<'_> {
         }
         let first = types.first().copied().unwrap_or(DataType::TEXT);
         let id = self.take_result_id();
-        let subquery = Subquery { id, plan: Arc::new(optimize(bound.node)), correlated, kind };
+        let subquery = Subquery { id, plan: Arc::new(bound.node), correlated, kind };
         Ok((Expr::Subquery(Box::new(subquery)), first))
     }
 }

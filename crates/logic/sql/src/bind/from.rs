@@ -24,7 +24,7 @@ use crate::catalog::{Relation, RelationKind, Routine};
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::parser::{self, Command};
-use crate::plan::{Access, Expr, Join, JoinKind, Node, Scan};
+use crate::plan::{Expr, Join, JoinKind, Lookup, Node, Scan};
 
 fn keeps_right(join: &AstJoin) -> bool {
     use JoinOperator::{FullOuter, Right, RightOuter};
@@ -326,7 +326,7 @@ impl Binder<'_> {
             && let Some(found) = self.common_tables.iter().rfind(|found| found.name == only)
         {
             let found = found.clone();
-            self.kept.insert(found.id);
+            *self.kept.entry(found.id).or_default() += 1;
             if found.depth > 0 {
                 // It is computed anew for each row around it.
                 self.reach = self.reach.min(found.depth);
@@ -425,9 +425,7 @@ impl Binder<'_> {
         super::indexed::report_unused(self.context, relation);
         let with_key = self.calls.with_keys || self.reads_keys;
         let columns = table_columns(relation, table, with_key);
-        let table = relation.clone();
-        let scan = Scan { table, access: Access::All, condition: None, with_key };
-        Source::new(Node::Scan(scan), columns)
+        Source::new(Node::Scan(Scan::of(relation, with_key)), columns)
     }
 
     fn system_source(&mut self, relation: &'static SystemRelation, table: &str) -> Result<Source> {
@@ -733,9 +731,8 @@ pub(super) fn join(left: Source, right: Source, kind: JoinKind, condition: Expr)
         right_width,
         kind,
         condition,
-        equal: Vec::new(),
         lateral: right.lateral,
-        lookup: None,
+        lookup: Lookup::default(),
     };
     Source { node: Node::Join(join), columns, lateral: left.lateral }
 }

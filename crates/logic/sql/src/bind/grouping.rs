@@ -144,7 +144,7 @@ impl Binder<'_> {
             groups.sets = vec![(0..count).collect()];
         }
         let (groups, sets) = (groups.values, groups.sets);
-        Ok(Node::Aggregate { input: Arc::new(node), groups, sets, calls })
+        Ok(Node::Aggregate { input: Arc::new(node), groups, sets, calls, presorted: Vec::new() })
     }
 
     fn regroup(&mut self, expr: &mut Expr, groups: &mut Groups) -> Result<()> {

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::outcome::{Fail, Result};
 use crate::parser::parse_expression;
 use crate::plan::Expr;
-use crate::plan::index_choice::Indexed;
+use crate::plan::indexed::Indexed;
 use crate::write::named_columns;
 use sql_types::value::data_type::DataType;
 use sqlparser::ast;

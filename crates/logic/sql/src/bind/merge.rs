@@ -16,7 +16,6 @@ use super::scope::ScopeColumn;
 use super::target::Target;
 use super::writes::{is_default, refuse_computed, target_columns};
 use crate::outcome::{Result, refuse};
-use crate::plan::push_down::optimize;
 use crate::plan::{Expr, JoinKind, Merge, MergeStep, MergeWhen, PlanKind};
 use crate::write::TableWriter;
 
@@ -50,7 +49,7 @@ impl Binder<'_> {
         }
         let table = target.table.clone();
         let writer = Arc::new(TableWriter::new(self.context, &table)?);
-        let source = Arc::new(optimize(joined.node));
+        let source = Arc::new(joined.node);
         Ok(PlanKind::Merge(Merge { table, writer, source, from, clauses }))
     }
 

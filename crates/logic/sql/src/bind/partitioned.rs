@@ -12,7 +12,7 @@ use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::partitions::{Layout, Router};
-use crate::plan::{Access, Expr, Node, Scan};
+use crate::plan::{Expr, Node, Scan};
 
 impl Binder<'_> {
     pub(super) fn partitioned_source(
@@ -47,8 +47,7 @@ pub(crate) fn partition_rows(
             None => {
                 super::bind_indexes(context, part)?;
                 super::indexed::report_unused(context, part);
-                let (table, access) = (part.clone(), Access::All);
-                let scan = Scan { table, access, condition: None, with_key };
+                let scan = Scan::of(part, with_key);
                 (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(part.oid))))
             }
         };
@@ -63,5 +62,5 @@ pub(crate) fn partition_rows(
         inputs.push(Arc::new(Node::Project { input: Arc::new(input), values }));
     }
     let (table, router) = (table.clone(), Arc::new(router));
-    Ok(Node::Append { table, router, inputs, restrictions: Vec::new() })
+    Ok(Node::Append { table, router, inputs, restrictions: Vec::new(), order: Vec::new() })
 }

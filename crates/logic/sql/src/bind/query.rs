@@ -53,8 +53,9 @@ impl Binder<'_> {
             Some(with) => self.common_tables_of(with),
             None => Ok(Vec::new()),
         };
-        let bound = tables.and_then(|tables| {
+        let bound = tables.and_then(|mut tables| {
             let mut bound = self.query_body(query)?;
+            self.settle_inlining(&mut tables);
             if !tables.is_empty() {
                 bound.node = Node::With { tables, body: Arc::new(bound.node) };
             }
@@ -296,9 +297,17 @@ impl Binder<'_> {
             let columns = renamed(columns, &names);
             let depth = self.scopes.len();
             self.common_tables.push(CommonTableName { name, id, columns, depth });
-            tables.push(CommonTable { id, plan });
+            let may_inline = table.materialized != Some(ast::CteAsMaterialized::Materialized);
+            tables.push(CommonTable { id, plan, may_inline });
         }
         Ok(tables)
+    }
+
+    /// Must follow what can name the tables.
+    pub(super) fn settle_inlining(&self, tables: &mut [CommonTable]) {
+        tables
+            .iter_mut()
+            .for_each(|table| table.may_inline &= self.kept.get(&table.id) == Some(&1));
     }
 
     fn recursive_table(
@@ -319,7 +328,7 @@ impl Binder<'_> {
         let step = self.set_expression(step);
         self.common_tables.pop();
         let step = step?;
-        if !self.kept.contains(&id) {
+        if !self.kept.contains_key(&id) {
             let bound = self.combine(first, step, "UNION", |left, right| {
                 let (left, right) = (Arc::new(left), Arc::new(right));
                 Node::Combine { left, right, operation: SetOperation::Union, all }
@@ -358,7 +367,7 @@ fn renamed(mut columns: Vec<OutputColumn>, names: &[String]) -> Vec<OutputColumn
 pub(super) fn sorted(node: Node, keys: Vec<SortKey>) -> Node {
     match keys[..] {
         [] => node,
-        _ => Node::Sort { input: Arc::new(node), keys },
+        _ => Node::Sort { input: Arc::new(node), keys, presorted: 0 },
     }
 }
 

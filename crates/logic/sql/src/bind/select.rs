@@ -391,12 +391,12 @@ impl Binder<'_> {
     fn output(
         &mut self,
         node: Node,
-        mut items: Vec<Item>,
-        mut rest: Rest,
+        items: Vec<Item>,
+        rest: Rest,
         distinct: Option<&Distinct>,
         locks: &[LockClause],
     ) -> Result<Bound> {
-        if distinct.is_none() && locks.is_empty() && runs_last(&mut items, &mut rest.order) {
+        if distinct.is_none() && locks.is_empty() && runs_last(&items, &rest.order) {
             // Only for the rows that LIMIT lets through.
             let input = Arc::new(sorted(node, rest.order));
             let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
@@ -510,17 +510,14 @@ fn refuse_too_many(columns: usize) -> Result<()> {
     Ok(())
 }
 
-/// Whether the select list has functions with effects, which run when the order is known.
-fn runs_last(items: &mut [Item], order: &mut [SortKey]) -> bool {
-    let has_effects = |value: &mut Expr| {
-        let mut found = false;
-        value.visit(0, &mut |expr, _| {
-            found |= expr.is_volatile_call();
-        });
-        found
+/// Whether the select list has functions with effects or a query for each row. These run when the
+/// order is known.
+fn runs_last(items: &[Item], order: &[SortKey]) -> bool {
+    let is_later = |is_dear: fn(&Expr) -> bool| {
+        items.iter().any(|item| is_dear(&item.value))
+            && !order.iter().any(|key| key.value.is_volatile() || is_dear(&key.value))
     };
-    items.iter_mut().any(|item| has_effects(&mut item.value))
-        && !order.iter_mut().any(|key| has_effects(&mut key.value))
+    is_later(Expr::is_volatile) || is_later(Expr::has_correlated_subquery)
 }
 
 fn output_named(items: &[Item], name: &str) -> Option<usize> {

@@ -26,7 +26,6 @@ use crate::ddl::stored_expression;
 use crate::names::{self, folded};
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
-use crate::plan::push_down::optimize;
 use crate::plan::{
     ConflictUpdate, Delete, Expr, Insert, Node, OnConflict, OutputColumn, PlanKind, Update,
 };
@@ -45,7 +44,7 @@ impl Binder<'_> {
                 | SetExpr::Merge(inner) => self.write_with_tables(query.with.as_ref(), inner),
                 _ => {
                     let bound = self.settled_query(query)?;
-                    let root = Arc::new(optimize(bound.node));
+                    let root = Arc::new(bound.node);
                     let kind = PlanKind::Query { root, has_effects: self.has_effects };
                     Ok((kind, Some(bound.columns.into())))
                 }
@@ -66,19 +65,13 @@ impl Binder<'_> {
     ) -> Result<(PlanKind, Columns)> {
         let Some(with) = with else { return self.statement(statement) };
         let visible = self.common_tables.len();
-        let tables = self.common_tables_of(with)?;
+        let mut tables = self.common_tables_of(with)?;
         let result = self.statement(statement);
         self.common_tables.truncate(visible);
         let (mut kind, columns) = result?;
-        let source = match &mut kind {
-            PlanKind::Query { root, .. } => root,
-            PlanKind::Insert(insert) => &mut insert.source,
-            PlanKind::Update(update) => &mut update.source,
-            PlanKind::Delete(delete) => &mut delete.source,
-            PlanKind::Merge(merge) => &mut merge.source,
-            PlanKind::Call(_) => return Err(Error::unsupported("WITH before CALL").into()),
-        };
-        *source = Arc::new(optimize(Node::With { tables, body: source.clone() }));
+        let source = kind.source_mut().ok_or_else(|| Error::unsupported("WITH before CALL"))?;
+        self.settle_inlining(&mut tables);
+        *source = Arc::new(Node::With { tables, body: source.clone() });
         Ok((kind, columns))
     }
 
@@ -119,7 +112,7 @@ impl Binder<'_> {
         let mut columns = columns;
         columns.push(was_there(&alias, table.oid));
         let (returning, output) = self.returning(insert.returning.as_deref(), columns)?;
-        let source = Arc::new(optimize(source));
+        let source = Arc::new(source);
         Ok((PlanKind::Insert(Insert { table, writer, source, conflict, returning }), output))
     }
 
@@ -437,7 +430,7 @@ impl Binder<'_> {
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
         let (returning, output) = self.returning(update.returning.as_deref(), columns)?;
         let writer = self.writer(&target)?;
-        let source = Arc::new(optimize(source));
+        let source = Arc::new(source);
         Ok((PlanKind::Update(Update { table, writer, source, assignments, returning }), output))
     }
 
@@ -457,7 +450,7 @@ impl Binder<'_> {
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
         let (returning, output) = self.returning(delete.returning.as_deref(), columns)?;
         let writer = Arc::new(TableWriter::new(self.context, &table)?);
-        let source = Arc::new(optimize(source));
+        let source = Arc::new(source);
         Ok((PlanKind::Delete(Delete { table, writer, source, returning }), output))
     }
 

@@ -5,7 +5,7 @@ use sql_types::value::data_type::DataType;
 
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
-use crate::plan::index_choice::Known;
+use crate::plan::indexed::Known;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Schema {

@@ -48,7 +48,7 @@ impl Context {
         self.transaction.deferred.go_back_to(&savepoint.deferred);
     }
 
-    pub(super) fn written_so_far(&self) -> Written {
+    pub(crate) fn written_so_far(&self) -> Written {
         self.transaction.rows.as_ref().map(Transaction::savepoint).unwrap_or_default()
     }
 }

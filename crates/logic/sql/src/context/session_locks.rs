@@ -68,6 +68,11 @@ impl Context {
         self.repeat_session_locks();
     }
 
+    /// Whether the host runs a transaction again, whose answers the client has already.
+    pub(crate) fn is_repeating(&self) -> bool {
+        self.session_locks.told.is_some()
+    }
+
     pub(crate) fn end_repetition(&mut self, is_same: bool) {
         let told = self.session_locks.told.take();
         if let Some(told) = told.filter(|_| !is_same) {

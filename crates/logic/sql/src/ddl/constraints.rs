@@ -285,7 +285,7 @@ fn add_check(
 ) -> Result<()> {
     let relation = &mut table.relation;
     let columns = named_columns(relation);
-    let mut bound = bind_over(context, condition, &columns, DataType::BOOL)?;
+    let bound = bind_over(context, condition, &columns, DataType::BOOL)?;
     let mut used = bound.columns();
     used.sort_unstable();
     used.dedup();

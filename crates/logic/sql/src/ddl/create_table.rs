@@ -25,7 +25,6 @@ use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::parser::LIKE_COLUMN;
 use crate::plan::Node;
-use crate::plan::push_down::optimize;
 use crate::write::TableWriter;
 
 /// Returns the command tag, which tells how many rows CREATE TABLE AS has written.
@@ -266,7 +265,7 @@ fn column_option(
                 Some(value) => {
                     let columns = crate::write::named_columns(relation);
                     let kind = relation.columns[position].data_type;
-                    let mut bound = bind::bind_over(context, value, &columns, kind)?;
+                    let bound = bind::bind_over(context, value, &columns, kind)?;
                     refuse_generated(relation, &bound.columns())?;
                     let refusal = "generation expression is not immutable";
                     let text = super::immutable::stored(context, relation, value, kind, refusal)?;
@@ -358,7 +357,7 @@ fn create_as(
 /// Writes the rows of a query into a new table, and returns how many there are.
 pub(super) fn fill(context: &mut Context, table: &Arc<Relation>, query: Node) -> Result<usize> {
     let writer = TableWriter::new(context, table)?;
-    let root = Arc::new(optimize(query));
+    let root = crate::planner::plan_query(query, context)?;
     let rows = execute::collect(execute::open(&root, context)?.as_mut(), context)?;
     let count = rows.len();
     for row in rows {

@@ -150,7 +150,7 @@ fn condition(
 ) -> Result<Option<String>> {
     let Some(condition) = &create.condition else { return Ok(None) };
     let columns = named_columns(table);
-    let mut bound = trigger_condition(context, condition, &columns)?;
+    let bound = trigger_condition(context, condition, &columns)?;
     let used = bound.columns();
     let refers = |old: bool| used.iter().any(|column| (*column < columns.len()) == old);
     let is_for = |event: TriggerEvent| create.events.contains(&event);

@@ -1,4 +1,5 @@
-//! Grouping and aggregates.
+//! Grouping and aggregates. The groups lie in a map until the input ends, or until its order shows
+//! that they are complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::work::units;
 
 use super::sort::{burn_for, order};
-use super::{Cursor, Ready, evaluate, evaluate_all, is_true, open as open_node};
+use super::{Cursor, Demand, Ready, evaluate, evaluate_all, is_true, open_for};
 use crate::context::Context;
 use crate::functions::Accumulator;
 use crate::outcome::{Result, refuse};
@@ -92,54 +93,86 @@ fn left_out(arguments: &[Expr], groups: &[Expr], set: &[usize]) -> Result<Datum>
     Ok(Datum::Int(bits))
 }
 
+struct Grouping {
+    node: Arc<Node>,
+    input: Box<dyn Cursor>,
+    /// The first row of the groups that come next.
+    ahead: Option<Row>,
+    ready: Ready,
+}
+
+/// The groups of one grouping set.
+type Groups = BTreeMap<Vec<Datum>, Vec<State>>;
+
 pub(super) fn open(
-    input: &Arc<Node>,
-    groups: &[Expr],
-    sets: &[Vec<usize>],
-    calls: &[AggregateCall],
+    node: &Arc<Node>,
+    demand: Demand,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    let mut cursor = open_node(input, context)?;
-    let mut found: Vec<BTreeMap<Vec<Datum>, Vec<State>>> =
-        sets.iter().map(|_| BTreeMap::new()).collect();
-    let start = || calls.iter().map(State::new).collect::<Vec<State>>();
-    for (set, found) in sets.iter().zip(&mut found) {
-        // Without groups there is a result even without rows.
-        if set.is_empty() {
-            found.insert(vec![Datum::Null; groups.len()], start());
-        }
-    }
-    while let Some(row) = cursor.next(context)? {
-        context.burn(1)?;
-        let values = evaluate_all(groups, &row, context)?;
+    let Node::Aggregate { input, presorted, .. } = &**node else { unreachable!("it aggregates") };
+    let mut input =
+        open_for(input, if presorted.is_empty() { Demand::All } else { demand }, context)?;
+    let ahead = input.next(context)?;
+    let mut grouping = Grouping { node: node.clone(), input, ahead, ready: Ready([].into()) };
+    grouping.read_groups(context)?;
+    Ok(Box::new(grouping))
+}
+
+impl Grouping {
+    /// Reads the rows that agree in the presorted groups: all rows, if there are none.
+    fn read_groups(&mut self, context: &mut Context) -> Result<()> {
+        let Node::Aggregate { groups, sets, calls, presorted, .. } = &*self.node else {
+            unreachable!("it aggregates")
+        };
+        let mut found: Vec<Groups> = sets.iter().map(|_| BTreeMap::new()).collect();
+        let start = || calls.iter().map(State::new).collect::<Vec<State>>();
         for (set, found) in sets.iter().zip(&mut found) {
-            let mut key = values.clone();
-            for (position, value) in key.iter_mut().enumerate() {
-                if !set.contains(&position) {
-                    *value = Datum::Null;
+            // Without groups there is a result even without rows.
+            if set.is_empty() {
+                found.insert(vec![Datum::Null; groups.len()], start());
+            }
+        }
+        while let Some(row) = &self.ahead {
+            context.burn(1)?;
+            let mut values = evaluate_all(groups, row, context)?;
+            let differs = |first: &Vec<Datum>| presorted.iter().any(|at| first[*at] != values[*at]);
+            if !presorted.is_empty() && found[0].keys().next().is_some_and(differs) {
+                break;
+            }
+            for (set, found) in sets.iter().zip(&mut found) {
+                let mut key =
+                    if sets.len() == 1 { std::mem::take(&mut values) } else { values.clone() };
+                for (position, value) in key.iter_mut().enumerate() {
+                    if !set.contains(&position) {
+                        *value = Datum::Null;
+                    }
+                }
+                for (state, call) in found.entry(key).or_insert_with(start).iter_mut().zip(calls) {
+                    state.add(call, row, context)?;
                 }
             }
-            let states = match found.get_mut(&key) {
-                Some(states) => states,
-                None => found.entry(key).or_insert_with(start),
-            };
-            for (state, call) in states.iter_mut().zip(calls) {
-                state.add(call, &row, context)?;
+            self.ahead = self.input.next(context)?;
+        }
+        for (set, found) in sets.iter().zip(found) {
+            for (mut row, states) in found {
+                for (state, call) in states.into_iter().zip(calls) {
+                    row.push(match call.aggregate.is_grouping() {
+                        true => left_out(&call.arguments, groups, set)?,
+                        false => state.finish(call, context)?,
+                    });
+                }
+                self.ready.0.push_back(row);
             }
         }
+        Ok(())
     }
-    let mut rows = Vec::new();
-    for (set, found) in sets.iter().zip(found) {
-        for (key, states) in found {
-            let mut row: Row = key;
-            for (state, call) in states.into_iter().zip(calls) {
-                row.push(match call.aggregate.is_grouping() {
-                    true => left_out(&call.arguments, groups, set)?,
-                    false => state.finish(call, context)?,
-                });
-            }
-            rows.push(row);
+}
+
+impl Cursor for Grouping {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        if self.ready.0.is_empty() && self.ahead.is_some() {
+            self.read_groups(context)?;
         }
+        self.ready.next(context)
     }
-    Ok(Box::new(Ready(rows.into())))
 }

@@ -1,36 +1,39 @@
-//! Append: the rows of a partitioned table, one partition after the other.
+//! Append: the rows of a partitioned table, one partition after the other or merged in an order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use sql_types::value::datum::Datum;
 use transactions::Check;
 
-use super::{Cursor, Row, open as open_node};
-use crate::catalog::Relation;
+use super::sort::order;
+use super::{Cursor, Demand, Row, keys_of, open_for};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::partitions::{Restriction, Router};
-use crate::plan::Node;
+use crate::plan::{Node, SortKey};
 
-struct Append {
-    waiting: VecDeque<Arc<Node>>,
-    current: Option<Box<dyn Cursor>>,
-}
-
-pub(super) fn open(
-    table: &Relation,
-    router: &Router,
-    inputs: &[Arc<Node>],
-    restrictions: &[Restriction],
-    context: &mut Context,
-) -> Result<Box<dyn Cursor>> {
+pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
+    let Node::Append { table, router, inputs, restrictions, order } = node else {
+        unreachable!("the node is an append")
+    };
     if context.look() == Check::AtCommit {
         // A partition may be added.
         context.rely_on(table)?;
     }
     let wanted = router.wanted(restrictions, context)?;
-    let waiting = wanted.into_iter().map(|place| inputs[place].clone()).collect();
-    Ok(Box::new(Append { waiting, current: None }))
+    let waiting: VecDeque<_> = wanted.into_iter().map(|place| inputs[place].clone()).collect();
+    if order.is_empty() || waiting.len() < 2 {
+        return Ok(Box::new(Append { waiting, current: None, demand }));
+    }
+    let behind = waiting.iter().map(|input| open_for(input, demand, context));
+    let behind = behind.collect::<Result<_>>()?;
+    Ok(Box::new(Merge { keys: order.clone(), heads: Vec::new(), behind }))
+}
+
+struct Append {
+    waiting: VecDeque<Arc<Node>>,
+    current: Option<Box<dyn Cursor>>,
+    demand: Demand,
 }
 
 impl Cursor for Append {
@@ -45,7 +48,35 @@ impl Cursor for Append {
                 self.current = None;
                 return Ok(None);
             };
-            self.current = Some(open_node(&next, context)?);
+            self.current = Some(open_for(&next, self.demand, context)?);
         }
+    }
+}
+
+struct Merge {
+    keys: Vec<SortKey>,
+    /// The next row of each partition. The first in the order lies last.
+    heads: Vec<Head>,
+    /// Partitions whose next row is not read yet.
+    behind: Vec<Box<dyn Cursor>>,
+}
+
+struct Head {
+    values: Vec<Datum>,
+    row: Row,
+    cursor: Box<dyn Cursor>,
+}
+
+impl Cursor for Merge {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        while let Some(mut cursor) = self.behind.pop() {
+            let Some(row) = cursor.next(context)? else { continue };
+            let values = keys_of(&self.keys, &row, context)?;
+            let is_later = |head: &Head| order(&self.keys, &head.values, &values).is_ge();
+            self.heads.insert(self.heads.partition_point(is_later), Head { values, row, cursor });
+        }
+        let Some(Head { row, cursor, .. }) = self.heads.pop() else { return Ok(None) };
+        self.behind.push(cursor);
+        Ok(Some(row))
     }
 }

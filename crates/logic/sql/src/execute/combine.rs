@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sql_types::value::datum::{Datum, Row};
 
 use super::recursion::Recursion;
-use super::{Cursor, Ready, collect, evaluate_all, open as open_node, writes};
+use super::{Cursor, Demand, Ready, collect, evaluate_all, open as open_node, open_for, writes};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{CommonTable, CommonTablePlan, Expr, Node, SetOperation};
@@ -40,6 +40,7 @@ impl Cursor for Distinct {
 struct Chain {
     first: Option<Box<dyn Cursor>>,
     second: Arc<Node>,
+    demand: Demand,
     opened: Option<Box<dyn Cursor>>,
 }
 
@@ -50,7 +51,7 @@ impl Cursor for Chain {
                 return Ok(Some(row));
             }
             self.first = None;
-            self.opened = Some(open_node(&self.second, context)?);
+            self.opened = Some(open_for(&self.second, self.demand, context)?);
         }
         match &mut self.opened {
             Some(second) => second.next(context),
@@ -60,17 +61,18 @@ impl Cursor for Chain {
 }
 
 pub(super) fn open(
-    left: &Arc<Node>,
-    right: &Arc<Node>,
+    [left, right]: [&Arc<Node>; 2],
     operation: SetOperation,
     all: bool,
+    demand: Demand,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    let mut first = open_node(left, context)?;
     if operation == SetOperation::Union {
-        let chain = Chain { first: Some(first), second: right.clone(), opened: None };
+        let first = Some(open_for(left, demand, context)?);
+        let chain = Chain { first, second: right.clone(), demand, opened: None };
         return Ok(if all { Box::new(chain) } else { open_distinct(Box::new(chain), None) });
     }
+    let mut first = open_node(left, context)?;
     let mut second = open_node(right, context)?;
     let mut counts: BTreeMap<Row, usize> = BTreeMap::new();
     for row in collect(second.as_mut(), context)? {

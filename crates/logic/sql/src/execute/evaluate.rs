@@ -1,5 +1,7 @@
 //! Evaluation of expressions.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::state;
@@ -9,10 +11,10 @@ use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
 use crate::context::Context;
-use crate::execute::{collect, open};
+use crate::execute::{Demand, collect, open, open_for};
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Call, Comparison, Expr, Node, Quantifier, Signature, Subquery, SubqueryKind};
+use crate::plan::{Call, Comparison, Expr, Quantifier, Signature, Subquery, SubqueryKind};
 
 pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Datum> {
     Ok(match expr {
@@ -33,11 +35,11 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
         },
         Expr::IsNull(value) => Datum::Bool(is_null(&evaluate(value, row, context)?)),
         Expr::Compare { comparison, left, right } => {
-            let left = evaluate(left, row, context)?;
+            let left = operand(left, row, context)?;
             if left.is_null() {
                 return Ok(Datum::Null);
             }
-            let right = evaluate(right, row, context)?;
+            let right = operand(right, row, context)?;
             compare(*comparison, &left, &right)
         }
         Expr::IsDistinct(left, right) => {
@@ -66,6 +68,15 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
             return crate::plpgsql::call(call, arguments, context);
         }
         other => return evaluate_more(other, row, context),
+    })
+}
+
+/// The value of an expression, without a copy if the row or the plan has it.
+fn operand<'a>(expr: &'a Expr, row: &'a [Datum], context: &mut Context) -> Result<Cow<'a, Datum>> {
+    Ok(match expr {
+        Expr::Constant(value) => Cow::Borrowed(value),
+        Expr::Column(column) => Cow::Borrowed(&row[*column]),
+        other => Cow::Owned(evaluate(other, row, context)?),
     })
 }
 
@@ -127,6 +138,7 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             Datum::Record(record) => record.values.get(*position).cloned().unwrap_or_default(),
             _ => Datum::Null,
         },
+        Expr::Implied(_) => Datum::Bool(true),
         _ => unreachable!("the binder replaces results of aggregates, windows and sets"),
     })
 }
@@ -229,9 +241,19 @@ fn subquery_rows(
     {
         return Ok(rows.clone());
     }
-    let rows = Arc::new(with_outer(row, context, |context| run(&subquery.plan, context))?);
+    let cost = context.statement.run.meter.cost;
+    let rows = with_outer(&mut row.to_vec(), context, |context| match subquery.kind {
+        SubqueryKind::Exists => {
+            let first = open_for(&subquery.plan, Demand::About(1), context)?.next(context)?;
+            Ok(Vec::from_iter(first))
+        }
+        _ => collect(open(&subquery.plan, context)?.as_mut(), context),
+    });
+    let rows = Arc::new(rows?);
     if !subquery.correlated {
         context.statement.run.results.insert(subquery.id, rows.clone());
+        // A query that begins again has these rows, and its lookups must count the same.
+        context.statement.run.meter.cost = cost;
     }
     Ok(rows)
 }
@@ -239,49 +261,41 @@ fn subquery_rows(
 /// More rows than these are sorted before anything is looked for among them.
 const SEARCHED_ROWS: usize = 16;
 
-/// `value IN (SELECT …)`: NULL among the rows leaves open whether others are.
-fn is_member(value: &Datum, subquery: usize, rows: &[Row], context: &mut Context) -> Datum {
-    let members =
-        context.statement.run.members.entry(subquery).or_insert_with(|| {
-            Arc::new(rows.iter().filter_map(|row| row.first()).cloned().collect())
-        });
-    match members.contains(value) {
-        true => Datum::Bool(true),
-        false if members.contains(&Datum::Null) => Datum::Null,
-        false => Datum::Bool(false),
+/// `values IN (SELECT …)` for values without NULL. `None` if the rows have to be compared.
+fn is_member(values: &Row, subquery: usize, rows: &[Row], context: &mut Context) -> Option<Datum> {
+    let sorted = || {
+        let mut members: BTreeSet<Row> = rows.iter().cloned().collect();
+        // The empty row says that some row has a NULL, which may leave the answer open.
+        members.extend(rows.iter().flatten().any(Datum::is_null).then(Row::new));
+        Arc::new(members)
+    };
+    let members = context.statement.run.members.entry(subquery).or_insert_with(sorted);
+    match (members.contains(values), members.contains(&Row::new())) {
+        (true, _) => Some(Datum::Bool(true)),
+        (false, false) => Some(Datum::Bool(false)),
+        (false, true) => (values.len() == 1).then_some(Datum::Null),
     }
 }
 
-fn run(plan: &Arc<Node>, context: &mut Context) -> Result<Vec<Row>> {
-    let mut cursor = open(plan, context)?;
-    collect(cursor.as_mut(), context)
-}
-
-/// Lets what runs inside refer to `row`.
-pub(crate) fn with_outer<T>(
-    row: &[Datum],
+/// Lets what runs inside refer to `row`, which is lent to the run meanwhile.
+pub(super) fn with_outer<T>(
+    row: &mut Row,
     context: &mut Context,
     inside: impl FnOnce(&mut Context) -> Result<T>,
 ) -> Result<T> {
-    if context.statement.run.outer.len() >= limits::QUERY_DEPTH {
+    // Each query within another one may add a lookup.
+    if context.statement.run.outer.len() >= 2 * limits::QUERY_DEPTH {
         return refuse(state::TOO_COMPLEX, "queries are nested too deeply");
     }
-    context.statement.run.outer.push(row.to_vec());
+    context.statement.run.outer.push(std::mem::take(row));
     let result = inside(context);
-    context.statement.run.outer.pop();
+    *row = context.statement.run.outer.pop().unwrap_or_default();
     result
 }
 
 fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) -> Result<Datum> {
     match &subquery.kind {
-        SubqueryKind::Exists => {
-            if !subquery.correlated {
-                return Ok(Datum::Bool(!subquery_rows(subquery, row, context)?.is_empty()));
-            }
-            let found =
-                with_outer(row, context, |context| open(&subquery.plan, context)?.next(context))?;
-            Ok(Datum::Bool(found.is_some()))
-        }
+        SubqueryKind::Exists => Ok(Datum::Bool(!subquery_rows(subquery, row, context)?.is_empty())),
         SubqueryKind::Scalar => {
             let rows = subquery_rows(subquery, row, context)?;
             match &rows[..] {
@@ -301,13 +315,13 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
         SubqueryKind::Quantified { comparison, quantifier, values } => {
             let values = evaluate_all(values, row, context)?;
             let rows = subquery_rows(subquery, row, context)?;
-            if let [value] = &values[..]
-                && (*comparison, *quantifier) == (Comparison::Equal, Quantifier::Any)
+            if (*comparison, *quantifier) == (Comparison::Equal, Quantifier::Any)
                 && !subquery.correlated
                 && rows.len() > SEARCHED_ROWS
-                && !value.is_null()
+                && !values.iter().any(Datum::is_null)
+                && let Some(answer) = is_member(&values, subquery.id, &rows, context)
             {
-                return Ok(is_member(value, subquery.id, &rows, context));
+                return Ok(answer);
             }
             context.burn(rows.len() / 16)?;
             Ok(quantify(

@@ -1,178 +1,121 @@
-//! Joins: by hash where values have to be equal, by index if there are few left rows, else by
-//! comparing all pairs.
+//! Joins: each left row looks up its partners, so the pairs keep the order of the left rows.
+//!
+//! Not here: whether an index or a map finds the partners (`lookup`).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_types::value::datum::Datum;
+use sql_types::value::datum::{Datum, Row};
 
-use super::{Cursor, Row, collect, evaluate_all, is_true, open as open_node, with_outer};
+use super::lookup::Finder;
+use super::{Cursor, Demand, Ready, is_true, open_for};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::plan::{Expr, Join, JoinKind};
-
-/// Up to this many left rows find their partners by an index, if there is one.
-const FEW_ROWS: usize = 200;
-
-enum Partners {
-    /// Found anew for each left row.
-    PerRow,
-    /// All right rows, with the positions of those that have certain values.
-    Kept { rows: Vec<Row>, matched: Vec<bool>, by_value: Option<BTreeMap<Vec<Datum>, Vec<usize>>> },
-}
+use crate::plan::{Join, JoinKind, Node};
 
 struct JoinCursor {
-    join: Join,
+    node: Arc<Node>,
     left: Box<dyn Cursor>,
-    /// Left rows that were read ahead.
-    ahead: VecDeque<Row>,
-    partners: Partners,
-    ready: VecDeque<Row>,
-    /// Right rows without a partner follow at the end.
-    finished: bool,
+    demand: Demand,
+    finder: Finder,
+    /// The left row whose partners are being read, and whether it has had one.
+    current: Option<(Row, bool)>,
+    /// Places of the right rows that have had a partner, if the others are returned too.
+    matched: BTreeSet<usize>,
+    /// What follows the last left row.
+    rest: Option<Ready>,
 }
 
-pub(super) fn open(join: &Join, context: &mut Context) -> Result<Box<dyn Cursor>> {
-    let mut left = open_node(&join.left, context)?;
-    let mut ahead = VecDeque::new();
-    let mut few = join.lateral;
-    if join.lookup.is_some() {
-        let mut exhausted = false;
-        while ahead.len() < FEW_ROWS && !exhausted {
-            match left.next(context)? {
-                Some(row) => ahead.push_back(row),
-                None => exhausted = true,
-            }
-        }
-        few = exhausted;
-    }
-    let partners = if few { Partners::PerRow } else { keep_right(join, context)? };
-    let join = join.clone();
-    let ready = VecDeque::new();
-    Ok(Box::new(JoinCursor { join, left, ahead, partners, ready, finished: false }))
+pub(super) fn open(
+    node: &Arc<Node>,
+    demand: Demand,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    Ok(Box::new(JoinCursor {
+        node: node.clone(),
+        left: open_for(&join_of(node).left, demand, context)?,
+        demand,
+        finder: Finder::default(),
+        current: None,
+        matched: BTreeSet::new(),
+        rest: None,
+    }))
 }
 
-fn keep_right(join: &Join, context: &mut Context) -> Result<Partners> {
-    let mut right = open_node(&join.right, context)?;
-    let rows = collect(right.as_mut(), context)?;
-    let mut by_value = None;
-    if !join.equal.is_empty() {
-        let keys: Vec<Expr> = join.equal.iter().map(|(_, right)| right.clone()).collect();
-        let mut found: BTreeMap<Vec<Datum>, Vec<usize>> = BTreeMap::new();
-        for (position, row) in rows.iter().enumerate() {
-            context.burn(1)?;
-            let key = evaluate_all(&keys, row, context)?;
-            if !key.iter().any(Datum::is_null) {
-                found.entry(key).or_default().push(position);
-            }
-        }
-        by_value = Some(found);
-    }
-    Ok(Partners::Kept { matched: vec![false; rows.len()], rows, by_value })
+fn join_of(node: &Node) -> &Join {
+    let Node::Join(join) = node else { unreachable!("the node is a join") };
+    join
+}
+
+fn keeps_right(join: &Join) -> bool {
+    matches!(join.kind, JoinKind::Right | JoinKind::Full)
 }
 
 impl JoinCursor {
-    fn next_left(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        match self.ahead.pop_front() {
-            Some(row) => Ok(Some(row)),
-            None => self.left.next(context),
-        }
-    }
-
-    /// Adds all pairs with this left row to those that are ready.
-    fn match_row(&mut self, left: &Row, context: &mut Context) -> Result<()> {
-        let before = self.ready.len();
-        match &mut self.partners {
-            Partners::PerRow => {
-                let plan: &Arc<_> = match (&self.join.lookup, self.join.lateral) {
-                    (Some(lookup), false) => lookup,
-                    _ => &self.join.right,
-                };
-                let rows = with_outer(left, context, |context| {
-                    let mut right = open_node(plan, context)?;
-                    collect(right.as_mut(), context)
-                })?;
-                for right in &rows {
-                    context.burn(1)?;
-                    let row = pair(left, right);
-                    if is_true(&self.join.condition, &row, context)? && self.equal(&row, context)? {
-                        self.ready.push_back(row);
-                    }
+    /// The next row that the current left row gives.
+    fn next_pair(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        let join = join_of(&self.node);
+        let Some((left, has_partner)) = &mut self.current else { return Ok(None) };
+        loop {
+            let place = self.finder.next_place();
+            left.truncate(join.left_width);
+            if !self.finder.append_next(left, context)? {
+                break;
+            }
+            if is_true(&join.condition, left, context)? {
+                *has_partner = true;
+                self.matched.extend(place.filter(|_| keeps_right(join)));
+                if place.is_some() && self.finder.next_place().is_none() {
+                    // The last partner takes the row with it.
+                    return Ok(self.current.take().map(|(pair, _)| pair));
                 }
+                return Ok(Some(left.clone()));
             }
-            Partners::Kept { rows, matched, by_value } => {
-                let candidates: Box<dyn Iterator<Item = usize>> = match by_value {
-                    Some(by_value) => {
-                        let keys = self.join.equal.iter().map(|(left, _)| left);
-                        let mut key = Vec::new();
-                        for value in keys {
-                            key.push(super::evaluate(value, left, context)?);
-                        }
-                        let found = by_value.get(&key).filter(|_| !key.iter().any(Datum::is_null));
-                        Box::new(found.cloned().unwrap_or_default().into_iter())
-                    }
-                    None => Box::new(0..rows.len()),
-                };
-                for position in candidates {
-                    context.burn(1)?;
-                    let row = pair(left, &rows[position]);
-                    if is_true(&self.join.condition, &row, context)? {
-                        matched[position] = true;
-                        self.ready.push_back(row);
-                    }
-                }
-            }
+            context.statement.run.meter.note_removed();
         }
-        if self.ready.len() == before && matches!(self.join.kind, JoinKind::Left | JoinKind::Full) {
-            self.ready.push_back(pair(left, &vec![Datum::Null; self.join.right_width]));
-        }
-        Ok(())
-    }
-
-    /// An index returns candidates: the values decide.
-    fn equal(&self, row: &Row, context: &mut Context) -> Result<bool> {
-        let (left, right) = row.split_at(self.join.left_width);
-        for (first, second) in &self.join.equal {
-            let first = super::evaluate(first, left, context)?;
-            if first.is_null() || first != super::evaluate(second, right, context)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        let keeps_left = matches!(join.kind, JoinKind::Left | JoinKind::Full);
+        let alone = self.current.take().filter(|(_, has_partner)| keeps_left && !has_partner);
+        Ok(alone.map(|(mut row, _)| {
+            row.resize(join.left_width + join.right_width, Datum::Null);
+            row
+        }))
     }
 
     /// Right rows that no left row has matched.
-    fn finish(&mut self) {
-        self.finished = true;
-        let Partners::Kept { rows, matched, .. } = &self.partners else { return };
-        if matches!(self.join.kind, JoinKind::Right | JoinKind::Full) {
-            let left = vec![Datum::Null; self.join.left_width];
-            let alone = rows.iter().zip(matched).filter(|(_, matched)| !**matched);
-            self.ready.extend(alone.map(|(right, _)| pair(&left, right)));
-        }
+    fn unmatched(&mut self, context: &mut Context) -> Result<Ready> {
+        let join = join_of(&self.node);
+        let map = match keeps_right(join) {
+            true => self.finder.map(&join.right, &join.lookup, context)?,
+            false => None,
+        };
+        let rows = map.iter().flat_map(|map| map.rows.iter().enumerate());
+        let alone = rows.filter(|(place, _)| !self.matched.contains(place));
+        let nulls = vec![Datum::Null; join.left_width];
+        Ok(Ready(alone.map(|(_, right)| [&nulls[..], right].concat()).collect()))
     }
-}
-
-fn pair(left: &Row, right: &Row) -> Row {
-    let mut row = Row::with_capacity(left.len() + right.len());
-    row.extend_from_slice(left);
-    row.extend_from_slice(right);
-    row
 }
 
 impl Cursor for JoinCursor {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         loop {
-            if let Some(row) = self.ready.pop_front() {
-                return Ok(Some(row));
+            if let Some(rest) = &mut self.rest {
+                return rest.next(context);
             }
-            if self.finished {
-                return Ok(None);
+            if let Some(pair) = self.next_pair(context)? {
+                return Ok(Some(pair));
             }
-            match self.next_left(context)? {
-                Some(left) => self.match_row(&left, context)?,
-                None => self.finish(),
+            let Some(left) = self.left.next(context)? else {
+                self.rest = Some(self.unmatched(context)?);
+                continue;
+            };
+            let join = join_of(&self.node);
+            match join.lateral {
+                true => self.finder.run(&join.right, left.clone(), self.demand, context)?,
+                false => {
+                    self.finder.seek(&join.right, &join.lookup, &left, self.demand, context)?
+                }
             }
+            self.current = Some((left, false));
         }
     }
 }

@@ -14,7 +14,6 @@
 //! node meet its row and key locks, and those of others what `locked_rows` adds to the commit.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::error::state;
@@ -22,7 +21,7 @@ use sql_types::value::datum::{Datum, Row};
 use transactions::Patience;
 
 use super::locked_rows::LockedRows;
-use super::{Cursor, Project, open as open_node};
+use super::{Cursor, Demand, open_for};
 use crate::context::{Claim, Context, second_lock};
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
@@ -46,30 +45,25 @@ struct Lock {
     ahead: VecDeque<Row>,
 }
 
-/// `most`: no more rows are needed.
-pub(super) fn open(
-    node: &Arc<Node>,
-    most: Option<usize>,
-    context: &mut Context,
-) -> Result<Box<dyn Cursor>> {
-    match &**node {
-        Node::Project { input, .. } if matches!(**input, Node::Lock { .. }) => {
-            Ok(Box::new(Project { input: open(input, most, context)?, node: node.clone() }))
-        }
-        Node::Lock { input, keys, mode, wait } => {
-            context.rely_on_resolved(None)?;
-            Ok(Box::new(Lock {
-                input: open_node(input, context)?,
-                keys: keys.clone(),
-                mode: *mode,
-                tables: Vec::new(),
-                wait: *wait,
-                wanted: most.unwrap_or(usize::MAX),
-                ahead: VecDeque::new(),
-            }))
-        }
-        _ => open_node(node, context),
-    }
+pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
+    let Node::Lock { input, keys, mode, wait } = node else { unreachable!("it is a lock") };
+    context.rely_on_resolved(None)?;
+    let wanted = demand.most().unwrap_or(usize::MAX);
+    Ok(Box::new(Lock {
+        input: open_for(input, Demand::About(rows_ahead(*wait, wanted)), context)?,
+        keys: keys.clone(),
+        mode: *mode,
+        tables: Vec::new(),
+        wait: *wait,
+        wanted,
+        ahead: VecDeque::new(),
+    }))
+}
+
+/// How many rows are read before their locks are asked for.
+fn rows_ahead(wait: Waiting, wanted: usize) -> usize {
+    let each = if wait == Waiting::Skip { SKIPPED } else { 1 };
+    wanted.saturating_mul(each).min(AHEAD_MAX)
 }
 
 fn key_of(row: &Row, column: usize) -> Option<Bytes> {
@@ -82,12 +76,12 @@ fn key_of(row: &Row, column: usize) -> Option<Bytes> {
 impl Lock {
     /// Reads some rows, and asks for their locks.
     fn read_ahead(&mut self, context: &mut Context) -> Result<()> {
-        let (patience, rows) = match self.wait {
-            Waiting::Wait => (Patience::Waits, self.wanted),
-            Waiting::Refuse => (Patience::Refuses, self.wanted),
-            Waiting::Skip => (Patience::Skips, self.wanted.saturating_mul(SKIPPED)),
+        let patience = match self.wait {
+            Waiting::Wait => Patience::Waits,
+            Waiting::Refuse => Patience::Refuses,
+            Waiting::Skip => Patience::Skips,
         };
-        while self.ahead.len() < rows.min(AHEAD_MAX)
+        while self.ahead.len() < rows_ahead(self.wait, self.wanted)
             && let Some(row) = self.input.next(context)?
         {
             self.ahead.push_back(row);

@@ -96,11 +96,6 @@ pub(super) fn open_late(id: usize, context: &Context) -> Box<dyn Cursor> {
 
 /// Whether a query reads the table once, from its beginning, and only up to a LIMIT.
 fn reads_beginning(body: &Node, id: usize) -> bool {
-    let has_subquery = |expr: &Expr| {
-        let mut found = false;
-        expr.clone().visit(0, &mut |expr, _| found |= matches!(expr, Expr::Subquery(_)));
-        found
-    };
     let mut is_limited = false;
     let mut node = body;
     loop {
@@ -109,8 +104,9 @@ fn reads_beginning(body: &Node, id: usize) -> bool {
                 is_limited = true;
                 input
             }
-            Node::Filter { input, condition } if !has_subquery(condition) => input,
-            Node::Project { input, values } if !values.iter().any(has_subquery) => input,
+            Node::Filter { input, condition } if !condition.has_subquery() => input,
+            Node::Project { input, values } if !values.iter().any(Expr::has_subquery) => input,
+            Node::Measured { input, .. } => input,
             Node::Kept(read) => return is_limited && *read == id,
             _ => return false,
         };

@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
+use sql_types::error::state;
 use sql_types::value::datum::Row;
 
 use super::{Cursor, open};
 use crate::context::Context;
-use crate::outcome::{Fail, Result};
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Node;
 
 pub(crate) struct Restartable {
@@ -42,9 +43,16 @@ impl Restartable {
 
     fn reopened(&self, context: &mut Context) -> Result<Box<dyn Cursor>> {
         context.set_random_state(self.random_state);
+        context.statement.run.meter.begin_again();
+        context.statement.run.lookups.begin_again();
         let mut cursor = open(&self.root, context)?;
         for _ in 0..self.taken {
             cursor.next(context)?;
+        }
+        if self.taken > 0 && context.statement.run.lookups.was_refused() {
+            // Rows of a map and of an index come in different orders.
+            let message = "the statement needs too much memory to go on after a wait";
+            return refuse(state::OUT_OF_MEMORY, message);
         }
         Ok(cursor)
     }

@@ -1,44 +1,108 @@
-//! Sorting.
+//! Sorting: of all rows at once, or group by group if the input has the order of the first keys.
+//!
+//! Under a LIMIT it keeps only the rows that can still be among the first (top-N).
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
-use super::{Cursor, Ready, evaluate, open as open_node};
+use super::{Cursor, Demand, Ready, keys_of, open_for};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{Node, SortKey};
 
-/// Sorts, and keeps the first `most` rows if only they are wanted.
+/// Rows that a top-N sort collects at least before it drops some.
+const ROWS_BEFORE_DROPPING: usize = 256;
+
+/// A row with the values of its keys.
+type Keyed = (Vec<Datum>, Row);
+
+struct Sort {
+    /// `None` once it has ended.
+    input: Option<Box<dyn Cursor>>,
+    keys: Vec<SortKey>,
+    presorted: usize,
+    most: Option<usize>,
+    /// The first row of the next group.
+    ahead: Option<Keyed>,
+    ready: Ready,
+}
+
 pub(super) fn open(
     input: &Arc<Node>,
     keys: &[SortKey],
-    most: Option<usize>,
+    presorted: usize,
+    demand: Demand,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    let mut cursor = open_node(input, context)?;
-    let mut rows: Vec<(Vec<Datum>, Row)> = Vec::new();
-    while let Some(row) = cursor.next(context)? {
-        let mut values = Vec::with_capacity(keys.len());
-        for key in keys {
-            values.push(evaluate(&key.value, &row, context)?);
-        }
-        rows.push((values, row));
-        match most {
-            // Now and then, what is certainly not wanted is dropped.
-            Some(most) if rows.len() >= most.saturating_mul(2).max(1024) => {
-                burn_for(rows.len(), context)?;
-                rows.sort_by(|left, right| order(keys, &left.0, &right.0));
-                rows.truncate(most);
+    let below = if presorted == 0 { Demand::All } else { demand.loosened() };
+    sorted(open_for(input, below, context)?, keys, presorted, demand, context)
+}
+
+/// The rows of a cursor in an order. It has that of the first `presorted` keys.
+pub(super) fn sorted(
+    input: Box<dyn Cursor>,
+    keys: &[SortKey],
+    presorted: usize,
+    demand: Demand,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    let (input, keys, ready) = (Some(input), keys.to_vec(), Ready([].into()));
+    let mut sort = Sort { input, keys, presorted, most: demand.most(), ahead: None, ready };
+    sort.sort_group(context)?;
+    Ok(Box::new(sort))
+}
+
+impl Sort {
+    /// Sorts the next rows that agree in the presorted keys.
+    fn sort_group(&mut self, context: &mut Context) -> Result<()> {
+        let mut rows = Vec::from_iter(self.ahead.take());
+        // The last row that is wanted, as far as is known.
+        let mut last: Option<Vec<Datum>> = None;
+        while let Some(input) = &mut self.input {
+            let Some(row) = input.next(context)? else {
+                self.input = None;
+                break;
+            };
+            context.burn(1)?;
+            let values = keys_of(&self.keys, &row, context)?;
+            let differs = |(first, _): &Keyed| first[..self.presorted] != values[..self.presorted];
+            if rows.first().is_some_and(differs) {
+                self.ahead = Some((values, row));
+                break;
             }
-            _ => context.burn(1)?,
+            if last.as_ref().is_some_and(|last| order(&self.keys, &values, last).is_ge()) {
+                continue;
+            }
+            rows.push((values, row));
+            let is_due =
+                |most: usize| rows.len() >= most.saturating_mul(2).max(ROWS_BEFORE_DROPPING);
+            if self.most.is_some_and(is_due) {
+                self.keep_first(&mut rows, context)?;
+                last = rows.last().map(|(values, _)| values.clone());
+            }
         }
+        self.keep_first(&mut rows, context)?;
+        self.ready = Ready(rows.into_iter().map(|(_, row)| row).collect());
+        Ok(())
     }
-    burn_for(rows.len(), context)?;
-    rows.sort_by(|left, right| order(keys, &left.0, &right.0));
-    rows.truncate(most.unwrap_or(usize::MAX));
-    Ok(Box::new(Ready(rows.into_iter().map(|(_, row)| row).collect())))
+
+    fn keep_first(&self, rows: &mut Vec<Keyed>, context: &mut Context) -> Result<()> {
+        burn_for(rows.len(), context)?;
+        rows.sort_by(|left, right| order(&self.keys, &left.0, &right.0));
+        rows.truncate(self.most.unwrap_or(usize::MAX));
+        Ok(())
+    }
+}
+
+impl Cursor for Sort {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        if self.ready.0.is_empty() && self.ahead.is_some() {
+            self.sort_group(context)?;
+        }
+        self.ready.next(context)
+    }
 }
 
 /// What it costs to sort so many rows, which nobody can stop.

@@ -68,6 +68,9 @@ pub(crate) enum Expr {
     },
     /// A field of a record.
     Field(Box<Expr>, usize),
+    /// Counts as true without being computed: a later condition drops the rows for which it does
+    /// not hold. An index may use it. Only the planner has these.
+    Implied(Box<Expr>),
     /// While a query is bound: results of its aggregates, window functions and sets of rows.
     Aggregate(usize),
     Window(usize),
@@ -177,6 +180,44 @@ impl Comparison {
     }
 }
 
+/// The expressions directly below one, by shared or by mutable reference.
+macro_rules! children {
+    ($expr:expr $(, $mutable:tt)?) => {
+        match $expr {
+            Expr::Constant(_)
+            | Expr::Parameter(_)
+            | Expr::Column(_)
+            | Expr::Outer { .. }
+            | Expr::Aggregate(_)
+            | Expr::Window(_)
+            | Expr::Set(_) => Vec::new(),
+            Expr::And(values)
+            | Expr::Or(values)
+            | Expr::Coalesce(values)
+            | Expr::Array { values, .. }
+            | Expr::Record { values, .. } => Vec::from_iter(values),
+            Expr::Not(value)
+            | Expr::IsNull(value)
+            | Expr::Implied(value)
+            | Expr::Field(value, _)
+            | Expr::Cast { value, .. } => vec![value],
+            Expr::Compare { left, right, .. } | Expr::IsDistinct(left, right) => vec![left, right],
+            Expr::Quantified { value, array, .. } => vec![value, array],
+            Expr::Case { branches, otherwise } => {
+                let branches = IntoIterator::into_iter(branches);
+                let branches = branches.flat_map(|(when, then)| [when, then]);
+                branches.chain([&$($mutable)? **otherwise]).collect()
+            }
+            Expr::Call(call) => Vec::from_iter(&$($mutable)? call.arguments),
+            Expr::Program(call) => Vec::from_iter(&$($mutable)? call.arguments),
+            Expr::Subquery(subquery) => match &$($mutable)? subquery.kind {
+                SubqueryKind::Quantified { values, .. } => Vec::from_iter(values),
+                _ => Vec::new(),
+            },
+        }
+    };
+}
+
 impl Expr {
     pub(crate) const TRUE: Self = Self::Constant(Datum::Bool(true));
     pub(crate) const FALSE: Self = Self::Constant(Datum::Bool(false));
@@ -200,35 +241,30 @@ impl Expr {
         }
     }
 
-    /// The expressions directly below this one.
-    pub(crate) fn children_mut(&mut self) -> Vec<&mut Self> {
+    pub(crate) fn equal(left: Self, right: Self) -> Self {
+        let (left, right) = (Box::new(left), Box::new(right));
+        Self::Compare { comparison: Comparison::Equal, left, right }
+    }
+
+    pub(crate) fn is_not_null(value: Self) -> Self {
+        Self::Not(Box::new(Self::IsNull(Box::new(value))))
+    }
+
+    /// What a condition says, whether or not it is computed.
+    pub(crate) fn stated(&self) -> &Self {
         match self {
-            Self::Constant(_)
-            | Self::Parameter(_)
-            | Self::Column(_)
-            | Self::Outer { .. }
-            | Self::Aggregate(_)
-            | Self::Window(_)
-            | Self::Set(_) => Vec::new(),
-            Self::And(values) | Self::Or(values) | Self::Coalesce(values) => {
-                values.iter_mut().collect()
-            }
-            Self::Not(value) | Self::IsNull(value) | Self::Field(value, _) => vec![value],
-            Self::Compare { left, right, .. } | Self::IsDistinct(left, right) => vec![left, right],
-            Self::Quantified { value, array, .. } => vec![value, array],
-            Self::Case { branches, otherwise } => {
-                let branches = branches.iter_mut().flat_map(|(when, then)| [when, then]);
-                branches.chain(std::iter::once(&mut **otherwise)).collect()
-            }
-            Self::Cast { value, .. } => vec![value],
-            Self::Call(call) => call.arguments.iter_mut().collect(),
-            Self::Program(call) => call.arguments.iter_mut().collect(),
-            Self::Array { values, .. } | Self::Record { values, .. } => values.iter_mut().collect(),
-            Self::Subquery(subquery) => match &mut subquery.kind {
-                SubqueryKind::Quantified { values, .. } => values.iter_mut().collect(),
-                _ => Vec::new(),
-            },
+            Self::Implied(condition) => condition.stated(),
+            condition => condition,
         }
+    }
+
+    /// The expressions directly below this one.
+    pub(crate) fn children(&self) -> Vec<&Self> {
+        children!(self)
+    }
+
+    pub(crate) fn children_mut(&mut self) -> Vec<&mut Self> {
+        children!(self, mut)
     }
 
     /// Whether this is the call of a function with effects.
@@ -272,13 +308,79 @@ impl Expr {
         });
     }
 
+    /// As [`Expr::visit`], to look only.
+    pub(crate) fn walk(&self, depth: usize, look: &mut dyn FnMut(&Self, usize)) {
+        look(self, depth);
+        if let Self::Subquery(subquery) = self
+            && subquery.correlated
+        {
+            subquery.plan.walk(depth + 1, look);
+        }
+        for child in self.children() {
+            child.walk(depth, look);
+        }
+    }
+
+    /// Whether [`Expr::walk`] comes to such an expression.
+    pub(crate) fn contains(&self, is_meant: impl Fn(&Self, usize) -> bool) -> bool {
+        let mut found = false;
+        self.walk(0, &mut |expr, depth| found |= is_meant(expr, depth));
+        found
+    }
+
     /// The columns of the row at hand that this needs.
-    pub(crate) fn columns(&mut self) -> Vec<usize> {
+    pub(crate) fn columns(&self) -> Vec<usize> {
         let mut columns = Vec::new();
-        self.map_columns(&mut |column| {
-            columns.push(column);
-            column
+        self.walk(0, &mut |expr, depth| match expr {
+            Self::Column(column) if depth == 0 => columns.push(*column),
+            Self::Outer { level, column } if *level == depth => columns.push(*column),
+            _ => {}
         });
         columns
+    }
+
+    /// Whether it has effects, or may have another value each time.
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.contains(|expr, _| match expr {
+            Self::Subquery(subquery) => subquery.correlated && subquery.plan.locks_or_writes(),
+            expr => expr.is_volatile_call(),
+        })
+    }
+
+    /// Whether it has one value for all rows at hand.
+    pub(crate) fn is_fixed(&self) -> bool {
+        self.columns().is_empty() && !self.is_volatile()
+    }
+
+    /// Whether it needs a row around its query.
+    pub(crate) fn refers_outside(&self) -> bool {
+        self.contains(Self::is_outside)
+    }
+
+    pub(crate) fn has_subquery(&self) -> bool {
+        self.contains(|expr, _| matches!(expr, Self::Subquery(_)))
+    }
+
+    /// Whether it runs a query for each row.
+    pub(crate) fn has_correlated_subquery(&self) -> bool {
+        self.contains(|expr, _| matches!(expr, Self::Subquery(subquery) if subquery.correlated))
+    }
+
+    /// The same value where one more row lies around its query.
+    pub(crate) fn deepened(mut self) -> Self {
+        self.visit(0, &mut Self::deepen);
+        self
+    }
+
+    pub(super) fn is_outside(&self, depth: usize) -> bool {
+        matches!(self, Self::Outer { level, .. } if *level > depth)
+    }
+
+    pub(super) fn deepen(&mut self, depth: usize) {
+        if let Self::Outer { level, .. } = self
+            && *level > depth
+        {
+            *level += 1;
+        }
     }
 }

@@ -1,11 +1,12 @@
 //! Nodes: the operators of a plan.
+//!
+//! Not here: how a table is read (`scan`), and walks over a tree of nodes (`traversal`).
 
 use std::sync::Arc;
 
 use sql_types::value::data_type::DataType;
-use sql_types::value::datum::Datum;
 
-use super::{Comparison, Expr};
+use super::{Expr, Scan};
 use crate::catalog::Relation;
 use crate::catalog::system::SystemRelation;
 use crate::functions::Aggregate;
@@ -25,6 +26,8 @@ pub(crate) enum Node {
         /// One for each partition of the router. They have the table's columns.
         inputs: Vec<Arc<Node>>,
         restrictions: Vec<Restriction>,
+        /// All inputs have this order, and are merged. Empty if one follows the other.
+        order: Vec<SortKey>,
     },
     /// The rows that functions return, side by side; the longest gives the number of rows.
     FunctionScan {
@@ -48,6 +51,11 @@ pub(crate) enum Node {
         calls: Vec<Expr>,
     },
     Join(Join),
+    /// The rows of `input` that match values of the rows around the query.
+    Lookup {
+        input: Arc<Node>,
+        lookup: Lookup,
+    },
     /// Returns the groups' values, then the aggregates'.
     Aggregate {
         input: Arc<Node>,
@@ -55,16 +63,19 @@ pub(crate) enum Node {
         /// Which groups each set keeps; the others are NULL.
         sets: Vec<Vec<usize>>,
         calls: Vec<AggregateCall>,
+        /// The input is sorted by these groups, so a group ends when one of them changes.
+        presorted: Vec<usize>,
     },
     /// Adds the results of window functions to each row.
     Window {
         input: Arc<Node>,
         calls: Vec<WindowCall>,
     },
-    /// Keeps `limit` rows if that is a constant.
     Sort {
         input: Arc<Node>,
         keys: Vec<SortKey>,
+        /// The input has the order of so many keys already.
+        presorted: usize,
     },
     /// Keeps the first row for each value of `on`, or of the whole row.
     Distinct {
@@ -96,6 +107,40 @@ pub(crate) enum Node {
         mode: RowLock,
         wait: Waiting,
     },
+    /// Counts the rows of `input` for EXPLAIN, under this number.
+    Measured {
+        input: Arc<Node>,
+        id: usize,
+        estimate: Option<Estimate>,
+    },
+}
+
+/// What the planner expects of a node. The unit of cost is one row of a table scan.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Estimate {
+    pub(crate) rows: f64,
+    /// Cost until the first row.
+    pub(crate) startup: f64,
+    /// Cost until the last row.
+    pub(crate) total: f64,
+}
+
+/// Finds the rows of an input that match some values: by index at first, then in a map of all rows.
+/// With the default, all rows match.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lookup {
+    /// Over the input's row. Each has to equal the value in its place.
+    pub(crate) keys: Vec<Expr>,
+    /// Over the row that looks for matches. Only `by_index` uses those that have no key.
+    pub(crate) values: Vec<Expr>,
+    /// Returns the matches. It sees the values as a row around it.
+    pub(crate) by_index: Option<Arc<Node>>,
+    /// What `by_index` may cost in all before the map is built.
+    pub(crate) budget: u64,
+    /// The input has the same rows throughout the statement, which keeps the map under this number.
+    pub(crate) shared_as: Option<usize>,
+    /// The estimates say that the map will be built.
+    pub(crate) expects_map: bool,
 }
 
 /// What follows FOR in a query.
@@ -112,72 +157,6 @@ pub(crate) enum Waiting {
     Wait,
     Refuse,
     Skip,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Scan {
-    pub(crate) table: Arc<Relation>,
-    pub(crate) access: Access,
-    /// Over the table's columns.
-    pub(crate) condition: Option<Expr>,
-    /// Adds the row's key as the last column.
-    pub(crate) with_key: bool,
-}
-
-/// Which rows of a table are read.
-#[derive(Clone, Debug)]
-pub(crate) enum Access {
-    All,
-    /// Those whose first index columns have these values, and whose next one lies in a range.
-    Index {
-        /// Position among the table's indexes.
-        index: usize,
-        values: Vec<Expr>,
-        /// An array of which the next column has any element.
-        any: Option<Expr>,
-        bounds: Vec<(Comparison, Expr)>,
-    },
-    /// Those that an inverted index finds by elements of a value.
-    Inverted {
-        index: usize,
-        /// Position of the column in the index.
-        key: usize,
-        /// Stands between column and value.
-        operator: &'static str,
-        value: Expr,
-    },
-    /// Depends on parameters, which are known when the scan begins.
-    Guarded {
-        guards: Vec<Guard>,
-        access: Box<Access>,
-        /// If a parameter has another value.
-        otherwise: Box<Access>,
-    },
-}
-
-/// A parameter stands where an index has a constant.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Guard {
-    pub(crate) parameter: usize,
-    pub(crate) constant: Datum,
-}
-
-impl Access {
-    fn expressions_mut(&mut self) -> Vec<&mut Expr> {
-        match self {
-            Self::All => Vec::new(),
-            Self::Index { values, any, bounds, .. } => {
-                let bounds = bounds.iter_mut().map(|(_, bound)| bound);
-                values.iter_mut().chain(any).chain(bounds).collect()
-            }
-            Self::Inverted { value, .. } => vec![value],
-            Self::Guarded { access, otherwise, .. } => {
-                let mut all = access.expressions_mut();
-                all.extend(otherwise.expressions_mut());
-                all
-            }
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,12 +176,10 @@ pub(crate) struct Join {
     pub(crate) kind: JoinKind,
     /// Over both rows.
     pub(crate) condition: Expr,
-    /// Pairs of values that have to be equal, over the left row and over the right one.
-    pub(crate) equal: Vec<(Expr, Expr)>,
     /// The right side refers to the left row, as to a row around it.
     pub(crate) lateral: bool,
-    /// Finds the right rows of one left row by an index: better if there are few left rows.
-    pub(crate) lookup: Option<Arc<Node>>,
+    /// Finds the right rows for a left one, unless the join is lateral.
+    pub(crate) lookup: Lookup,
 }
 
 #[derive(Clone, Debug)]
@@ -299,6 +276,8 @@ pub(crate) struct CommonTable {
     /// Under which its rows are kept.
     pub(crate) id: usize,
     pub(crate) plan: CommonTablePlan,
+    /// It is named once and without MATERIALIZED, so its query may stand in the place of its name.
+    pub(crate) may_inline: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -327,128 +306,11 @@ impl Node {
         Self::Filter { input: Arc::new(self), condition }
     }
 
-    /// Visits all expressions; see [`Expr::visit`].
-    pub(crate) fn visit(&mut self, depth: usize, visit: &mut dyn FnMut(&mut Expr, usize)) {
-        for expr in self.expressions_mut() {
-            expr.visit(depth, visit);
-        }
+    /// The node without what EXPLAIN has put around it.
+    pub(crate) fn unmeasured(&self) -> &Self {
         match self {
-            Self::Values(_)
-            | Self::Scan(_)
-            | Self::SystemScan { .. }
-            | Self::FunctionScan { .. }
-            | Self::Kept(_) => {}
-            Self::Filter { input, .. }
-            | Self::Project { input, .. }
-            | Self::ProjectSet { input, .. }
-            | Self::Aggregate { input, .. }
-            | Self::Window { input, .. }
-            | Self::Sort { input, .. }
-            | Self::Distinct { input, .. }
-            | Self::Limit { input, .. }
-            | Self::Lock { input, .. } => Arc::make_mut(input).visit(depth, visit),
-            Self::Join(join) => {
-                Arc::make_mut(&mut join.left).visit(depth, visit);
-                let right = depth + usize::from(join.lateral);
-                Arc::make_mut(&mut join.right).visit(right, visit);
-                if let Some(lookup) = &mut join.lookup {
-                    Arc::make_mut(lookup).visit(depth + 1, visit);
-                }
-            }
-            Self::Append { inputs, .. } => {
-                inputs.iter_mut().for_each(|input| Arc::make_mut(input).visit(depth, visit));
-            }
-            Self::Combine { left, right, .. } => {
-                Arc::make_mut(left).visit(depth, visit);
-                Arc::make_mut(right).visit(depth, visit);
-            }
-            Self::With { tables, body } => {
-                for table in tables {
-                    match &mut table.plan {
-                        CommonTablePlan::Once(plan) => Arc::make_mut(plan).visit(depth, visit),
-                        CommonTablePlan::Recursive { first, step, .. } => {
-                            Arc::make_mut(first).visit(depth, visit);
-                            Arc::make_mut(step).visit(depth, visit);
-                        }
-                        CommonTablePlan::Write(_) => {}
-                    }
-                }
-                Arc::make_mut(body).visit(depth, visit);
-            }
+            Self::Measured { input, .. } => input,
+            node => node,
         }
-    }
-
-    /// The expressions of this node itself.
-    fn expressions_mut(&mut self) -> Vec<&mut Expr> {
-        fn keys(keys: &mut [SortKey]) -> impl Iterator<Item = &mut Expr> {
-            keys.iter_mut().map(|key| &mut key.value)
-        }
-        fn call(call: &mut AggregateCall) -> impl Iterator<Item = &mut Expr> {
-            call.arguments.iter_mut().chain(&mut call.filter).chain(keys(&mut call.order))
-        }
-        match self {
-            Self::Values(rows) => rows.iter_mut().flatten().collect(),
-            Self::Scan(scan) => {
-                let mut all: Vec<&mut Expr> = scan.condition.iter_mut().collect();
-                all.extend(scan.access.expressions_mut());
-                all
-            }
-            Self::FunctionScan { calls, .. } | Self::ProjectSet { calls, .. } => {
-                calls.iter_mut().collect()
-            }
-            Self::Append { restrictions, .. } => {
-                restrictions.iter_mut().map(|restriction| &mut restriction.value).collect()
-            }
-            Self::Filter { condition, .. } => vec![condition],
-            Self::Project { values, .. } => values.iter_mut().collect(),
-            Self::Join(join) => {
-                let equal = join.equal.iter_mut().flat_map(|(left, right)| [left, right]);
-                equal.chain(std::iter::once(&mut join.condition)).collect()
-            }
-            Self::Aggregate { groups, calls, .. } => {
-                groups.iter_mut().chain(calls.iter_mut().flat_map(call)).collect()
-            }
-            Self::Window { calls, .. } => {
-                calls.iter_mut().flat_map(WindowCall::expressions_mut).collect()
-            }
-            Self::Sort { keys: sorted, .. } => keys(sorted).collect(),
-            Self::Distinct { on, .. } => on.iter_mut().flatten().collect(),
-            Self::Limit { offset, count, ties, .. } => {
-                offset.iter_mut().chain(count).chain(keys(ties)).collect()
-            }
-            Self::SystemScan { .. }
-            | Self::Kept(_)
-            | Self::Combine { .. }
-            | Self::With { .. }
-            | Self::Lock { .. } => Vec::new(),
-        }
-    }
-}
-
-impl AggregateCall {
-    pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
-        let order = self.order.iter_mut().map(|key| &mut key.value);
-        self.arguments.iter_mut().chain(&mut self.filter).chain(order).collect()
-    }
-}
-
-impl WindowCall {
-    pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
-        let mut all: Vec<&mut Expr> = match &mut self.function {
-            WindowFunction::Aggregate(call) => call.expressions_mut(),
-            WindowFunction::Ranking { arguments, .. } => arguments.iter_mut().collect(),
-        };
-        all.extend(&mut self.partition);
-        all.extend(self.order.iter_mut().map(|key| &mut key.value));
-        for bound in [&mut self.frame.start, &mut self.frame.end] {
-            if let FrameBound::Preceding(value) | FrameBound::Following(value) = bound {
-                all.push(value);
-            }
-        }
-        if let Some(limits) = &mut self.frame.limits {
-            all.push(&mut limits.key);
-            all.extend(limits.start.iter_mut().chain(&mut limits.end));
-        }
-        all
     }
 }

@@ -344,6 +344,16 @@ impl Session {
     }
 
     fn execute_prepared(&mut self, name: &str, parameters: &[Expr]) -> Result<Running> {
+        let statement = self.with_parameters(name, parameters)?;
+        self.execute(&statement)
+    }
+
+    /// Finds a prepared statement, and gives the run its parameters.
+    pub(crate) fn with_parameters(
+        &mut self,
+        name: &str,
+        parameters: &[Expr],
+    ) -> Result<Arc<Prepared>> {
         let named = self.named_statement(name)?;
         let (statement, told) = (named.prepared.clone(), named.columns.clone());
         if statement.command.is_planned() {
@@ -366,7 +376,7 @@ impl Session {
             });
             self.context.statement.run.parameters = values.collect::<Result<_>>()?;
         }
-        self.execute(&statement)
+        Ok(statement)
     }
 
     fn declare(&mut self, declare: &Declare) -> Result<()> {

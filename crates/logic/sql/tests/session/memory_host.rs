@@ -145,8 +145,11 @@ impl RowView for View {
         Ok(vec![(span.clone(), 0)])
     }
 
-    fn count(&self, _: u32) -> Result<RowCount, Unready> {
-        Ok(RowCount::default())
+    fn count(&self, storage: u32) -> Result<RowCount, Unready> {
+        let Span { start, end } = Span::prefix(&storage.to_be_bytes());
+        let store = self.store.lock().unwrap();
+        let rows = store.rows.range(start..end).filter_map(|(_, versions)| self.seen(versions));
+        Ok(RowCount { rows: rows.count() as u64, bytes: 0 })
     }
 }
 

@@ -1,0 +1,244 @@
+//! Lookup: finds the rows that match some values, for joins and for correlated subqueries.
+//!
+//! It asks an index until that has cost as much as reading all rows. Then it reads them into a map.
+//! So it costs at most about twice the better method, whatever the planner has estimated.
+//!
+//! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
+//! begins again after a wait therefore gives its rows in the same order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_types::error::state;
+use sql_types::value::datum::{Datum, Row};
+use sql_types::work::bytes_of;
+use transactions::Savepoint;
+
+use super::evaluate::with_outer;
+use super::{Cursor, Demand, evaluate_all, open as open_node, open_for};
+use crate::context::Context;
+use crate::outcome::{Fail, Result};
+use crate::plan::{Expr, Lookup, Node};
+
+/// A map that an index can replace asks for memory after so many rows.
+const ROWS_PER_CHECK: usize = 1024;
+
+/// The lookups of a run whose maps last as long as it does.
+#[derive(Clone, Default)]
+pub(crate) struct Lookups {
+    shared: BTreeMap<usize, Progress>,
+    /// A map did not fit into the session's memory.
+    was_refused: bool,
+}
+
+impl Lookups {
+    pub(super) fn begin_again(&mut self) {
+        self.shared.clear();
+    }
+
+    pub(super) fn was_refused(&self) -> bool {
+        self.was_refused
+    }
+}
+
+#[derive(Clone, Default)]
+struct Progress {
+    /// What the index has cost so far.
+    spent: u64,
+    map: Option<Arc<RowMap>>,
+    /// What the transaction had written when the map was built.
+    written: Savepoint,
+    is_refused: bool,
+}
+
+/// All rows of an input. Those with equal keys form a chain, in the input's order.
+#[derive(Default)]
+pub(super) struct RowMap {
+    pub(super) rows: Vec<Row>,
+    next: Vec<Option<usize>>,
+    /// The first and the last row of each chain.
+    chains: BTreeMap<Vec<Datum>, (usize, usize)>,
+}
+
+impl RowMap {
+    /// With `leaves_room`, it fails unless as much memory again stays free.
+    fn of(
+        input: &Arc<Node>,
+        keys: &[Expr],
+        leaves_room: bool,
+        context: &mut Context,
+    ) -> Result<Self> {
+        let (mut map, mut bytes) = (Self::default(), 0);
+        let mut input = open_node(input, context)?;
+        while let Some(row) = input.next(context)? {
+            context.burn(1)?;
+            let (key, place) = (evaluate_all(keys, &row, context)?, map.rows.len());
+            if !key.iter().any(Datum::is_null) {
+                let (_, last) = map.chains.entry(key).or_insert((place, place));
+                if let Some(next) = map.next.get_mut(std::mem::replace(last, place)) {
+                    *next = Some(place);
+                }
+            }
+            if leaves_room {
+                bytes += bytes_of(&row);
+                if (place + 1).is_multiple_of(ROWS_PER_CHECK) {
+                    context.work.reserve(bytes)?;
+                }
+            }
+            map.rows.push(row);
+            map.next.push(None);
+        }
+        Ok(map)
+    }
+}
+
+/// Runs one [`Lookup`], for one set of values after the other.
+#[derive(Default)]
+pub(super) struct Finder {
+    /// Counts unless the run shares the map.
+    progress: Progress,
+    shared_as: Option<usize>,
+    matches: Matches,
+}
+
+#[derive(Default)]
+enum Matches {
+    #[default]
+    None,
+    InMap {
+        map: Arc<RowMap>,
+        next: Option<usize>,
+    },
+    OfPlan {
+        cursor: Box<dyn Cursor>,
+        values: Row,
+    },
+}
+
+impl Finder {
+    /// Begins to look for the rows of `input` that match `row`.
+    pub(super) fn seek(
+        &mut self,
+        input: &Arc<Node>,
+        lookup: &Lookup,
+        row: &[Datum],
+        demand: Demand,
+        context: &mut Context,
+    ) -> Result<()> {
+        (self.matches, self.shared_as) = (Matches::None, lookup.shared_as);
+        let values = evaluate_all(&lookup.values, row, context)?;
+        let key = &values[..lookup.keys.len()];
+        if key.iter().any(Datum::is_null) {
+            return Ok(());
+        }
+        match (self.map(input, lookup, context)?, &lookup.by_index) {
+            (Some(map), _) => {
+                let next = map.chains.get(key).map(|(first, _)| *first);
+                self.matches = Matches::InMap { map, next };
+                Ok(())
+            }
+            (None, Some(by_index)) => self.run(by_index, values, demand, context),
+            (None, None) => unreachable!("a lookup without an index has a map"),
+        }
+    }
+
+    /// Takes the rows of a plan as the matches. It sees `values` as a row around it.
+    pub(super) fn run(
+        &mut self,
+        plan: &Arc<Node>,
+        mut values: Row,
+        demand: Demand,
+        context: &mut Context,
+    ) -> Result<()> {
+        let before = context.statement.run.meter.cost;
+        let cursor = with_outer(&mut values, context, |context| open_for(plan, demand, context))?;
+        self.matches = Matches::OfPlan { cursor, values };
+        let cost = 1 + context.statement.run.meter.cost - before;
+        self.progress(context).spent += cost;
+        Ok(())
+    }
+
+    /// Appends the next match to `row`. Returns whether there is one.
+    pub(super) fn append_next(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        match &mut self.matches {
+            Matches::InMap { map, next } => {
+                let Some(place) = *next else { return Ok(false) };
+                context.burn(1)?;
+                row.extend_from_slice(&map.rows[place]);
+                *next = map.next[place];
+                Ok(true)
+            }
+            Matches::OfPlan { cursor, values } => {
+                let before = context.statement.run.meter.cost;
+                let found = with_outer(values, context, |context| cursor.next(context))?;
+                let cost = context.statement.run.meter.cost - before;
+                self.progress(context).spent += cost;
+                context.burn(1)?;
+                Ok(found.map(|found| row.extend(found)).is_some())
+            }
+            Matches::None => Ok(false),
+        }
+    }
+
+    /// Where the map has the match that comes next.
+    pub(super) fn next_place(&self) -> Option<usize> {
+        if let Matches::InMap { next, .. } = self.matches { next } else { None }
+    }
+
+    /// The map, which is built when its time has come.
+    pub(super) fn map(
+        &mut self,
+        input: &Arc<Node>,
+        lookup: &Lookup,
+        context: &mut Context,
+    ) -> Result<Option<Arc<RowMap>>> {
+        let written = context.written_so_far();
+        // A statement that does not look behind its writes sees those of its triggers.
+        let may_change = lookup.shared_as.is_some() && !context.statement.run.sees_earlier;
+        let progress = self.progress(context);
+        if may_change && progress.map.is_some() && progress.written != written {
+            *progress = Progress::default();
+        }
+        let has_index = lookup.by_index.is_some();
+        let stays_with_index = has_index && (progress.spent < lookup.budget || progress.is_refused);
+        if progress.map.is_some() || stays_with_index {
+            return Ok(progress.map.clone());
+        }
+        let map = match RowMap::of(input, &lookup.keys, has_index, context) {
+            Ok(map) => Some(Arc::new(map)),
+            Err(Fail::Error(error)) if has_index && error.code == state::OUT_OF_MEMORY => None,
+            Err(fail) => return Err(fail),
+        };
+        context.statement.run.lookups.was_refused |= map.is_none();
+        let progress = self.progress(context);
+        (progress.is_refused, progress.written) = (map.is_none(), written);
+        progress.map.clone_from(&map);
+        Ok(map)
+    }
+
+    fn progress<'a>(&'a mut self, context: &'a mut Context) -> &'a mut Progress {
+        match self.shared_as {
+            Some(id) => context.statement.run.lookups.shared.entry(id).or_default(),
+            None => &mut self.progress,
+        }
+    }
+}
+
+/// For a [`Node::Lookup`].
+pub(super) fn open(
+    input: &Arc<Node>,
+    lookup: &Lookup,
+    demand: Demand,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    let mut finder = Finder::default();
+    finder.seek(input, lookup, &[], demand, context)?;
+    Ok(Box::new(finder))
+}
+
+impl Cursor for Finder {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        let mut row = Row::new();
+        Ok(self.append_next(&mut row, context)?.then_some(row))
+    }
+}

@@ -1,0 +1,179 @@
+//! Steps: the nodes of a plan under PostgreSQL's names.
+//!
+//! A lookup has two methods. The expected one is shown, and the other one if it ran.
+
+use std::collections::BTreeMap;
+
+use transactions::Direction;
+
+use crate::execute::Measure;
+use crate::plan::{
+    Access, CommonTablePlan, Estimate, Expr, Join, JoinKind, Lookup, Node, PlanKind, Scan,
+    SetOperation,
+};
+
+type Measures = BTreeMap<usize, Measure>;
+
+/// One operator with those below it.
+#[derive(Default)]
+pub(super) struct Step {
+    /// PostgreSQL's node type.
+    pub(super) kind: &'static str,
+    /// The line of the text form, if that is more than the type.
+    pub(super) title: Option<String>,
+    /// What the title says, for JSON.
+    pub(super) properties: Vec<(&'static str, String)>,
+    pub(super) estimate: Option<Estimate>,
+    /// `None` if the step is no node of its own.
+    pub(super) measure: Option<Measure>,
+    pub(super) below: Vec<Step>,
+}
+
+impl Step {
+    fn new(kind: &'static str, below: Vec<Step>) -> Self {
+        Self { kind, below, ..Self::default() }
+    }
+
+    fn on(kind: &'static str, table: &str, below: Vec<Step>) -> Self {
+        let properties = vec![("Relation Name", table.to_owned())];
+        Self { title: Some(format!("{kind} on {table}")), properties, ..Self::new(kind, below) }
+    }
+
+    fn has_run(&self) -> bool {
+        self.measure.is_some_and(|measure| measure.loops > 0)
+            || self.below.iter().any(Self::has_run)
+    }
+}
+
+pub(super) fn of_plan(kind: &PlanKind, measures: &Measures) -> Step {
+    let write = |name, table: &str, source| Step::on(name, table, vec![of_node(source, measures)]);
+    let mut step = match kind {
+        PlanKind::Query { root, .. } => of_node(root, measures),
+        PlanKind::Insert(insert) => write("Insert", &insert.table.name, &insert.source),
+        PlanKind::Update(update) => write("Update", &update.table.name, &update.source),
+        PlanKind::Delete(delete) => write("Delete", &delete.table.name, &delete.source),
+        PlanKind::Merge(merge) => write("Merge", &merge.table.name, &merge.source),
+        PlanKind::Call(_) => Step::new("Call", Vec::new()),
+    };
+    let mut kind = kind.clone();
+    step.below.extend(subplans(kind.expressions_mut().into_iter().map(|expr| &*expr), measures));
+    step
+}
+
+fn of_node(node: &Node, measures: &Measures) -> Step {
+    let of = |node: &Node| of_node(node, measures);
+    let step = |kind| Step::new(kind, node.inputs().iter().map(|(input, _)| of(input)).collect());
+    let mut step = match node {
+        Node::Measured { input, id, estimate } => {
+            let measure = Some(measures.get(id).copied().unwrap_or_default());
+            Step { estimate: *estimate, measure, ..of(input) }
+        }
+        Node::Values(rows) if rows.len() == 1 => step("Result"),
+        Node::Values(_) => step("Values Scan"),
+        Node::Scan(scan) => of_scan(scan, &scan.access),
+        Node::Append { order, .. } if order.is_empty() => step("Append"),
+        Node::Append { .. } => step("Merge Append"),
+        Node::SystemScan { relation } => Step::on("Seq Scan", &relation.name, Vec::new()),
+        Node::FunctionScan { .. } => step("Function Scan"),
+        Node::Kept(_) => step("CTE Scan"),
+        Node::Filter { .. } => step("Filter"),
+        // A projection is no step of its own in PostgreSQL's plans.
+        Node::Project { input, .. } => of(input),
+        Node::ProjectSet { .. } => step("ProjectSet"),
+        Node::Join(join) => of_join(join, measures),
+        Node::Lookup { input, lookup } => Step::new("Lookup", methods(input, lookup, measures)),
+        Node::Aggregate { groups, .. } if groups.is_empty() => step("Aggregate"),
+        Node::Aggregate { presorted, .. } => {
+            let title = if presorted.is_empty() { "HashAggregate" } else { "GroupAggregate" };
+            Step { title: Some(title.to_owned()), ..step("Aggregate") }
+        }
+        Node::Window { .. } => step("WindowAgg"),
+        Node::Sort { presorted: 0, .. } => step("Sort"),
+        Node::Sort { .. } => step("Incremental Sort"),
+        Node::Distinct { .. } => step("Unique"),
+        Node::Limit { .. } => step("Limit"),
+        Node::Combine { operation: SetOperation::Union, .. } => step("Append"),
+        Node::Combine { .. } => step("SetOp"),
+        Node::With { tables, body } => {
+            let mut result = of(body);
+            result.below.extend(tables.iter().map(|table| match &table.plan {
+                CommonTablePlan::Once(plan) => Step::new("CTE", vec![of(plan)]),
+                CommonTablePlan::Recursive { first, step, .. } => {
+                    Step::new("Recursive Union", vec![of(first), of(step)])
+                }
+                CommonTablePlan::Write(write) => Step::new("CTE", vec![of_plan(write, measures)]),
+            }));
+            result
+        }
+        Node::Lock { .. } => step("LockRows"),
+    };
+    step.below.extend(subplans(node.expressions(), measures));
+    step
+}
+
+/// The subqueries within some expressions, each once.
+fn subplans<'a>(exprs: impl IntoIterator<Item = &'a Expr>, measures: &Measures) -> Vec<Step> {
+    let mut found = BTreeMap::new();
+    for expr in exprs {
+        expr.walk(0, &mut |expr, depth| {
+            if let (Expr::Subquery(subquery), 0) = (expr, depth) {
+                let kind = if subquery.correlated { "SubPlan" } else { "InitPlan" };
+                let step = || Step::new(kind, vec![of_node(&subquery.plan, measures)]);
+                found.entry(subquery.id).or_insert_with(step);
+            }
+        });
+    }
+    found.into_values().collect()
+}
+
+fn of_scan(scan: &Scan, access: &Access) -> Step {
+    let table = &scan.table.name;
+    let index = match access {
+        Access::All => return Step::on("Seq Scan", table, Vec::new()),
+        Access::Guarded { access, .. } => return of_scan(scan, access),
+        Access::Union(accesses) => {
+            let below = accesses.iter().map(|access| of_scan(scan, access)).collect();
+            return Step::on("Bitmap Heap Scan", table, vec![Step::new("BitmapOr", below)]);
+        }
+        Access::Index { index, .. } | Access::Inverted { index, .. } => {
+            &scan.table.indexes[*index].name
+        }
+    };
+    let (direction, shown) = match scan.direction {
+        Direction::Ascending => ("Forward", ""),
+        Direction::Descending => ("Backward", " Backward"),
+    };
+    let mut step = Step::on("Index Scan", table, Vec::new());
+    step.title = Some(format!("Index Scan{shown} using {index} on {table}"));
+    step.properties
+        .extend([("Index Name", index.clone()), ("Scan Direction", direction.to_owned())]);
+    step
+}
+
+fn of_join(join: &Join, measures: &Measures) -> Step {
+    let is_hashed = join.lookup.expects_map && !join.lookup.keys.is_empty();
+    let (kind, method) =
+        if is_hashed { ("Hash Join", "Hash") } else { ("Nested Loop", "Nested Loop") };
+    let side = match join.kind {
+        JoinKind::Inner => "Inner",
+        JoinKind::Left => "Left",
+        JoinKind::Right => "Right",
+        JoinKind::Full => "Full",
+    };
+    let mut below = vec![of_node(&join.left, measures)];
+    match join.lateral {
+        true => below.push(of_node(&join.right, measures)),
+        false => below.extend(methods(&join.right, &join.lookup, measures)),
+    }
+    let title = (join.kind != JoinKind::Inner).then(|| format!("{method} {side} Join"));
+    Step { title, properties: vec![("Join Type", side.to_owned())], ..Step::new(kind, below) }
+}
+
+fn methods(input: &Node, lookup: &Lookup, measures: &Measures) -> Vec<Step> {
+    let kind = if lookup.keys.is_empty() { "Materialize" } else { "Hash" };
+    let map = Step::new(kind, vec![of_node(input, measures)]);
+    let Some(by_index) = &lookup.by_index else { return vec![map] };
+    let methods = [(of_node(by_index, measures), !lookup.expects_map), (map, lookup.expects_map)];
+    let shown = methods.into_iter().filter(|(step, is_expected)| *is_expected || step.has_run());
+    shown.map(|(step, _)| step).collect()
+}

@@ -1,0 +1,165 @@
+//! Scan: how the rows of one table are read.
+//!
+//! Invariant: an access may find too many rows, and never too few. The condition decides.
+
+use std::sync::Arc;
+
+use sql_types::value::datum::Datum;
+use transactions::Direction;
+
+use super::{Comparison, Expr, SortKey};
+use crate::catalog::Relation;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Scan {
+    pub(crate) table: Arc<Relation>,
+    pub(crate) access: Access,
+    /// Over the table's columns.
+    pub(crate) condition: Option<Expr>,
+    /// Adds the row's key as the last column.
+    pub(crate) with_key: bool,
+    pub(crate) direction: Direction,
+    /// The rows come in this order. If the access cannot give it in some run, they are sorted.
+    pub(crate) order: Vec<SortKey>,
+    /// Whether each column is used; the others may be NULL. `None` if all are.
+    pub(crate) columns: Option<Vec<bool>>,
+}
+
+/// Which rows of a table are read.
+#[derive(Clone, Debug)]
+pub(crate) enum Access {
+    All,
+    /// Those whose keys lie in any of the ranges, in the order of the index.
+    Index {
+        /// Position among the table's indexes.
+        index: usize,
+        ranges: Vec<KeyRange>,
+    },
+    /// Those that an inverted index finds by elements of a value.
+    Inverted {
+        index: usize,
+        /// Position of the column in the index.
+        key: usize,
+        /// Stands between column and value.
+        operator: &'static str,
+        value: Expr,
+    },
+    /// Those that any of these finds, each row once.
+    Union(Vec<Access>),
+    /// Depends on parameters, which are known when the scan begins.
+    Guarded {
+        guards: Vec<Guard>,
+        access: Box<Access>,
+        /// If a parameter has another value.
+        otherwise: Box<Access>,
+    },
+}
+
+/// Keys whose first columns have certain values, and whose next one meets the bounds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeyRange {
+    pub(crate) parts: Vec<KeyPart>,
+    pub(crate) bounds: Vec<KeyBound>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum KeyPart {
+    Equal(Expr),
+    Null,
+    /// Any element of an array.
+    Any(Expr),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum KeyBound {
+    Compare(Comparison, Expr),
+    /// A pattern of LIKE, whose letters up to the first wildcard count.
+    Like(Expr),
+    NotNull,
+}
+
+/// A parameter stands where an index has a constant.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Guard {
+    pub(crate) parameter: usize,
+    pub(crate) constant: Datum,
+}
+
+impl Scan {
+    /// Reads all rows.
+    pub(crate) fn of(table: &Arc<Relation>, with_key: bool) -> Self {
+        Self {
+            table: table.clone(),
+            access: Access::All,
+            condition: None,
+            with_key,
+            direction: Direction::Ascending,
+            order: Vec::new(),
+            columns: None,
+        }
+    }
+}
+
+impl Guard {
+    pub(crate) fn holds(&self, parameters: &[Datum]) -> bool {
+        parameters.get(self.parameter) == Some(&self.constant)
+    }
+}
+
+impl KeyRange {
+    pub(crate) fn is_everything(&self) -> bool {
+        self.parts.is_empty() && self.bounds.is_empty()
+    }
+}
+
+/// The expressions of an access, by shared or by mutable reference.
+macro_rules! expressions {
+    ($access:expr, $method:ident $(, $mutable:tt)?) => {{
+        let mut all = Vec::new();
+        match $access {
+            Access::All => {}
+            Access::Index { ranges, .. } => {
+                for range in ranges {
+                    for part in &$($mutable)? range.parts {
+                        if let KeyPart::Equal(value) | KeyPart::Any(value) = part {
+                            all.push(value);
+                        }
+                    }
+                    for bound in &$($mutable)? range.bounds {
+                        if let KeyBound::Compare(_, value) | KeyBound::Like(value) = bound {
+                            all.push(value);
+                        }
+                    }
+                }
+            }
+            Access::Inverted { value, .. } => all.push(value),
+            Access::Union(accesses) => {
+                all.extend(IntoIterator::into_iter(accesses).flat_map(Access::$method));
+            }
+            Access::Guarded { access, otherwise, .. } => {
+                all.extend(access.$method());
+                all.extend(otherwise.$method());
+            }
+        }
+        all
+    }};
+}
+
+impl Access {
+    pub(crate) fn expressions(&self) -> Vec<&Expr> {
+        expressions!(self, expressions)
+    }
+
+    pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        expressions!(self, expressions_mut, mut)
+    }
+
+    /// Whether it names one row by all columns of a unique index.
+    pub(crate) fn is_one_row(&self, table: &Relation) -> bool {
+        let Self::Index { index, ranges } = self else { return false };
+        let (index, [range]) = (&table.indexes[*index], &ranges[..]) else { return false };
+        index.unique
+            && range.parts.len() == index.keys.len()
+            && range.parts.iter().all(|part| matches!(part, KeyPart::Equal(_)))
+    }
+}

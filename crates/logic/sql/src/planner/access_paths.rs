@@ -1,0 +1,336 @@
+//! Access paths: the ways in which indexes can find the rows that meet some conditions.
+//!
+//! Not here: what they cost, and which one is taken (`scans`).
+
+use sql_types::value::data_type::oid;
+use sql_types::value::key_encoding::keeps_order;
+
+use super::rewrites::branches_of;
+use crate::bind::Dependence;
+use crate::catalog::{Index, Relation};
+use crate::inverted::Elements;
+use crate::plan::indexed::{EntryKey, is_implied, is_same};
+use crate::plan::{
+    Access, Comparison, Expr, Guard, KeyBound, KeyPart, KeyRange, Quantifier, Subquery,
+    SubqueryKind,
+};
+
+/// Conditions with OR or with a subquery that each get paths of their own.
+const SPLIT_CONDITIONS: usize = 6;
+
+pub(super) struct Path {
+    pub(super) access: Access,
+    /// It finds all rows only if these hold.
+    pub(super) guards: Vec<Guard>,
+    /// Places of the conditions that it serves.
+    pub(super) used: Vec<usize>,
+}
+
+/// An index that queries may use.
+pub(super) struct Usable {
+    /// Among the table's indexes.
+    position: usize,
+    pub(super) keys: Vec<EntryKey>,
+    predicate: Vec<Expr>,
+}
+
+/// Conditions with their places.
+type Numbered<'a> = Vec<(usize, &'a Expr)>;
+
+/// One for each index of the table.
+pub(super) fn usable_indexes(table: &Relation) -> Vec<Option<Usable>> {
+    let usable = |(position, index): (usize, &Index)| {
+        let indexed = index.indexed(table).filter(|one| one.dependence != Dependence::Session)?;
+        Some(Usable {
+            position,
+            keys: index.entry_keys(table),
+            predicate: indexed.predicate.clone(),
+        })
+    };
+    table.indexes.iter().enumerate().map(usable).collect()
+}
+
+/// Also has a path for each B-tree that no condition restricts, since it may give an order.
+pub(super) fn paths(
+    table: &Relation,
+    indexes: &[Option<Usable>],
+    conditions: &[Expr],
+) -> Vec<Path> {
+    let numbered: Numbered<'_> = conditions.iter().map(Expr::stated).enumerate().collect();
+    let indexes: Vec<&Usable> = indexes.iter().flatten().collect();
+    let mut all: Vec<Path> = indexes.iter().filter_map(|one| one.path(table, &numbered)).collect();
+    let is_split = |(_, one): &&(usize, &Expr)| matches!(one, Expr::Or(_) | Expr::Subquery(_));
+    for &(place, condition) in numbered.iter().filter(is_split).take(SPLIT_CONDITIONS) {
+        let among = among_rows(condition);
+        let branches = match (condition, &among) {
+            (Expr::Or(any), _) => branches_of(any),
+            (_, Some(among)) => vec![vec![among]],
+            _ => continue,
+        };
+        all.extend(split_paths(table, &indexes, &numbered, place, &branches));
+    }
+    all
+}
+
+/// The paths that serve each branch of the condition at `place`: with ranges of one index, or as a
+/// union of several.
+fn split_paths(
+    table: &Relation,
+    indexes: &[&Usable],
+    conditions: &Numbered<'_>,
+    place: usize,
+    branches: &[Vec<&Expr>],
+) -> Vec<Path> {
+    let mut of_branches: Vec<Vec<Option<Path>>> = Vec::new();
+    for branch in branches {
+        let own = branch.iter().map(|one| (place, *one));
+        let all: Numbered<'_> = own.chain(conditions.iter().copied()).collect();
+        let serving =
+            |index: &&Usable| index.path(table, &all).filter(|one| one.used.contains(&place));
+        let paths: Vec<Option<Path>> = indexes.iter().map(serving).collect();
+        if paths.iter().all(Option::is_none) {
+            return Vec::new();
+        }
+        of_branches.push(paths);
+    }
+    let mut all = Vec::new();
+    for (number, index) in indexes.iter().enumerate() {
+        let paths: Option<Vec<&Path>> = of_branches.iter().map(|of| of[number].as_ref()).collect();
+        let Some(paths) = paths.filter(|_| !table.indexes[index.position].is_inverted()) else {
+            continue;
+        };
+        let ranges = paths.iter().flat_map(|path| match &path.access {
+            Access::Index { ranges, .. } => ranges.clone(),
+            _ => Vec::new(),
+        });
+        all.push(combined(
+            Access::Index { index: index.position, ranges: ranges.collect() },
+            &paths,
+        ));
+    }
+    // Of equal ones, the first index is taken.
+    let best = of_branches.iter().filter_map(|paths| {
+        paths.iter().flatten().rev().max_by_key(|path| worth(table, &path.access))
+    });
+    let best: Vec<&Path> = best.collect();
+    let index_of = |path: &Path| match path.access {
+        Access::Index { index, .. } => Some(index),
+        _ => None,
+    };
+    if best.iter().any(|path| index_of(path).is_none() || index_of(path) != index_of(best[0])) {
+        let accesses = best.iter().map(|path| path.access.clone()).collect();
+        all.push(combined(Access::Union(accesses), &best));
+    }
+    all
+}
+
+fn combined(access: Access, paths: &[&Path]) -> Path {
+    let guards = paths.iter().flat_map(|path| path.guards.clone()).collect();
+    let mut used = paths.first().map(|path| path.used.clone()).unwrap_or_default();
+    used.retain(|place| paths.iter().all(|path| path.used.contains(place)));
+    Path { access, guards, used }
+}
+
+/// How few rows an access finds, as far as its form tells.
+pub(super) fn worth(table: &Relation, access: &Access) -> usize {
+    match access {
+        Access::Index { index, .. } if access.is_one_row(table) => {
+            1000 + usize::from(table.indexes[*index].primary)
+        }
+        Access::Index { ranges, .. } => {
+            let of_range =
+                |range: &KeyRange| 10 * range.parts.len() + 2 * range.bounds.len().min(2);
+            ranges.iter().map(of_range).min().unwrap_or(0)
+        }
+        Access::Inverted { .. } => 8,
+        _ => 0,
+    }
+}
+
+/// `value in (select …)` as `value = any (array(select …))`. Both share the query's rows.
+fn among_rows(condition: &Expr) -> Option<Expr> {
+    let Expr::Subquery(subquery) = condition else { return None };
+    let SubqueryKind::Quantified { comparison, quantifier, values } = &subquery.kind else {
+        return None;
+    };
+    let [value] = &values[..] else { return None };
+    let rows = Subquery { kind: SubqueryKind::Array(oid::ANY), ..(**subquery).clone() };
+    let (value, array) = (Box::new(value.clone()), Box::new(Expr::Subquery(Box::new(rows))));
+    let (comparison, quantifier) = (*comparison, *quantifier);
+    (!subquery.correlated).then_some(Expr::Quantified { comparison, quantifier, value, array })
+}
+
+impl Usable {
+    fn path(&self, table: &Relation, conditions: &Numbered<'_>) -> Option<Path> {
+        let mut path = Path { access: Access::All, guards: Vec::new(), used: Vec::new() };
+        for wanted in &self.predicate {
+            let proves = |one: &Expr, guards: &mut Vec<Guard>| {
+                is_implied(wanted, [one], guards).then_some(())
+            };
+            path.find(conditions, proves)?;
+        }
+        let index = &table.indexes[self.position];
+        path.access = match index.is_inverted() {
+            true => self.inverted(table, conditions, &mut path)?,
+            false => {
+                // Nothing follows a unique key.
+                let keys = if index.unique { &self.keys[..index.keys.len()] } else { &self.keys };
+                let ranges = vec![key_range(keys, conditions, &mut path)];
+                Access::Index { index: self.position, ranges }
+            }
+        };
+        Some(path)
+    }
+
+    fn inverted(
+        &self,
+        table: &Relation,
+        conditions: &Numbered<'_>,
+        path: &mut Path,
+    ) -> Option<Access> {
+        let keys = table.indexes[self.position].keys.iter().zip(&self.keys);
+        keys.enumerate().find_map(|(place, (stored, key))| {
+            let elements = Elements::of(stored, key.data_type);
+            let (operator, value) = path.find(conditions, |one, guards| {
+                searched(one, &key.value, guards).filter(|(operator, _)| elements.serves(operator))
+            })?;
+            Some(Access::Inverted { index: self.position, key: place, operator, value })
+        })
+    }
+}
+
+impl Path {
+    /// Uses the first condition that serves.
+    fn find<T>(
+        &mut self,
+        conditions: &[(usize, &Expr)],
+        serves: impl Fn(&Expr, &mut Vec<Guard>) -> Option<T>,
+    ) -> Option<T> {
+        conditions.iter().find_map(|(place, condition)| {
+            let mut guards = Vec::new();
+            let found = serves(condition, &mut guards)?;
+            self.guards.extend(guards);
+            self.used.push(*place);
+            Some(found)
+        })
+    }
+}
+
+fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, path: &mut Path) -> KeyRange {
+    let mut range = KeyRange::default();
+    for key in keys {
+        // The values of two lists would multiply.
+        let has_list = range.parts.iter().any(|part| matches!(part, KeyPart::Any(_)));
+        let part =
+            path.find(conditions, |one, guards| single_part(one, key, guards)).or_else(|| {
+                path.find(conditions, |one, guards| {
+                    let array = any_of(one, &key.value, guards).filter(|_| !has_list)?;
+                    // Rows that are arrays would make one of more dimensions.
+                    let fits = keeps_order(key.data_type) || !matches!(array, Expr::Subquery(_));
+                    fits.then_some(KeyPart::Any(array))
+                })
+            });
+        let Some(part) = part else {
+            let bound = |one| path.find(&[one], |one, guards| bound(one, key, guards));
+            range.bounds = conditions.iter().copied().filter_map(bound).collect();
+            break;
+        };
+        range.parts.push(part);
+    }
+    range
+}
+
+fn single_part(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<KeyPart> {
+    let truth = |value: Expr| Some(KeyPart::Equal(value));
+    match condition {
+        // A record of NULLs is NULL too, and has another key.
+        Expr::IsNull(value) if keeps_order(key.data_type) && is_same(value, &key.value, guards) => {
+            Some(KeyPart::Null)
+        }
+        Expr::Not(value) if **value == key.value => truth(Expr::FALSE),
+        value if *value == key.value => truth(Expr::TRUE),
+        _ => equal_to(condition, &key.value, guards).map(KeyPart::Equal),
+    }
+}
+
+fn bound(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<KeyBound> {
+    match condition {
+        Expr::Not(inner) => {
+            let is_null =
+                matches!(&**inner, Expr::IsNull(value) if is_same(value, &key.value, guards));
+            is_null.then_some(KeyBound::NotNull)
+        }
+        Expr::Call(call) if call.function.name == "~~" => {
+            let [text, pattern] = &call.arguments[..] else { return None };
+            let serves = matches!(key.data_type, oid::TEXT | oid::VARCHAR)
+                && call.function.arguments == [oid::TEXT, oid::TEXT]
+                && pattern.is_fixed()
+                && is_text_or_plain(text, &key.value, guards);
+            serves.then(|| KeyBound::Like(pattern.clone()))
+        }
+        _ => match compared(condition, &key.value, guards)? {
+            (Comparison::Equal | Comparison::NotEqual, _) => None,
+            (comparison, value) => Some(KeyBound::Compare(comparison, value)),
+        },
+    }
+}
+
+/// The operator between a key and a value that does not depend on the row.
+fn searched(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<(&'static str, Expr)> {
+    if let Some(value) = equal_to(condition, key, guards) {
+        return Some(("=", value));
+    }
+    let Expr::Call(call) = condition else { return None };
+    let name = call.function.name;
+    let [left, right] = &call.arguments[..] else { return None };
+    let (operator, value) = match name {
+        // The value may stand first.
+        "<@" if is_text_or_plain(right, key, guards) => ("@>", left),
+        "@@" if is_text_or_plain(right, key, guards) => ("@@", left),
+        _ if is_text_or_plain(left, key, guards) => (name, right),
+        _ => return None,
+    };
+    value.is_fixed().then(|| (operator, value.clone()))
+}
+
+/// Whether this is the key, or its value as text if it has a limited length.
+fn is_text_or_plain(expr: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> bool {
+    match expr {
+        Expr::Cast { value, from, to, .. } if from.oid == oid::VARCHAR && to.oid == oid::TEXT => {
+            is_same(value, key, guards) || is_same(expr, key, guards)
+        }
+        expr => is_same(expr, key, guards),
+    }
+}
+
+/// What a key is compared with, if that does not depend on the row.
+pub(super) fn compared(
+    condition: &Expr,
+    key: &Expr,
+    guards: &mut Vec<Guard>,
+) -> Option<(Comparison, Expr)> {
+    let Expr::Compare { comparison, left, right } = condition else { return None };
+    if is_same(left, key, guards) && right.is_fixed() {
+        return Some((*comparison, (**right).clone()));
+    }
+    if is_same(right, key, guards) && left.is_fixed() {
+        return Some((comparison.mirrored(), (**left).clone()));
+    }
+    None
+}
+
+fn equal_to(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<Expr> {
+    if !matches!(condition, Expr::Compare { comparison: Comparison::Equal, .. }) {
+        return None;
+    }
+    compared(condition, key, guards).map(|(_, value)| value)
+}
+
+/// The array of which a key has to be an element.
+pub(super) fn any_of(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<Expr> {
+    let Expr::Quantified { comparison, quantifier, value, array } = condition else { return None };
+    let serves = (*comparison, *quantifier) == (Comparison::Equal, Quantifier::Any)
+        && is_same(value, key, guards)
+        && array.is_fixed();
+    serves.then(|| (**array).clone())
+}

@@ -1,0 +1,461 @@
+//! Joins: their order is greedy and left-deep.
+//!
+//! Each of the cheapest members is tried as the start. Then the cheapest connected member follows,
+//! again and again; cross products come last. Pairs keep the order of their left rows, so a start
+//! with the wanted order pays only for the rows that LIMIT takes. For n members that makes 12 n²
+//! steps, which share their plans.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::costs::{Goal, ROW_WORK, UNKNOWN_VALUES, selectivity_of_all};
+use super::join_graph::{JoinGraph, Members, Origin};
+use super::lookups::{is_hint, map_cost};
+use super::rewrites::{conjunction, conjuncts_of};
+use super::{Planned, Planner};
+use crate::limits::JOIN_STARTS;
+use crate::outcome::Result;
+use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Node};
+
+/// What a row of a partial result is expected to cost in later joins.
+const LATER_COST: f64 = 5.0;
+/// The written order stays unless another one costs less than this share of it.
+const WORTHWHILE_SHARE: f64 = 0.75;
+
+/// One reason why a member belongs to those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Tie {
+    Link(usize),
+    /// Its column `own` is in a class with `other`.
+    Class {
+        class: usize,
+        own: usize,
+        other: usize,
+    },
+}
+
+/// How a member is joined, given its ties.
+struct Edge {
+    member: usize,
+    /// Its values number the columns as the graph does.
+    lookup: Lookup,
+    on: Vec<Expr>,
+    /// Conditions on the rows of an outer join.
+    after: Vec<Expr>,
+    /// Rows of the join for each left row, before the conditions `after`.
+    fanout: f64,
+    /// Of one search, by index and in the map.
+    index_cost: Option<f64>,
+    probe_cost: f64,
+    /// `None` if no map is ever built.
+    map_cost: Option<f64>,
+}
+
+/// The members in one order.
+struct Chain {
+    start: usize,
+    first: Planned,
+    /// Each with the number of its left rows.
+    steps: Vec<(Rc<Edge>, f64)>,
+    rows: f64,
+}
+
+struct Search<'a> {
+    graph: &'a JoinGraph,
+    /// All rows of each member that meet its own conditions.
+    all: Vec<Planned>,
+    edges: BTreeMap<(usize, Vec<Tie>), Rc<Edge>>,
+}
+
+impl Edge {
+    /// For so many left rows.
+    fn cost(&self, rows: f64) -> f64 {
+        let by_map = self.map_cost.map(|map| map + rows * self.probe_cost);
+        let search = match (self.index_cost.map(|each| each * rows), by_map) {
+            // The index is asked first, until its budget is spent.
+            (Some(by_index), Some(by_map)) => by_index.min(1.25 * by_map),
+            (by_index, by_map) => by_index.or(by_map).unwrap_or(0.0),
+        };
+        search + rows * self.fanout * ROW_WORK
+    }
+
+    fn rows(&self, left_rows: f64) -> f64 {
+        (left_rows * self.fanout * selectivity_of_all(&self.after)).clamp(1.0, 1e30)
+    }
+}
+
+impl Chain {
+    fn cost(&self, goal: &Goal) -> f64 {
+        let sorted = self.first.sorted;
+        let wanted = goal.rows.filter(|_| goal.streams(sorted));
+        let share = wanted.map_or(1.0, |rows| (rows / self.rows).min(1.0));
+        let first = self.first.estimate.limited(Some(self.first.estimate.rows * share)).total;
+        let joins: f64 = self.steps.iter().map(|(edge, rows)| edge.cost(rows * share)).sum();
+        first + joins + goal.cost(Estimate { rows: self.rows, ..Estimate::default() }, sorted)
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn plan_join(
+        &mut self,
+        join: &Join,
+        conditions: Vec<Expr>,
+        goal: &Goal,
+    ) -> Result<Planned> {
+        let Some(graph) = JoinGraph::of(join, &conditions) else {
+            let joined = self.plan_full_join(join)?;
+            return Ok(self.filtered(joined, conditions));
+        };
+        let mut search = Search { graph: &graph, all: Vec::new(), edges: BTreeMap::new() };
+        for member in &graph.members {
+            search.all.push(self.plan(&member.node, member.conditions.clone(), &Goal::ALL)?);
+        }
+        let goal = goal.before(&Vec::from_iter(graph.late.iter().map(|one| one.condition.clone())));
+        let mut best = self.chain(&mut search, None, &goal)?;
+        let mut least = self.judged(WORTHWHILE_SHARE * best.cost(&goal));
+        // Effects happen in the order and as often as the statement says.
+        let has_effects = graph.members.iter().any(|member| !member.node.is_repeatable());
+        let mut starts: Vec<usize> = (0..graph.members.len()).filter(|_| !has_effects).collect();
+        starts.retain(|at| !graph.members[*at].is_optional && graph.members[*at].lateral.is_none());
+        let weight = |at: &usize| search.all[*at].estimate.with_work(LATER_COST).total;
+        starts.sort_by(|one, other| weight(one).total_cmp(&weight(other)));
+        for start in starts.into_iter().take(JOIN_STARTS) {
+            let chain = self.chain(&mut search, Some(start), &goal)?;
+            let cost = self.judged(chain.cost(&goal));
+            if cost < least {
+                (best, least) = (chain, cost);
+            }
+        }
+        Ok(self.build(&search, best, &goal))
+    }
+
+    /// The greedy order from a start, or the written one.
+    fn chain(
+        &mut self,
+        search: &mut Search<'_>,
+        start: Option<usize>,
+        goal: &Goal,
+    ) -> Result<Chain> {
+        let (graph, first) = (search.graph, start.unwrap_or(0));
+        let (mut joined, mut rows): (Members, _) = (1 << first, search.all[first].estimate.rows);
+        let mut steps = Vec::new();
+        while steps.len() + 1 < graph.members.len() {
+            let is_next =
+                |at: &usize| joined & 1 << at == 0 && graph.members[*at].needs & !joined == 0;
+            let next = (0..graph.members.len()).filter(is_next);
+            let mut best: Option<((bool, f64), Rc<Edge>)> = None;
+            for member in next.take(if start.is_some() { usize::MAX } else { 1 }) {
+                let ties = ties(graph, joined, member);
+                let is_product = ties.is_empty()
+                    && graph.members[member].needs == 0
+                    && search.all[member].estimate.rows > 1.0;
+                let edge = self.edge(search, member, ties)?;
+                let rank =
+                    (is_product, self.judged(edge.cost(rows) + LATER_COST * edge.rows(rows)));
+                if best.as_ref().is_none_or(|(known, _)| rank < *known) {
+                    best = Some((rank, edge));
+                }
+            }
+            let (_, edge) = best.expect("a member needs only those that are written before it");
+            joined |= 1 << edge.member;
+            let left_rows = rows;
+            rows = edge.rows(rows);
+            steps.push((edge, left_rows));
+        }
+        let mut chain = Chain { start: first, first: search.all[first].clone(), steps, rows };
+        let is_own = |key: &&Expr| graph.members_of(key) == 1 << first;
+        let mut own =
+            goal.translated(|key| Some(graph.localized(Some(key).filter(is_own)?, first)));
+        own.rows = own.rows.map(|wanted| (wanted * chain.first.estimate.rows / rows).max(1.0));
+        if (own.rows.is_some() || !own.order.is_empty()) && self.may_compare() {
+            let member = &graph.members[first];
+            chain.first = self.plan(&member.node, member.conditions.clone(), &own)?;
+        }
+        Ok(chain)
+    }
+
+    fn edge(&mut self, search: &mut Search<'_>, member: usize, ties: Vec<Tie>) -> Result<Rc<Edge>> {
+        self.context.burn(1)?;
+        let name = (member, ties);
+        if let Some(known) = search.edges.get(&name) {
+            return Ok(known.clone());
+        }
+        let (graph, all) = (search.graph, search.all[member].estimate);
+        let own = &graph.members[member];
+        let (mut lookup, mut on, mut after) = (Lookup::default(), Vec::new(), Vec::new());
+        // How many different values each key has.
+        let mut counts = Vec::new();
+        for tie in &name.1 {
+            let (condition, count) = match *tie {
+                Tie::Class { class, own, other } => {
+                    let class = &graph.classes[class];
+                    let count =
+                        if class.is_fixed { 1.0 } else { self.values_in(search, &class.columns)? };
+                    (Expr::equal(Expr::Column(own), Expr::Column(other)), Some(count))
+                }
+                Tie::Link(link) if own.is_optional && graph.links[link].owner.is_none() => {
+                    after.push(graph.links[link].condition.clone());
+                    continue;
+                }
+                Tie::Link(link) => (graph.links[link].condition.clone(), None),
+            };
+            let Some((key, value)) =
+                graph.sides(&condition, member).filter(|_| own.lateral.is_none())
+            else {
+                on.push(condition);
+                continue;
+            };
+            counts.push(match count {
+                Some(count) => count,
+                None => self.values_in(search, &[key.columns(), value.columns()].concat())?,
+            });
+            lookup.keys.push(graph.localized(key, member));
+            lookup.values.push(value.clone());
+        }
+        // Several keys together have no more values than their table has rows.
+        let most = counts.iter().copied().fold(self.rows_behind(search, member)?, f64::max);
+        let candidates = all.rows / counts.iter().product::<f64>().min(most);
+        let fanout = (candidates * selectivity_of_all(&on)).max(f64::from(own.is_optional));
+        let (probe_cost, map_cost) = ((1.0 + candidates) * ROW_WORK, Some(map_cost(all)));
+        let mut edge =
+            Edge { member, lookup, on, after, fanout, index_cost: None, probe_cost, map_cost };
+        match own.lateral {
+            Some(_) => (edge.index_cost, edge.map_cost) = (Some(all.total), None),
+            None => self.add_index(search, &mut edge)?,
+        }
+        Ok(search.edges.entry(name).or_insert(Rc::new(edge)).clone())
+    }
+
+    /// Lets an edge search by index, if there is a good one.
+    fn add_index(&mut self, search: &Search<'_>, edge: &mut Edge) -> Result<()> {
+        let (graph, member) = (search.graph, &search.graph.members[edge.member]);
+        let mut values = edge.lookup.values.clone();
+        let mut hints: Vec<Expr> = edge.on.iter().filter(|one| is_hint(one)).cloned().collect();
+        for hint in &mut hints {
+            *hint = hint.clone().deepened();
+            hint.visit(0, &mut |expr, _| match *expr {
+                Expr::Column(column) if graph.member_of(column) == edge.member => {
+                    *expr = Expr::Column(column - member.offset);
+                }
+                Expr::Column(column) => {
+                    *expr = Expr::Outer { level: 1, column: values.len() };
+                    values.push(Expr::Column(column));
+                }
+                _ => {}
+            });
+        }
+        let has_index = |node: &Node| match node {
+            Node::Scan(scan) => !scan.table.indexes.is_empty(),
+            node => matches!(node, Node::Append { .. }),
+        };
+        let may_plan = has_index(&member.node) || self.may_compare();
+        if values.is_empty()
+            || !may_plan
+            || !member.node.contains(&has_index)
+            || !member.node.is_repeatable()
+        {
+            return Ok(());
+        }
+        let found =
+            self.plan_by_index(&member.node, &member.conditions, &edge.lookup.keys, hints)?;
+        if self.is_better_than_map(
+            found.estimate,
+            search.all[edge.member].estimate,
+            &edge.lookup.keys,
+        ) {
+            (edge.lookup.values, edge.lookup.by_index) = (values, Some(found.node));
+            edge.index_cost = Some(found.estimate.total);
+            edge.map_cost = edge.map_cost.filter(|_| !edge.lookup.keys.is_empty());
+        }
+        Ok(())
+    }
+
+    /// How many different values equal columns have: as many as the smallest table has rows in
+    /// which one is unique, or else as many as an index shows.
+    fn values_in(&mut self, search: &Search<'_>, columns: &[usize]) -> Result<f64> {
+        let (mut unique, mut sampled, mut fewest) = (f64::INFINITY, None::<f64>, f64::INFINITY);
+        for &column in columns {
+            fewest = fewest.min(search.all[search.graph.member_of(column)].estimate.rows);
+            let Some(Origin { table, column, partitions }) = search.graph.origin(column) else {
+                continue;
+            };
+            let rows = self.rows_in(table.storage)?;
+            for (position, index) in table.indexes.iter().enumerate() {
+                if !index.is_plain() || index.is_inverted() || index.keys[0].column != Some(column)
+                {
+                    continue;
+                }
+                if index.unique && index.keys.len() == 1 {
+                    unique = unique.min(rows * partitions as f64);
+                } else if self.is_worth_probing(table)?
+                    && let Some(each) = self.rows_per_key(table, position, 1)?
+                {
+                    sampled = Some(sampled.unwrap_or(1.0).max(rows / each));
+                }
+            }
+        }
+        Ok(if unique.is_finite() { unique } else { sampled.unwrap_or(fewest.max(UNKNOWN_VALUES)) })
+    }
+
+    /// The rows of a member before its own conditions.
+    fn rows_behind(&mut self, search: &Search<'_>, member: usize) -> Result<f64> {
+        match &*search.graph.members[member].node {
+            Node::Scan(scan) => self.rows_in(scan.table.storage),
+            _ => Ok(search.all[member].estimate.rows),
+        }
+    }
+
+    /// The nodes of a chain, with the columns in the graph's order.
+    fn build(&mut self, search: &Search<'_>, chain: Chain, goal: &Goal) -> Planned {
+        let graph = search.graph;
+        let order: Vec<usize> = [chain.start]
+            .into_iter()
+            .chain(chain.steps.iter().map(|(edge, _)| edge.member))
+            .collect();
+        let columns = order.iter().map(|at| &graph.members[*at]);
+        let columns: Vec<usize> =
+            columns.flat_map(|one| one.offset..one.offset + one.width).collect();
+        let mut places = vec![0; columns.len()];
+        columns.iter().enumerate().for_each(|(place, column)| places[*column] = place);
+        let wanted = goal.rows.filter(|_| goal.streams(chain.first.sorted));
+        let share = wanted.map_or(1.0, |rows| (rows / chain.rows).min(1.0));
+        let rows: Vec<f64> =
+            chain.steps.iter().map(|(_, rows)| *rows).chain([chain.rows]).collect();
+        // The step after which each late condition has its columns, and the fewest rows.
+        let step_of = |members: Members| {
+            let first = order.iter().rposition(|at| members & 1 << at != 0).unwrap_or(0);
+            (first..order.len()).min_by(|one, other| rows[*one].total_cmp(&rows[*other]))
+        };
+        let (mut planned, mut width) = (chain.first, graph.members[chain.start].width);
+        for step in 0..order.len() {
+            let mut after = Vec::new();
+            if let Some((edge, _)) = step.checked_sub(1).map(|earlier| &chain.steps[earlier]) {
+                planned = self.joined(search, planned, width, edge, &places, share);
+                width += graph.members[edge.member].width;
+                after.clone_from(&edge.after);
+            }
+            let late = graph.late.iter().filter(|late| step_of(late.members) == Some(step));
+            after.extend(late.map(|late| late.condition.clone()));
+            planned = self.filtered(planned, placed(&after, &places));
+        }
+        if !columns.is_sorted() {
+            let values = places.into_iter().map(Expr::Column).collect();
+            planned.node = Arc::new(Node::Project { input: planned.node, values });
+        }
+        planned
+    }
+
+    /// `places` says where the graph's columns lie now. Only `share` of the left rows may be read.
+    fn joined(
+        &mut self,
+        search: &Search<'_>,
+        left: Planned,
+        left_width: usize,
+        edge: &Edge,
+        places: &[usize],
+        share: f64,
+    ) -> Planned {
+        let (member, rows) = (&search.graph.members[edge.member], left.estimate.rows);
+        let mut right = search.all[edge.member].node.clone();
+        if let Some(first) = member.lateral {
+            Arc::make_mut(&mut right).visit(1, &mut |expr, depth| match expr {
+                Expr::Outer { level, column } if *level == depth => {
+                    *column = places[first + *column]
+                }
+                _ => {}
+            });
+        }
+        let mut lookup =
+            Lookup { values: placed(&edge.lookup.values, places), ..edge.lookup.clone() };
+        let by_index = edge.index_cost.map_or(f64::INFINITY, |each| each * rows * share);
+        lookup.expects_map = edge.map_cost.is_some_and(|map| by_index > map);
+        lookup.budget = match edge.map_cost {
+            // A map that is all but certain is built sooner.
+            Some(map) => self.budget(if by_index > 2.0 * map { map / 4.0 } else { map }),
+            None => u64::MAX,
+        };
+        let mut values = member.conditions.iter().chain(&lookup.keys);
+        if self.is_stable(&member.node) && values.all(|value| self.is_stable_value(value)) {
+            lookup.shared_as = Some(self.take_id()).filter(|_| member.lateral.is_none());
+        }
+        let built = edge.map_cost.filter(|_| edge.index_cost.is_none()).unwrap_or(0.0);
+        let estimate = Estimate {
+            rows: (rows * edge.fanout).clamp(1.0, 1e30),
+            startup: left.estimate.startup + built,
+            total: left.estimate.total + edge.cost(rows),
+        };
+        let join = Join {
+            left: left.node,
+            right,
+            left_width,
+            right_width: member.width,
+            kind: if member.is_optional { JoinKind::Left } else { JoinKind::Inner },
+            condition: conjunction(placed(&edge.on, places)).unwrap_or(Expr::TRUE),
+            lateral: member.lateral.is_some(),
+            lookup,
+        };
+        self.planned(Arc::new(Node::Join(join)), estimate, left.sorted)
+    }
+
+    /// Both sides keep their rows, so no condition reaches them and no index helps.
+    fn plan_full_join(&mut self, join: &Join) -> Result<Planned> {
+        let left = self.plan(&join.left, Vec::new(), &Goal::ALL)?;
+        let right = self.plan(&join.right, Vec::new(), &Goal::ALL)?;
+        let is_left = |side: &Expr| side.columns().iter().all(|column| *column < join.left_width);
+        let is_right = |side: &Expr| side.columns().iter().all(|column| *column >= join.left_width);
+        let (mut lookup, mut on) = (Lookup { expects_map: true, ..Lookup::default() }, Vec::new());
+        for condition in conjuncts_of(&join.condition) {
+            let sides = match &condition {
+                Expr::Compare { comparison: Comparison::Equal, left, right } => {
+                    [(left, right), (right, left)]
+                        .into_iter()
+                        .find(|(one, other)| is_left(one) && is_right(other))
+                }
+                _ => None,
+            };
+            let Some((value, key)) = sides.filter(|_| !condition.is_volatile()) else {
+                on.push(condition);
+                continue;
+            };
+            let mut key = (**key).clone();
+            key.map_columns(&mut |column| column - join.left_width);
+            lookup.keys.push(key);
+            lookup.values.push((**value).clone());
+        }
+        let both = left.estimate.followed_by(right.estimate).with_work(ROW_WORK);
+        let estimate = Estimate { startup: right.estimate.total, ..both };
+        let condition = conjunction(on).unwrap_or(Expr::TRUE);
+        let join = Join { left: left.node, right: right.node, condition, lookup, ..join.clone() };
+        Ok(self.planned(Arc::new(Node::Join(join)), estimate, 0))
+    }
+}
+
+/// What becomes known when `member` follows those that are joined.
+fn ties(graph: &JoinGraph, joined: Members, member: usize) -> Vec<Tie> {
+    let mut ties = Vec::new();
+    for (class, known) in graph.classes.iter().enumerate() {
+        let among = |members: Members| {
+            known
+                .columns
+                .iter()
+                .copied()
+                .find(|column| members & 1 << graph.member_of(*column) != 0)
+        };
+        if let Some((own, other)) = among(1 << member).zip(among(joined)) {
+            ties.push(Tie::Class { class, own, other });
+        }
+    }
+    let is_due = |link: &usize| {
+        let link = &graph.links[*link];
+        link.members & !joined == 1 << member && link.owner.is_none_or(|owner| owner == member)
+    };
+    ties.extend((0..graph.links.len()).filter(is_due).map(Tie::Link));
+    ties
+}
+
+fn placed(exprs: &[Expr], places: &[usize]) -> Vec<Expr> {
+    let mut exprs = exprs.to_vec();
+    exprs.iter_mut().for_each(|expr| expr.map_columns(&mut |column| places[column]));
+    exprs
+}

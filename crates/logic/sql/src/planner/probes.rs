@@ -1,0 +1,268 @@
+//! Probes: estimates from short looks at the data. No statistics are stored.
+//!
+//! A table's row count is exact. A probe counts the first entries of a span. If there are more, it
+//! reads the last key too, and assumes that the keys between are as dense as the first ones.
+//!
+//! Invariant: what is read here decides a plan only. No commit relies on it, and a read that would
+//! have to wait is left out.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use rows::Span;
+use sql_types::error::{Error, state};
+use sql_types::value::datum::Datum;
+use sql_types::value::key_encoding;
+use transactions::{Check, Direction, Pieces, Row};
+
+use super::Planner;
+use super::costs::{UNKNOWN_ELEMENTS, UNKNOWN_ROWS};
+use crate::catalog::{Relation, storage_prefix};
+use crate::execute::evaluate::evaluate;
+use crate::execute::spans::Spans;
+use crate::execute::{row_key, stored_row};
+use crate::outcome::{Fail, Result};
+use crate::plan::{Access, Expr};
+
+/// Spans of one access that are looked at. The others are taken to be alike.
+const PROBED_SPANS: usize = 8;
+/// Entries with one key that a sample counts.
+const SAMPLED_ENTRIES: usize = 32;
+/// A transaction's own writes that count as rows of a table.
+const COUNTED_WRITES: usize = 20_000;
+/// Entries of the first read of a probe, which tells how large they are.
+const FIRST_ENTRIES: usize = 16;
+/// What one probe reads at most, about.
+const PROBED_BYTES: usize = 256 << 10;
+
+#[derive(Default)]
+pub(super) struct Statistics {
+    /// No data is looked at.
+    pub(super) is_blind: bool,
+    /// An estimate depends on the values of this run.
+    pub(super) has_probed: bool,
+    /// By storage.
+    rows: BTreeMap<u32, f64>,
+    /// By the storage of an index and a number of its keys.
+    rows_per_key: BTreeMap<(u32, usize), Option<f64>>,
+}
+
+impl Planner<'_> {
+    /// Rows of a table or entries of an index; at least one.
+    pub(super) fn rows_in(&mut self, storage: u32) -> Result<f64> {
+        if self.statistics.is_blind {
+            return Ok(UNKNOWN_ROWS);
+        }
+        if let Some(rows) = self.statistics.rows.get(&storage) {
+            return Ok(*rows);
+        }
+        let transaction = self.context.transaction()?;
+        let committed = transaction.count(storage).map_or(UNKNOWN_ROWS, |count| count.rows as f64);
+        let own =
+            transaction.count_written(&Span::prefix(&storage_prefix(storage)), COUNTED_WRITES);
+        let rows = (committed + own as f64).max(1.0);
+        self.statistics.rows.insert(storage, rows);
+        Ok(rows)
+    }
+
+    /// Whether a table is large enough for a probe to matter.
+    pub(super) fn is_worth_probing(&mut self, table: &Relation) -> Result<bool> {
+        let is_large = self.rows_in(table.storage)? > UNKNOWN_ROWS;
+        Ok(!self.statistics.is_blind && self.random().map_or(is_large, |random| random < 0.5))
+    }
+
+    /// Whether the planner can compute an expression.
+    pub(super) fn is_known(&self, expr: &Expr) -> bool {
+        let parameters = self.context.statement.run.parameters.len();
+        !expr.contains(|expr, _| match expr {
+            Expr::Column(_) | Expr::Outer { .. } | Expr::Subquery(_) | Expr::Program(_) => true,
+            Expr::Parameter(position) => *position >= parameters,
+            expr => expr.is_volatile_call() || expr.returns_set(),
+        })
+    }
+
+    /// Its value in this run, if the planner can compute it.
+    pub(super) fn value_of(&mut self, expr: &Expr) -> Result<Option<Datum>> {
+        match self.is_known(expr) {
+            true => unless_refused(evaluate(expr, &[], self.context)),
+            false => Ok(None),
+        }
+    }
+
+    /// How many elements an array has.
+    pub(super) fn elements_of(&mut self, array: &Expr) -> Result<f64> {
+        Ok(match array {
+            Expr::Subquery(subquery) if !subquery.correlated => {
+                self.subquery(subquery)?.estimate.rows
+            }
+            Expr::Array { values, .. } => values.len() as f64,
+            array => match self.value_of(array)? {
+                Some(Datum::Array(array)) => array.values.len() as f64,
+                _ => UNKNOWN_ELEMENTS,
+            },
+        })
+    }
+
+    /// How many rows the functions in FROM return.
+    pub(super) fn function_rows(&mut self, calls: &[Expr]) -> Result<f64> {
+        let Some(first) = calls.iter().find(|call| call.returns_set()) else { return Ok(1.0) };
+        let Expr::Call(call) = first else { return Ok(UNKNOWN_ROWS) };
+        let rows = match (call.function.name, &call.arguments[..]) {
+            ("unnest", [array]) => self.elements_of(array)?,
+            ("generate_series", [first, last]) => {
+                match (self.value_of(first)?, self.value_of(last)?) {
+                    (Some(Datum::Int(first)), Some(Datum::Int(last))) => {
+                        last as f64 - first as f64 + 1.0
+                    }
+                    _ => UNKNOWN_ROWS,
+                }
+            }
+            _ => UNKNOWN_ROWS,
+        };
+        Ok(rows.max(1.0))
+    }
+
+    /// The spans of an access and the entries in them, of which `limit` are counted. `None` if its
+    /// values are not known yet. The entries are infinite if nothing tells their number.
+    pub(super) fn probe(
+        &mut self,
+        table: &Relation,
+        access: &Access,
+        limit: usize,
+    ) -> Result<Option<(f64, f64)>> {
+        if !access.expressions().into_iter().all(|value| self.is_known(value)) {
+            return Ok(None);
+        }
+        let Some(Spans { spans, .. }) = unless_refused(Spans::of(table, access, self.context))?
+        else {
+            return Ok(None);
+        };
+        self.statistics.has_probed = true;
+        let probed = spans.iter().step_by(spans.len().div_ceil(PROBED_SPANS).max(1));
+        let (count, mut entries) = (probed.len().max(1), 0.0);
+        for span in probed {
+            entries += if span.is_key() { 1.0 } else { self.entries_in(span, limit / count)? };
+        }
+        Ok(Some((spans.len() as f64, entries * spans.len() as f64 / count as f64)))
+    }
+
+    fn entries_in(&mut self, span: &Span, limit: usize) -> Result<f64> {
+        let Some(mut found) = self.read(span, Direction::Ascending, FIRST_ENTRIES)? else {
+            return Ok(f64::INFINITY);
+        };
+        let Some((last, _)) = found.get(FIRST_ENTRIES - 1) else { return Ok(found.len() as f64) };
+        let bytes: usize = found.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let limit = limit.min(PROBED_BYTES * FIRST_ENTRIES / bytes).max(FIRST_ENTRIES);
+        let rest = Span { start: Span::key(last).end, end: span.end.clone() };
+        let more = self.read(&rest, Direction::Ascending, limit - FIRST_ENTRIES)?;
+        found.extend(more.into_iter().flatten());
+        if found.len() < limit {
+            return Ok(found.len() as f64);
+        }
+        let end = self.read(span, Direction::Descending, 1)?.and_then(|mut rows| rows.pop());
+        let share = end.map(|(end, _)| share_between(&found[0].0, &found[limit - 1].0, &end));
+        Ok(limit as f64 / share.unwrap_or(0.0))
+    }
+
+    fn read(
+        &mut self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<Option<Vec<Row>>> {
+        let rows = self.context.transaction()?.scan(span, direction, limit, Check::Never).ok();
+        self.context.burn(rows.as_ref().map_or(0, Vec::len))?;
+        Ok(rows)
+    }
+
+    /// How many entries of an index share their first `depth` keys, judged by both of its ends.
+    pub(super) fn rows_per_key(
+        &mut self,
+        table: &Relation,
+        index: usize,
+        depth: usize,
+    ) -> Result<Option<f64>> {
+        let storage = table.indexes[index].storage;
+        if let Some(known) = self.statistics.rows_per_key.get(&(storage, depth)) {
+            return Ok(*known);
+        }
+        let first = self.sample(table, index, depth, Direction::Ascending)?;
+        let last = self.sample(table, index, depth, Direction::Descending)?;
+        let mean = first.zip(last).map(|(first, last)| (first * last).sqrt().max(1.0));
+        let mean = mean.filter(|mean| mean.is_finite());
+        self.statistics.rows_per_key.insert((storage, depth), mean);
+        Ok(mean)
+    }
+
+    /// The entries that share `depth` keys with the first one in a direction.
+    fn sample(
+        &mut self,
+        table: &Relation,
+        index: usize,
+        depth: usize,
+        direction: Direction,
+    ) -> Result<Option<f64>> {
+        let index = &table.indexes[index];
+        let mut prefix = storage_prefix(index.storage);
+        let mut values = prefix.clone();
+        key_encoding::encode_any_value(&mut values);
+        let first = self.read(&Span::prefix(&values), direction, 1)?.and_then(|mut all| all.pop());
+        let Some((key, stored)) = first else { return Ok(None) };
+        let (key, stored): (Bytes, _) = match index.primary {
+            true => (key, Some(stored)),
+            false => {
+                let key = row_key(table, &stored);
+                let stored = self.context.transaction()?.get(&key, Check::Never);
+                (key, stored.ok().flatten())
+            }
+        };
+        let Some(stored) = stored.filter(|stored| Pieces::of(&key, stored).is_none()) else {
+            return Ok(None);
+        };
+        let Some(row) = unless_refused(stored_row(table, &key, &stored, self.context))? else {
+            return Ok(None);
+        };
+        for key in index.entry_keys(table).iter().take(depth) {
+            let Expr::Column(column) = key.value else { return Ok(None) };
+            key_encoding::encode(&row[column], key.descending, key.nulls_first, &mut prefix);
+        }
+        self.entries_in(&Span::prefix(&prefix), SAMPLED_ENTRIES).map(Some)
+    }
+}
+
+/// `None` for an error that the run may never come to. What stops the statement passes.
+pub(super) fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+    let stops = |error: &Error| {
+        [state::QUERY_CANCELED, state::ADMIN_SHUTDOWN, state::LOCK_NOT_AVAILABLE]
+            .contains(&error.code)
+    };
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(Fail::Error(error)) if !stops(&error) => Ok(None),
+        Err(fail) => Err(fail),
+    }
+}
+
+/// The share of the keys from `first` to `end` that lie up to `last`, by their bytes as numbers.
+fn share_between(first: &[u8], last: &[u8], end: &[u8]) -> f64 {
+    let shared = first.iter().zip(end).take_while(|(one, other)| one == other).count();
+    let number = |key: &[u8]| {
+        let bytes = key.iter().skip(shared).copied().chain(std::iter::repeat(0)).take(12);
+        bytes.fold(0_u128, |number, byte| number << 8 | u128::from(byte))
+    };
+    let distance = |key| number(key).saturating_sub(number(first)) as f64;
+    if distance(end) == 0.0 { 1.0 } else { distance(last) / distance(end) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_interpolated_behind_what_they_share() {
+        let key = |number: u64| [&b"table"[..], &number.to_be_bytes()].concat();
+        assert_eq!(share_between(&key(1000), &key(2000), &key(5000)), 0.25);
+        assert_eq!(share_between(&key(7), &key(7), &key(7)), 1.0);
+        assert_eq!(share_between(b"a", b"a", b"b"), 0.0);
+    }
+}

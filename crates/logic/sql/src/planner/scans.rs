@@ -1,0 +1,335 @@
+//! Scans: the cheapest access to a table or to its partitions, for some conditions and a goal.
+//!
+//! An access that gives the wanted order pays only for the rows that LIMIT takes.
+
+use std::sync::Arc;
+
+use sql_types::value::data_type::{category, is_integer};
+
+use super::access_paths::{Path, Usable, any_of, compared, paths, usable_indexes, worth};
+use super::costs::{
+    EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
+    UNKNOWN_VALUES, selectivity_of_all,
+};
+use super::orders::Order;
+use super::probes::unless_refused;
+use super::rewrites::conjunction;
+use super::{Planned, Planner};
+use crate::catalog::Relation;
+use crate::limits::PROBED_ENTRIES;
+use crate::outcome::Result;
+use crate::partitions::Restriction;
+use crate::plan::{
+    Access, Comparison, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
+};
+
+/// Entries that a probe counts for each row that a LIMIT wants of an index in its order.
+const PROBED_PER_WANTED: f64 = 4.0;
+/// The share of the rows between two bounds that are not known yet, or with a certain element.
+const NARROW_SHARE: f64 = 0.01;
+
+/// What an access reads.
+#[derive(Clone, Copy, Default)]
+struct Reading {
+    entries: f64,
+    cost: f64,
+}
+
+struct Candidate {
+    path: Path,
+    order: Order,
+    reading: Reading,
+    /// What it costs before its first row.
+    startup: f64,
+}
+
+impl Planner<'_> {
+    pub(super) fn plan_scan(
+        &mut self,
+        scan: &Scan,
+        conditions: Vec<Expr>,
+        goal: &Goal,
+    ) -> Result<Planned> {
+        let mut candidates = self.candidates(&scan.table, &conditions, goal)?;
+        let fewest = candidates
+            .iter()
+            .rev()
+            .min_by(|one, other| one.reading.entries.total_cmp(&other.reading.entries));
+        let rows = fewest.map_or(1.0, |fewest| {
+            let open =
+                conditions.iter().enumerate().filter(|(at, _)| !fewest.path.used.contains(at));
+            fewest.reading.entries * selectivity_of_all(open.map(|(_, condition)| condition))
+        });
+        let rows = rows.max(1.0);
+        let estimate =
+            |one: &Candidate| Estimate { rows, startup: one.startup, total: one.reading.cost };
+        let mut costs = Vec::new();
+        for one in &candidates {
+            let extra = if matches!(one.path.access, Access::All) { INDEX_PREFERENCE } else { 0.0 };
+            let total = Estimate { total: one.reading.cost + extra, ..estimate(one) };
+            costs.push(self.judged(goal.cost(total, one.order.sorted)));
+        }
+        let cheapest = |is_meant: fn(&Path) -> bool| {
+            let places = (0..costs.len()).filter(|place| is_meant(&candidates[*place].path));
+            places.min_by(|one, other| costs[*one].total_cmp(&costs[*other])).unwrap_or(0)
+        };
+        let (best, unguarded) = (cheapest(|_| true), cheapest(|path| path.guards.is_empty()));
+        let otherwise = (best != unguarded).then(|| candidates[unguarded].path.access.clone());
+        let best = candidates.swap_remove(best);
+        let (estimate, Path { access, guards, .. }) = (estimate(&best), best.path);
+        let access = match otherwise {
+            Some(otherwise) => {
+                Access::Guarded { guards, access: Box::new(access), otherwise: Box::new(otherwise) }
+            }
+            None => access,
+        };
+        let Order { sorted, direction, .. } = best.order;
+        let (condition, order) = (conjunction(conditions), goal.order[..sorted].to_vec());
+        let scan = Scan { access, condition, direction, order, ..scan.clone() };
+        Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
+    }
+
+    /// At least one has no guards. Of those that cost the same, the better one comes first.
+    fn candidates(
+        &mut self,
+        table: &Relation,
+        conditions: &[Expr],
+        goal: &Goal,
+    ) -> Result<Vec<Candidate>> {
+        let indexes = usable_indexes(table);
+        let mut paths = paths(table, &indexes, conditions);
+        let parameters = &self.context.statement.run.parameters;
+        let may_hold =
+            |guard: &Guard| guard.parameter >= parameters.len() || guard.holds(parameters);
+        paths.retain(|path| path.guards.iter().all(may_hold));
+        paths.sort_by_key(|path| std::cmp::Reverse(worth(table, &path.access)));
+        let is_get = |path: &Path| path.guards.is_empty() && path.access.is_one_row(table);
+        if self.random.is_none() && paths.first().is_some_and(is_get) {
+            paths.truncate(1);
+        } else {
+            paths.push(Path { access: Access::All, guards: Vec::new(), used: Vec::new() });
+        }
+        let mut candidates = Vec::new();
+        for path in paths {
+            let order = order_of(table, &indexes, &path.access, conditions, goal);
+            if let Access::Index { index, ranges } = &path.access
+                && ranges.iter().all(KeyRange::is_everything)
+                && table.indexes[*index].predicate.is_none()
+                && order.sorted == 0
+            {
+                continue;
+            }
+            candidates.push(self.candidate(table, path, order, conditions, goal)?);
+        }
+        Ok(candidates)
+    }
+
+    fn candidate(
+        &mut self,
+        table: &Relation,
+        path: Path,
+        order: Order,
+        conditions: &[Expr],
+        goal: &Goal,
+    ) -> Result<Candidate> {
+        let probed = match goal.rows.filter(|_| goal.streams(order.sorted)) {
+            Some(rows) => PROBED_ENTRIES.min((rows * PROBED_PER_WANTED) as usize),
+            None => PROBED_ENTRIES,
+        };
+        let mut reading = self.reading(table, &path.access, probed)?;
+        let mut startup = reading.cost.min(SEEK_COST as f64);
+        // An implied subquery runs for this access alone.
+        for place in &path.used {
+            if let Expr::Implied(implied) = &conditions[*place]
+                && let Expr::Subquery(subquery) = &**implied
+                && !subquery.correlated
+            {
+                let cost = self.subquery(subquery)?.estimate.total;
+                (startup, reading.cost) = (startup + cost, reading.cost + cost);
+            }
+        }
+        if let Access::Index { index, .. } = path.access
+            && (1..goal.order.len()).contains(&order.sorted)
+        {
+            // The rest of the order needs a whole group of equal keys.
+            let group = self.rows_with_key(table, index, order.depth)?;
+            startup = startup.max(reading.cost * (group / reading.entries.max(1.0)).min(1.0));
+        }
+        Ok(Candidate { path, order, reading, startup })
+    }
+
+    fn reading(&mut self, table: &Relation, access: &Access, probed: usize) -> Result<Reading> {
+        let (seek, get) = (SEEK_COST as f64, GET_COST as f64);
+        let index = match access {
+            Access::Index { index, .. } | Access::Inverted { index, .. } => &table.indexes[*index],
+            Access::Union(accesses) => {
+                let mut all = Reading::default();
+                for access in accesses {
+                    let Reading { entries, cost } =
+                        self.reading(table, access, probed / accesses.len())?;
+                    all = Reading { entries: all.entries + entries, cost: all.cost + cost };
+                }
+                return Ok(all);
+            }
+            Access::All | Access::Guarded { .. } => {
+                let entries = self.rows_in(table.storage)?;
+                return Ok(Reading { entries, cost: seek + entries.max(UNKNOWN_ROWS) });
+            }
+        };
+        let each = if index.primary { 1.0 } else { 1.0 + get };
+        if access.is_one_row(table) {
+            return Ok(Reading { entries: 1.0, cost: get + each });
+        }
+        let rows = self.rows_in(table.storage)?;
+        let is_large = self.is_worth_probing(table)?;
+        let is_wide = |range: &KeyRange| {
+            range.parts.is_empty()
+                && range.bounds.iter().all(|one| matches!(one, KeyBound::NotNull))
+        };
+        let is_whole = matches!(access, Access::Index { ranges, .. } if ranges.iter().any(is_wide));
+        let found = if is_large && !is_whole { self.probe(table, access, probed)? } else { None };
+        let (spans, entries) = match found {
+            Some((spans, entries)) => {
+                // Far beyond what was counted, a guess is as good as an extrapolation.
+                (
+                    spans,
+                    entries.min((rows * guessed_share(access)).max(10.0 * probed as f64)).min(rows),
+                )
+            }
+            None => self.guess(table, access)?,
+        };
+        // A small table is priced as a larger one, which it may soon be.
+        let grown = if is_large { 1.0 } else { (UNKNOWN_ROWS / rows).max(1.0) };
+        Ok(Reading { entries, cost: spans * seek + entries * grown * each })
+    }
+
+    /// The spans of an access and the entries in them, whatever its values are.
+    fn guess(&mut self, table: &Relation, access: &Access) -> Result<(f64, f64)> {
+        let rows = self.rows_in(table.storage)?;
+        let Access::Index { index, ranges } = access else { return Ok((1.0, rows * NARROW_SHARE)) };
+        let (mut spans, mut entries) = (0.0, 0.0);
+        for KeyRange { parts, bounds } in ranges {
+            let mut keys = 1.0;
+            for part in parts {
+                if let KeyPart::Any(array) = part {
+                    keys *= self.elements_of(array)?;
+                }
+            }
+            let share = match bounds.iter().filter(|one| !matches!(one, KeyBound::NotNull)).count()
+            {
+                0 => 1.0,
+                1 => RANGE_SHARE,
+                _ => NARROW_SHARE,
+            };
+            spans += keys;
+            entries += keys * self.rows_with_key(table, *index, parts.len())? * share;
+        }
+        Ok((spans, entries.min(rows)))
+    }
+
+    /// How many entries of an index have one value in their first `depth` keys.
+    fn rows_with_key(&mut self, table: &Relation, position: usize, depth: usize) -> Result<f64> {
+        let (index, rows) = (&table.indexes[position], self.rows_in(table.storage)?);
+        let is_large = self.is_worth_probing(table)?;
+        let entries = match &index.predicate {
+            Some(_) if is_large => self.rows_in(index.storage)?,
+            Some(_) => rows * EQUAL_SHARE,
+            None => rows,
+        };
+        let guessed = entries / UNKNOWN_VALUES.powi(depth.min(4) as i32);
+        Ok(match depth {
+            0 => entries,
+            _ if !is_large => guessed,
+            _ if index.unique && depth >= index.keys.len() => 1.0,
+            _ => self.rows_per_key(table, position, depth)?.unwrap_or(guessed).clamp(1.0, entries),
+        })
+    }
+
+    /// The partitions are merged if an index of some has the wanted order.
+    pub(super) fn plan_append(
+        &mut self,
+        node: &Node,
+        conditions: Vec<Expr>,
+        goal: &Goal,
+    ) -> Result<Planned> {
+        let Node::Append { table, router, inputs, .. } = node else { unreachable!("it appends") };
+        let restrictions = restrictions_of(table, &conditions);
+        let (known, open): (Vec<_>, Vec<_>) =
+            restrictions.iter().cloned().partition(|one| self.is_known(&one.value));
+        let wanted = unless_refused(router.wanted(&known, self.context))?;
+        let is_wanted = |place: usize| wanted.as_ref().is_none_or(|all| all.contains(&place));
+        let (was_blind, mut parts) = (self.statistics.is_blind, Vec::new());
+        for (place, input) in inputs.iter().enumerate() {
+            self.statistics.is_blind = was_blind || !is_wanted(place);
+            parts.push(self.plan(input, conditions.clone(), goal)?);
+        }
+        self.statistics.is_blind = was_blind;
+        self.statistics.has_probed |= !known.is_empty();
+        let of_wanted = parts.iter().enumerate().filter(|(place, _)| is_wanted(*place));
+        let order = &goal.order[..of_wanted.map(|(_, part)| part.sorted).max().unwrap_or(0)];
+        let (mut all, mut inputs, mut count) = (Estimate::default(), Vec::new(), 0.0_f64);
+        for (place, part) in parts.into_iter().enumerate() {
+            let part = self.sorted(part, order, goal.rows);
+            if is_wanted(place) {
+                let startup = if order.is_empty() { 0.0 } else { part.estimate.startup };
+                all = Estimate { startup: all.startup + startup, ..all.followed_by(part.estimate) };
+                count += 1.0;
+            }
+            inputs.push(part.node);
+        }
+        if open.iter().any(|one| one.comparison == Comparison::Equal && !one.is_array) {
+            let [rows, startup, total] =
+                [all.rows, all.startup, all.total].map(|sum| sum / count.max(1.0));
+            all = Estimate { rows, startup, total };
+        }
+        let (table, router) = (table.clone(), router.clone());
+        let node = Node::Append { table, router, inputs, restrictions, order: order.to_vec() };
+        Ok(self.planned(Arc::new(node), all.keeping(1.0), order.len()))
+    }
+}
+
+fn order_of(
+    table: &Relation,
+    indexes: &[Option<Usable>],
+    access: &Access,
+    conditions: &[Expr],
+    goal: &Goal,
+) -> Order {
+    let Access::Index { index, ranges } = access else { return Order::NONE };
+    let Some(usable) = &indexes[*index] else { return Order::NONE };
+    Order::of(table, &usable.keys, ranges, conditions, &goal.order)
+}
+
+/// The share of the rows that an access keeps, without a look at them.
+fn guessed_share(access: &Access) -> f64 {
+    match access {
+        Access::Index { ranges, .. } if ranges.iter().any(|range| range.parts.is_empty()) => {
+            RANGE_SHARE
+        }
+        _ => EQUAL_SHARE,
+    }
+}
+
+/// What conditions say about the columns that a table's partitions are made by.
+fn restrictions_of(table: &Relation, conditions: &[Expr]) -> Vec<Restriction> {
+    let keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+    let mut found = Vec::new();
+    for (position, key) in keys.enumerate() {
+        // Numbers of other types may stand for these.
+        let kind = key.data_type.oid;
+        let Some(column) = key.column.filter(|_| category(kind) != 'N' || is_integer(kind)) else {
+            continue;
+        };
+        // Columns need no guards, which are for constants in expressions.
+        let (column, guards) = (Expr::Column(column), &mut Vec::new());
+        for condition in conditions.iter().map(Expr::stated) {
+            if let Some((comparison, value)) = compared(condition, &column, guards) {
+                found.push(Restriction { key: position, comparison, value, is_array: false });
+            } else if let Some(value) = any_of(condition, &column, guards) {
+                let comparison = Comparison::Equal;
+                found.push(Restriction { key: position, comparison, value, is_array: true });
+            }
+        }
+    }
+    found
+}
