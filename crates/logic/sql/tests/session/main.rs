@@ -10,6 +10,7 @@ mod memory_host;
 mod migrations;
 mod notifications;
 mod other_changes;
+mod plans;
 mod programs;
 mod row_locks;
 mod rows_read;

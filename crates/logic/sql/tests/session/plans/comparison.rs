@@ -1,0 +1,184 @@
+//! Comparison: generated queries give the same rows under the plain, the cheapest and seeded plans.
+//!
+//! `PLAN_QUERIES=100000 PLAN_SEED=1000 cargo test -p sql --test session generated_queries` makes a
+//! long run. Each seed makes its own tables, so `PLAN_SEED` also repeats a failure.
+
+use super::generator::{Generator, NUMBER, Query};
+use crate::memory_host::{Client, MemoryHost};
+
+const QUERIES_PER_SEED: usize = 16;
+const SEEDED_PLANS: usize = 5;
+
+#[derive(Debug, Default)]
+struct Counts {
+    queries: usize,
+    with_rows: usize,
+    /// Writes of the second session that changed a result, and the others that were no conflict.
+    conflicts: usize,
+    passed_writes: usize,
+}
+
+#[test]
+fn generated_queries_give_the_same_rows_under_every_plan() {
+    let number = |text: Option<&str>, default| text.map_or(default, |text| text.parse().unwrap());
+    let queries: usize = number(option_env!("PLAN_QUERIES"), 176);
+    let first: usize = number(option_env!("PLAN_SEED"), 0);
+    let mut counts = Counts::default();
+    for seed in first..first + queries.div_ceil(QUERIES_PER_SEED) {
+        World::new(seed).check(&mut counts);
+    }
+    println!("{counts:?}");
+    assert!(counts.with_rows * 3 > counts.queries, "most results are empty: {counts:?}");
+    assert!(counts.conflicts > 0 && counts.passed_writes > 0, "{counts:?}");
+}
+
+struct World {
+    seed: usize,
+    generator: Generator,
+    reader: Client,
+    rival: Client,
+    /// What has changed the tables so far.
+    history: Vec<String>,
+}
+
+impl World {
+    fn new(seed: usize) -> Self {
+        let (mut host, mut generator) = (MemoryHost::default(), Generator::new(seed as u64));
+        let mut rival = host.connect();
+        // A read that waits begins its query anew, which must find the same order.
+        host.holds_rows = generator.one_in(10);
+        let history = generator.schema();
+        for statement in &history {
+            rival.measure(statement);
+        }
+        rival.measure("create table commits (n int)");
+        Self { seed, generator, reader: host.connect(), rival, history }
+    }
+
+    fn check(&mut self, counts: &mut Counts) {
+        for _ in 0..QUERIES_PER_SEED {
+            let query = self.generator.query();
+            counts.queries += 1;
+            counts.with_rows += usize::from(self.compare_plans(&query));
+            // A page stops early, so it has the most to miss.
+            let checks = if query.page.is_some() { 3 } else { usize::from(!query.writes) };
+            (0..checks).for_each(|_| self.check_conflict(&query, counts));
+        }
+    }
+
+    /// Returns whether the query has rows.
+    fn compare_plans(&mut self, query: &Query) -> bool {
+        let mut own = vec!["begin".to_owned()];
+        own.extend((0..self.generator.below(4).saturating_sub(1)).map(|_| self.generator.write()));
+        let runs = if query.text.contains(NUMBER) && self.generator.one_in(2) {
+            // The second run has the plan that was made for the values of the first.
+            let parts: Vec<&str> = query.text.split(NUMBER).collect();
+            let numbered =
+                parts.iter().enumerate().skip(1).map(|(at, part)| format!("${at}{part}"));
+            let types = vec!["int"; parts.len() - 1].join(", ");
+            own.push(format!(
+                "prepare q ({types}) as {}{}",
+                parts[0],
+                numbered.collect::<String>()
+            ));
+            let mut values =
+                || Vec::from_iter(parts[1..].iter().map(|_| self.generator.below(6).to_string()));
+            [values(), values()].map(|values| format!("execute q ({})", values.join(", "))).into()
+        } else {
+            own.push(format!("prepare q as {}", self.with_literals(query)));
+            vec!["execute q".to_owned()]
+        };
+        own.iter().for_each(|statement| drop(self.reader.measure(statement)));
+        let mut choices = vec!["cheapest".to_owned()];
+        choices.extend((0..SEEDED_PLANS).map(|_| self.generator.below(1 << 30).to_string()));
+        let expected = self.answers("plain", &runs, query);
+        for choice in choices {
+            let got = self.answers(&choice, &runs, query);
+            assert!(
+                got == expected,
+                "{}\n{own:#?}\nplan {choice}: {runs:#?}\n{got:?}\n{expected:?}",
+                self.story()
+            );
+        }
+        self.reader.measure("rollback; deallocate all");
+        expected.iter().any(|rows| !rows.all.is_empty())
+    }
+
+    fn answers(&mut self, choice: &str, runs: &[String], query: &Query) -> Vec<Rows> {
+        let mut answers = Vec::new();
+        self.reader.measure(&format!("set quorate.plan = '{choice}'"));
+        if query.writes {
+            self.reader.measure("savepoint s");
+        }
+        for run in runs {
+            answers.push(Rows::of(&self.reader.measure(run).0, query));
+            if query.writes {
+                self.reader.measure("rollback to s");
+            }
+        }
+        answers
+    }
+
+    /// A serializable reader must not commit after a write that changes its result.
+    fn check_conflict(&mut self, query: &Query, counts: &mut Counts) {
+        let text = self.with_literals(query);
+        let choice = match self.generator.one_in(2) {
+            true => "cheapest".to_owned(),
+            false => self.generator.below(1 << 30).to_string(),
+        };
+        self.reader.measure(&format!("set quorate.plan = '{choice}'"));
+        self.reader.measure("begin isolation level serializable");
+        let before = Rows::of(&self.reader.measure(&text).0, query);
+        let last = before.keys.last().and_then(|keys| keys.first());
+        let write = self.generator.write_beside(query, last.map(String::as_str));
+        self.rival.measure(&write);
+        self.history.push(write);
+        let is_changed = before != Rows::of(&self.rival.measure(&text).0, query);
+        self.reader.measure("insert into commits values (1)");
+        let is_refused = self.reader.query("commit", "").contains("40001");
+        assert!(
+            is_refused || !is_changed,
+            "{}\nplan {choice} misses the last write: {text}",
+            self.story()
+        );
+        counts.conflicts += usize::from(is_changed);
+        counts.passed_writes += usize::from(!is_refused);
+        // Deletions would empty the tables.
+        if self.history.last().is_some_and(|write| write.starts_with("delete")) {
+            let refill = self.generator.refill(Some(query));
+            self.rival.measure(&refill);
+            self.history.push(refill);
+        }
+    }
+
+    fn with_literals(&mut self, query: &Query) -> String {
+        let literal = |letter| match letter {
+            NUMBER => char::from(b'0' + self.generator.below(6) as u8),
+            letter => letter,
+        };
+        query.text.chars().map(literal).collect()
+    }
+
+    fn story(&self) -> String {
+        format!("seed {}\n{};", self.seed, self.history.join(";\n"))
+    }
+}
+
+/// What has to be the same in all answers to a query.
+#[derive(Debug, PartialEq)]
+struct Rows {
+    /// Sorted.
+    all: Vec<String>,
+    /// The sort keys, as they came.
+    keys: Vec<Vec<String>>,
+}
+
+impl Rows {
+    fn of(answer: &str, query: &Query) -> Self {
+        let mut all: Vec<String> = answer.lines().skip(1).map(str::to_owned).collect();
+        let keys = |row: &String| row.split('|').take(query.sorted).map(str::to_owned).collect();
+        let keys = all.iter().map(keys).collect();
+        all.sort();
+        Self { all, keys }
+    }
+}
