@@ -43,6 +43,8 @@ pub struct Transaction {
     /// For each statement that runs now, the innermost last: what had been written under the keys
     /// that were written since [`Transaction::keep_earlier`].
     earlier: Vec<Option<Earlier>>,
+    /// The last row that a get has found in the view. A writer asks for it again.
+    last_found: Option<Row>,
 }
 
 type Earlier = BTreeMap<Bytes, Option<Option<Bytes>>>;
@@ -66,6 +68,7 @@ impl Transaction {
             undo: Vec::new(),
             held_bytes: 0,
             earlier: vec![None],
+            last_found: None,
         }
     }
 
@@ -133,7 +136,7 @@ impl Transaction {
 
     /// From now on, reads these rows. What was read before is still checked as of then.
     pub fn set_view(&mut self, view: Arc<dyn RowView>) {
-        self.view = view;
+        (self.view, self.last_found) = (view, None);
     }
 
     /// The committed rows, without its own writes.
@@ -156,6 +159,12 @@ impl Transaction {
         self.view.count(storage)
     }
 
+    /// How many rows of a span it has written and not deleted, among its first `limit` writes.
+    pub fn count_written(&self, span: &Span, limit: usize) -> usize {
+        let written = self.writes.range(span.start.clone()..span.end.clone());
+        written.take(limit).filter(|(_, value)| value.is_some()).count()
+    }
+
     /// Cuts a span where its rows change groups, with the number of each group.
     pub fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         self.view.places(span)
@@ -166,14 +175,29 @@ impl Transaction {
         if let Some(written) = self.writes.get(key) {
             return Ok(written.clone());
         }
-        let value = self.view.get(key)?;
+        let value = match &self.last_found {
+            Some((known, value)) if known == key => Some(value.clone()),
+            _ => self.view.get(key)?,
+        };
+        if let Some(value) = &value {
+            self.last_found = Some((key.clone(), value.clone()));
+        }
         self.note(check, || Span::key(key));
         Ok(value)
+    }
+
+    /// Has the commit refused if this row changes, as a checked get does, without reading it.
+    pub fn rely_on_row(&mut self, key: &Bytes) {
+        if !self.writes(key) {
+            self.note(Check::AtCommit, || Span::key(key));
+        }
     }
 
     /// The first `limit` rows of `span` that this transaction sees. Fewer mean that there are no
     /// more. To go on, ask for the rest of the span. Of a long row, it gives the names of its
     /// pieces: see [`Transaction::whole`].
+    ///
+    /// A check covers the span up to the last row, or all of it if the rows ran out.
     pub fn scan(
         &mut self,
         span: &Span,
@@ -210,7 +234,14 @@ impl Transaction {
             // Own writes have hidden some of the rows.
             wanted = (limit - rows.len()).max(ROWS_READ_AGAIN);
         }
-        self.note(check, || span);
+        self.note(check, || match rows.last().filter(|_| rows.len() == limit) {
+            Some((last, _)) if planted(Bug::LastRowUnchecked) => match direction {
+                Direction::Ascending => Span { end: last.clone(), ..span },
+                Direction::Descending => Span { start: Span::key(last).end, ..span },
+            },
+            Some((last, _)) => cut(&span, last, direction).0,
+            None => span,
+        });
         Ok(rows)
     }
 
@@ -457,8 +488,25 @@ mod tests {
         assert_eq!(keys(last), ["d", "c"]);
 
         let commit = transaction.commit();
-        assert_eq!(commit.reads, [read(all, 7)], "a read that is never checked is not sent");
+        let fetched = Span { start: bytes("a"), end: bytes("c\0") };
+        assert_eq!(commit.reads, [read(fetched, 7)], "a read that is never checked is not sent");
         assert_eq!(commit.writes.len(), 2);
+    }
+
+    #[test]
+    fn a_scan_relies_on_what_it_has_fetched() {
+        let span = |start, end| Span { start: bytes(start), end: bytes(end) };
+        for (direction, limit, relied_on) in [
+            (Direction::Ascending, 1, span("0", "a\0")),
+            (Direction::Ascending, 3, span("0", "c\0")),
+            (Direction::Ascending, 4, span("0", "z")),
+            (Direction::Descending, 2, span("b", "z")),
+            (Direction::Descending, 4, span("0", "z")),
+        ] {
+            let mut transaction = transaction();
+            transaction.scan(&span("0", "z"), direction, limit, Check::AtCommit).unwrap();
+            assert_eq!(transaction.commit().reads, [read(relied_on, 7)], "{direction:?} {limit}");
+        }
     }
 
     #[test]
@@ -701,6 +749,16 @@ mod tests {
         transaction.get(&bytes("a"), Check::AtCommit).expect_err("it cannot be read");
         transaction.scan(&all, Direction::Ascending, 1, Check::AtCommit).expect_err("nor these");
         assert_eq!(transaction.commit().reads, []);
+    }
+
+    #[test]
+    fn a_row_is_read_again_in_a_new_view() {
+        let mut transaction = transaction();
+        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("old"))));
+        transaction.set_view(Arc::new(Fixed([(bytes("a"), bytes("new"))].into(), Timestamp(8))));
+        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("new"))));
+        transaction.get(&bytes("a"), Check::AtCommit).expect("it is known");
+        assert_eq!(transaction.commit().reads, [read(Span::key(&bytes("a")), 8)]);
     }
 
     #[test]
