@@ -35,8 +35,8 @@ pub(crate) struct Delivery<'a> {
     idle: Option<SqlConnection>,
 }
 
-/// Checks that the user can write to a table or topic, and creates the table of markers. Returns the
-/// oid of a table.
+/// Checks that the user can write to a table or topic, and creates the table of markers. Returns
+/// the oid of a table.
 pub(crate) async fn prepare(cluster: &Cluster, output: &Location) -> io::Result<Option<u32>> {
     let trial = match output {
         Location::Table(table) => format!("select from {} limit 0", quoted(&table.name)),
