@@ -179,6 +179,8 @@ pub enum Bug {
     DriverKeepsRefusedState,
     /// The store of a job is cleared before its commit is recorded.
     StoreClearedBeforeCommit,
+    /// A reader is used again although it lacks what was applied before the read barrier returned.
+    StaleReaderReused,
     /// A scan that reads backward takes its ranges in ascending order.
     RangesNotReversed,
     /// A scan that stops at its limit does not rely on its last row.
@@ -190,7 +192,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 81] = [
+    pub const ALL: [Bug; 82] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -272,6 +274,7 @@ impl Bug {
         Bug::StageStartsEarly,
         Bug::DriverKeepsRefusedState,
         Bug::StoreClearedBeforeCommit,
+        Bug::StaleReaderReused,
     ];
 }
 
