@@ -16,6 +16,7 @@ mod checks;
 mod manifest;
 mod memtable;
 mod merges;
+mod record_cache;
 mod room;
 mod table_files;
 mod value_files;
@@ -32,6 +33,7 @@ use clocks::GroupId;
 use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, Guard, SequenceNumberCounter};
 use memtable::{Change, Memtable};
 use merges::Reclaimed;
+use record_cache::RecordCache;
 use room::{Failure, RoomCheck, Unfinished};
 use std::cell::RefCell;
 use std::cmp::Ordering as KeyOrder;
@@ -51,7 +53,7 @@ use value_files::{ValueFiles, ValueFlush};
 /// Resource limits of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EngineLimits {
-    /// Size of the cache for blocks of tables.
+    /// Size of the caches for blocks of tables and for single records.
     pub cache_bytes: u64,
     /// Size at which a write buffer is sealed and flushed as a table.
     pub buffer_bytes: u64,
@@ -87,6 +89,9 @@ impl Default for EngineLimits {
 /// The tree's directory of tables.
 const TABLES: &str = "tables";
 
+/// The cache of records gets one part in so many of `cache_bytes`, and blocks get the rest.
+const RECORD_CACHE_PART: u64 = 4;
+
 /// While there is no room on the disk, the engine looks again after this time.
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 /// What a flush needs besides the changes themselves.
@@ -117,6 +122,7 @@ struct Shared {
     /// Holds only tables; the tree's own memtable stays empty.
     tree: AnyTree,
     values: ValueFiles,
+    records: RecordCache,
     damage: Arc<DamageLog>,
     /// Set if a read has failed in a table that is not known yet: a key near the place.
     suspect: Mutex<Option<Bytes>>,
@@ -187,8 +193,9 @@ impl LsmEngine {
         // The tree starts counting at 0, which means "before everything" here.
         let sequence = SequenceNumberCounter::new(1);
         let visible = SequenceNumberCounter::default();
+        let record_bytes = limits.cache_bytes / RECORD_CACHE_PART;
         let tree = lsm_tree::Config::new(directory, sequence.clone(), visible)
-            .use_cache(Arc::new(Cache::with_capacity_bytes(limits.cache_bytes)))
+            .use_cache(Arc::new(Cache::with_capacity_bytes(limits.cache_bytes - record_bytes)))
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(limits.open_files))))
             .with_compaction_filter_factory(Some(Arc::new(RoomCheck::of(directory, &limits))))
             .open()
@@ -199,6 +206,7 @@ impl LsmEngine {
         let shared = Arc::new(Shared {
             tree,
             values,
+            records: RecordCache::new(record_bytes),
             damage,
             suspect: Mutex::default(),
             limits,
@@ -303,7 +311,7 @@ impl Engine for LsmEngine {
     }
 
     fn memory(&self) -> EngineMemory {
-        let cache_bytes = self.shared.tree.tree_config().cache.size();
+        let cache_bytes = self.shared.tree.tree_config().cache.size() + self.shared.records.bytes();
         EngineMemory { cache_bytes, buffer_bytes: self.shared.memtable().bytes() }
     }
 
@@ -374,6 +382,7 @@ impl Shared {
             self.checkpoints.run()?;
             let changes = sealed.between(Bound::Unbounded, Bound::Unbounded, KeyOrder::Less);
             self.write_table(changes.map(Ok), sealed.long_bytes())?;
+            self.records.replace(sealed.changes(), sealed.flushes() + 1);
             self.change_memtable(|memtable| memtable.remove(&sealed));
         }
         drop(flushing);
@@ -569,13 +578,17 @@ impl LsmSnapshot {
 
 impl EngineSnapshot for LsmSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        if let Some(value) = self.memtable.get(key) {
+        let (hashed, flushes) = (self.memtable.hashed(key), self.memtable.flushes());
+        let records = &self.shared.records;
+        if let Some(value) = self.memtable.get(hashed).or_else(|| records.get(hashed, flushes)) {
             return Ok(value);
         }
         let value = self.shared.tree.get(key, self.mark);
         let value = value.map_err(|error| self.shared.read_failed(error, key))?;
         let value = value.map(|value| detached(Bytes::from(value), BLOCK_BYTES));
-        value.map(|value| self.shared.values.resolve(key, value)).transpose()
+        let value = value.map(|value| self.shared.values.resolve(key, value)).transpose()?;
+        records.add(hashed, value.as_deref(), flushes);
+        Ok(value)
     }
 
     fn scan<'a>(

@@ -9,6 +9,7 @@
 //! Not here: who may write, and when runs become tables.
 
 use super::detached;
+use super::record_cache::{HashedKey, spread};
 use bytes::Bytes;
 use hashbrown::HashTable;
 use std::cmp::Ordering;
@@ -40,6 +41,8 @@ pub(super) struct Memtable {
     runs: Vec<Arc<Run>>,
     /// The number of runs, from the oldest on, that are to become a table.
     sealed: usize,
+    /// How often changes have left for a table.
+    flushes: u64,
 }
 
 impl Memtable {
@@ -83,6 +86,11 @@ impl Memtable {
         assert!(flushed.runs.len() <= self.sealed, "only what was sealed has become a table");
         self.runs.drain(..flushed.runs.len());
         self.sealed -= flushed.runs.len();
+        self.flushes += 1;
+    }
+
+    pub(super) fn flushes(&self) -> u64 {
+        self.flushes
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -110,10 +118,22 @@ impl Memtable {
         self.runs.iter().map(|run| run.long_bytes as u64).sum()
     }
 
+    pub(super) fn hashed<'a>(&self, key: &'a [u8]) -> HashedKey<'a> {
+        HashedKey { hash: hash(&self.hasher, key), key }
+    }
+
     /// The newest change of `key`; the outer `None` means that there is none.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
-        let hash = hash(&self.hasher, key);
-        self.runs.iter().rev().find_map(|run| Some(run.value(run.find(hash, key)?)))
+    pub(super) fn get(&self, key: HashedKey<'_>) -> Option<Option<Bytes>> {
+        self.runs.iter().rev().find_map(|run| Some(run.value(run.find(key)?)))
+    }
+
+    /// All changes, run by run. A later change of a key comes after an earlier one.
+    pub(super) fn changes(&self) -> impl Iterator<Item = (HashedKey<'_>, Option<&[u8]>)> {
+        self.runs.iter().flat_map(|run| {
+            run.entries.iter().map(|entry| {
+                (HashedKey { hash: entry.hash, key: run.key_of(entry) }, run.value_of(entry))
+            })
+        })
     }
 
     /// The changes between the bounds, in ascending order of keys, or in descending order if
@@ -315,7 +335,12 @@ impl Run {
         })
     }
 
-    fn find(&self, hash: u32, key: &[u8]) -> Option<usize> {
+    fn value_of(&self, entry: &Entry) -> Option<&[u8]> {
+        let from = &self.values[entry.batch as usize][entry.value_from as usize..];
+        (entry.value_length != DELETED).then(|| &from[..entry.value_length as usize])
+    }
+
+    fn find(&self, HashedKey { hash, key }: HashedKey<'_>) -> Option<usize> {
         let is_it = |place: &u32| {
             self.entries[*place as usize].hash == hash && self.key(*place as usize) == key
         };
@@ -343,11 +368,6 @@ impl Run {
 fn hash(hasher: &RandomState, key: &[u8]) -> u32 {
     // Half of the hash is good enough.
     hasher.hash_one(key) as u32
-}
-
-/// The hash table uses bits from both ends of the 64-bit hash.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
 }
 
 fn small(length: usize) -> u32 {
@@ -382,7 +402,7 @@ mod tests {
             let shorter = RUN_LENGTH_MAX.ilog(RUN_RATIO) as usize + 1;
             assert!(lengths.len() <= longest + shorter, "{lengths:?}");
             for number in [0, batches * batch / 2, batches * batch - 1] {
-                assert_eq!(memtable.get(&key(number)), Some(Some(key(number))));
+                assert_eq!(memtable.get(memtable.hashed(&key(number))), Some(Some(key(number))));
             }
         }
     }
@@ -395,7 +415,11 @@ mod tests {
         memtable.write(&changes);
         let pieces = memtable.runs.iter().flat_map(|run| &run.values);
         assert!(pieces.map(Bytes::len).eq([4 * value.len(); 2]));
-        assert!((0..8).all(|number| memtable.get(&key(number)) == Some(Some(value.clone()))));
+        assert!(
+            (0..8)
+                .all(|number| memtable.get(memtable.hashed(&key(number)))
+                    == Some(Some(value.clone())))
+        );
     }
 
     #[test]
@@ -428,9 +452,9 @@ mod tests {
         memtable.seal();
         memtable.write(&[(key(6), None)]);
         memtable.remove(&flushed);
-        assert_eq!(memtable.get(&key(5)), Some(None));
-        assert_eq!(memtable.get(&key(6)), Some(None));
-        assert_eq!(memtable.get(&key(7)), None);
+        assert_eq!(memtable.get(memtable.hashed(&key(5))), Some(None));
+        assert_eq!(memtable.get(memtable.hashed(&key(6))), Some(None));
+        assert_eq!(memtable.get(memtable.hashed(&key(7))), None);
         assert_eq!(memtable.sealed().bytes(), memtable.sealed_bytes());
     }
 }

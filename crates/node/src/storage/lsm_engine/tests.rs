@@ -33,8 +33,13 @@ enum Step {
     Flush,
     Reclaim,
     Reopen,
-    Scan { from: Bound<u8>, to: Bound<u8> },
+    Scan {
+        from: Bound<u8>,
+        to: Bound<u8>,
+    },
     Snapshot,
+    /// Gets every key, from each open snapshot and from a new one.
+    Get,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -51,6 +56,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Reopen),
         3 => (bound.clone(), bound).prop_map(|(from, to)| Step::Scan { from, to }),
         2 => Just(Step::Snapshot),
+        3 => Just(Step::Get),
     ]
 }
 
@@ -81,6 +87,11 @@ type Pairs = Vec<Pair>;
 fn everything(snapshot: &dyn EngineSnapshot) -> Pairs {
     let all = snapshot.scan(Bound::Unbounded, Bound::Unbounded);
     all.collect::<Result<_, _>>().expect("the scan succeeds")
+}
+
+fn one_by_one(snapshot: &dyn EngineSnapshot) -> Pairs {
+    let pair = |key: Bytes| Some((key.clone(), snapshot.get(&key).expect("the get succeeds")?));
+    (0..40).map(key).filter_map(pair).collect()
 }
 
 fn both_ways(snapshot: &dyn EngineSnapshot, from: Bound<u8>, to: Bound<u8>) -> (Pairs, Pairs) {
@@ -122,6 +133,12 @@ proptest! {
                     );
                 }
                 Step::Snapshot => snapshots.push((engine.snapshot(), model.contents())),
+                Step::Get => {
+                    let now = (engine.snapshot(), model.contents());
+                    for (snapshot, contents) in snapshots.iter().chain([&now]) {
+                        prop_assert_eq!(&one_by_one(&**snapshot), contents);
+                    }
+                }
             }
         }
         let now = engine.snapshot();
@@ -197,6 +214,36 @@ fn a_snapshot_never_sees_half_a_batch() {
             seen = round;
         }
     });
+}
+
+#[test]
+fn cached_records_are_never_stale_while_flushes_race_with_readers() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path());
+    let written = AtomicU64::new(0);
+    let rounds = 60_u8;
+    let read = || loop {
+        let before = written.load(Ordering::SeqCst);
+        let snapshot = engine.snapshot();
+        let pairs = one_by_one(&*snapshot);
+        assert_eq!(pairs, everything(&*snapshot), "scans do not use the cache");
+        let round = pairs.iter().map(|(_, value)| value[0]).max().unwrap_or(0);
+        assert!(u64::from(round) >= before, "round {round} after {before}");
+        if round == rounds {
+            return;
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(read);
+        scope.spawn(read);
+        for round in 1..=rounds {
+            let changes = [(round % 40, Some(round)), (round / 2, None), (39, Some(round))];
+            engine.write(batch(&changes)).expect("write");
+            written.store(round.into(), Ordering::SeqCst);
+            engine.flush().expect("flush");
+        }
+    });
+    assert!(engine.shared.records.bytes() > 0, "the cache was in use");
 }
 
 #[test]

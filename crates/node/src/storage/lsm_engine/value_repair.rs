@@ -205,7 +205,7 @@ impl LsmEngine {
         for (key, place) in waiting.into_iter().take_while(|_| go_on()) {
             let snapshot = self.open_snapshot();
             let Ok(named) = self.shared.tree.get(&key, snapshot.mark) else { continue };
-            let is_needed = snapshot.memtable.get(&key).is_none()
+            let is_needed = snapshot.memtable.get(snapshot.memtable.hashed(&key)).is_none()
                 && named.and_then(|named| Place::decode(&named)) == Some(place);
             if !is_needed || values.read(place).is_ok() {
                 values.resolve_place(place);
