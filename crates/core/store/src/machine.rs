@@ -96,6 +96,12 @@ pub trait MachineKind: Debug + Send + Sync {
         Box::new(Idle)
     }
 
+    /// Whether the leader's side only reads the machine's news at its own deadlines. The news then
+    /// wakes no thread.
+    fn news_can_wait(&self) -> bool {
+        false
+    }
+
     /// Writes the machine's records into snapshots.
     fn snapshot_parts(&self) -> Box<dyn SnapshotParts> {
         Box::new(RecordAlone)

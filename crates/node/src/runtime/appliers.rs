@@ -3,7 +3,7 @@
 
 use super::core_threads::{ApplierThread, Ending};
 use super::spawn;
-use super::urgency::Urgency;
+use super::urgency::{LeaderNews, Urgency};
 use crate::handle::Shared;
 use crate::peers::PeerNetwork;
 use crate::runtime::applier_queues::ApplierQueue;
@@ -57,10 +57,13 @@ impl Appliers {
     ) -> Result<(), String> {
         let queue = self.shared.appliers.add(kind);
         self.groups.extend(groups.into_iter().map(|group| (group, queue.clone())));
+        let mut kinds = self.config.kinds.iter();
+        let news_can_wait = kinds.any(|known| known.code() == kind && known.news_can_wait());
+        let news = if news_can_wait { LeaderNews::CanWait } else { LeaderNews::Urgent };
         let thread = ApplierThread {
             applier,
             queue,
-            urgency: Urgency::new(&self.config.limits),
+            urgency: Urgency::new(&self.config.limits, news),
             flushes: self.flushes.clone(),
             network: self.network.clone(),
             shared: Arc::clone(&self.shared),

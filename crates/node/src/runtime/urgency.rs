@@ -7,17 +7,25 @@
 use clocks::GroupId;
 use replica::{LogEvent, ReplicaLimits};
 
+/// How soon the leader's side needs what its machine tells it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeaderNews {
+    Urgent,
+    CanWait,
+}
+
 /// Tracks how much was applied since the log machine was last woken.
 #[derive(Debug)]
 pub(super) struct Urgency {
     unsaid: usize,
     unsaid_max: usize,
+    news: LeaderNews,
 }
 
 impl Urgency {
-    pub(super) fn new(limits: &ReplicaLimits) -> Urgency {
+    pub(super) fn new(limits: &ReplicaLimits, news: LeaderNews) -> Urgency {
         // The log machine passes on at most `unapplied_bytes` before it must hear what was applied.
-        Urgency { unsaid: 0, unsaid_max: limits.unapplied_bytes / 2 }
+        Urgency { unsaid: 0, unsaid_max: limits.unapplied_bytes / 2, news }
     }
 
     /// Whether this event must wake the log machine now.
@@ -26,7 +34,8 @@ impl Urgency {
         self.unsaid += weight;
         // The leader may have to act at once on what it is told.
         let is_core = *group == GroupId::CONSISTENT_CORE;
-        let urgent = told.is_some() || is_core || self.unsaid >= self.unsaid_max;
+        let has_news = told.is_some() && self.news == LeaderNews::Urgent;
+        let urgent = has_news || is_core || self.unsaid >= self.unsaid_max;
         if urgent {
             self.unsaid = 0;
         }
@@ -48,12 +57,14 @@ mod tests {
     #[test]
     fn room_is_told_before_it_runs_out_and_what_the_leader_must_know_at_once() {
         let limits = ReplicaLimits { unapplied_bytes: 100, ..ReplicaLimits::default() };
-        let mut urgency = Urgency::new(&limits);
+        let mut urgency = Urgency::new(&limits, LeaderNews::Urgent);
         assert!(!urgency.is_urgent(&applied(20, None)));
         assert!(!urgency.is_urgent(&applied(29, None)));
         assert!(urgency.is_urgent(&applied(1, None)), "half of the room");
         assert!(!urgency.is_urgent(&applied(49, None)));
         assert!(urgency.is_urgent(&applied(1, Some(Parcel::new(5_u64)))), "the leader's side");
         assert!(urgency.is_urgent(&LogEvent::Removed));
+        let mut patient = Urgency::new(&limits, LeaderNews::CanWait);
+        assert!(!patient.is_urgent(&applied(1, Some(Parcel::new(5_u64)))));
     }
 }

@@ -102,6 +102,10 @@ impl MachineKind for RowKind {
         Box::new(HorizonClock::new(self.retention))
     }
 
+    fn news_can_wait(&self) -> bool {
+        true
+    }
+
     fn snapshot_parts(&self) -> Box<dyn SnapshotParts> {
         Box::new(SnapshotRecords)
     }
