@@ -4,6 +4,7 @@ use crate::copy_state::CopyState;
 use crate::divergence::StateHashes;
 use crate::follower_reads::FollowerReads;
 use crate::forwarded_writes::ForwardedWrites;
+use crate::group_logs::Activity;
 use crate::log_machine::{Undecided, is_member};
 use crate::membership_reconciler::is_active;
 use crate::memory_share::MemoryShare;
@@ -25,6 +26,7 @@ pub(crate) struct GroupLog {
     pub(crate) kind: Kind,
     /// The group was created while the cluster ran. Some nodes may not have a copy of it.
     pub(crate) is_founded: bool,
+    pub(crate) activity: Activity,
     pub(crate) copy: CopyState,
     pub(crate) raft: Raft,
     pub(crate) waiting: RequestWaitingList,
@@ -85,6 +87,7 @@ impl GroupLog {
         GroupLog {
             group,
             is_founded: config.groups.iter().all(|(always, _)| *always != group),
+            activity: Activity::Changed,
             copy: CopyState::default(),
             undecided: kind.decider().map(|_| Undecided::default()),
             leader_side: kind.leader_side(),
@@ -325,6 +328,15 @@ impl GroupLog {
         let leading = self.leading();
         leading.is_some()
             && (leading == self.led || planted(Bug::DeposedTick) && self.led.is_some())
+    }
+
+    /// Whether nothing is under way: no request, no entry, no election and no copy.
+    pub(crate) fn is_idle(&self) -> bool {
+        let last = self.raft.last_position().index;
+        let has_requests = self.waiting.len() + self.reads.len() + self.asking.len() > 0
+            || self.undecided.as_ref().is_some_and(Undecided::has_work);
+        let is_steady = self.raft.leader().is_some() && self.sending.is_empty() && self.has_copy();
+        is_steady && !has_requests && [self.raft.durable(), self.applied] == [last; 2]
     }
 
     pub(crate) fn deadline(&self) -> Option<Monotonic> {

@@ -23,6 +23,7 @@ mod event;
 mod follower_reads;
 mod forwarded_writes;
 mod group_log;
+mod group_logs;
 mod hosted_groups;
 mod limits;
 mod log_machine;

@@ -20,12 +20,14 @@ mod placement;
 mod reads;
 mod requests;
 mod setbacks;
+mod visits;
 
 pub(crate) use copies::is_member;
 pub(crate) use decisions::Undecided;
 
 use crate::forwarded_writes::Ticket;
 use crate::group_log::GroupLog;
+use crate::group_logs::GroupLogs;
 use crate::membership_reconciler::MembershipReconciler;
 use crate::request_waiting_list::Expecting;
 use crate::{
@@ -81,7 +83,7 @@ enum LogReader {
 pub struct LogMachine {
     config: CoreConfig,
     wal: Wal,
-    groups: BTreeMap<GroupId, GroupLog>,
+    groups: GroupLogs,
     heartbeats: HeartbeatCoalescer,
     effects: VecDeque<LogEffect>,
     /// In the order of their appends.
@@ -147,7 +149,7 @@ impl LogMachine {
         let discarded = log_replay::take_discarded(&hosted, &mut found);
         let recovered =
             log_replay::replay(config, &hosted, &mut wal, disk, found, &applied.groups)?;
-        let mut groups = BTreeMap::new();
+        let mut groups = GroupLogs::default();
         for (hosted, (group, recovered)) in hosted.into_iter().zip(recovered) {
             let seed = seed_of(group, seed);
             let mut log =
@@ -215,8 +217,8 @@ impl LogMachine {
         if self.stopped {
             return None;
         }
-        let groups = self.groups.values().filter_map(GroupLog::deadline);
-        groups.chain([self.next_condition]).chain(self.reconciler.deadline()).min()
+        let deadlines = [self.groups.deadline(), self.reconciler.deadline()];
+        deadlines.into_iter().flatten().chain([self.next_condition]).min()
     }
 
     /// The next effect, in order. The host takes all of them after every `flush`.
@@ -245,6 +247,9 @@ impl LogMachine {
     pub fn handle(&mut self, event: LogEvent, now: Monotonic, disk: &mut dyn Disk) {
         if self.stopped {
             return;
+        }
+        if visits::concerns_all_groups(&event) {
+            self.groups.wake_all();
         }
         match event {
             LogEvent::Request(request) => self.on_request(request, now),
@@ -315,30 +320,7 @@ impl LogMachine {
         if self.stopped {
             return;
         }
-        let ids: Vec<GroupId> = self.groups.keys().copied().collect();
-        for &group in &ids {
-            self.expire(group, now);
-            if self.log(group).is_leaving() {
-                self.send_writes(group, now, wall);
-                self.send_reads(group, now);
-                self.direct_readers(group);
-                continue;
-            }
-            if self.log(group).raft.deadline().is_some_and(|deadline| deadline <= now) {
-                self.log(group).raft.handle_deadline(now);
-            }
-            self.send_writes(group, now, wall);
-            let feature_level = self.feature_level;
-            self.log(group).propose_own(now, feature_level);
-            self.decide(group, now);
-            self.send_reads(group, now);
-            self.reconcile(group, now);
-            self.log(group).raft.flush(now);
-            self.drain_raft(group, now, disk);
-            self.hand_over(group, now, disk);
-            self.tell_new_members(group);
-            self.direct_readers(group);
-        }
+        self.visit_groups(now, wall, disk);
         self.check_membership(now);
         self.tell_condition(now, disk);
         self.look_for_damage(now, disk);

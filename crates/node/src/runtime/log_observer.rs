@@ -13,16 +13,27 @@ use std::time::Duration;
 /// Reads rely on a turn for this long at most.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
+/// While a group's marks stay the same, its lease is published again after this time.
+const RENEWED_AFTER: Duration = Duration::from_millis(100);
+
 /// The position of each log after the last turn.
 #[derive(Debug, Default)]
 pub(super) struct LogObserver {
     seen: BTreeMap<GroupId, LogMarks>,
+    renewed: Option<Monotonic>,
 }
 
 impl LogObserver {
     /// Call it after each turn of the log machine, before its effects are carried out.
     pub(super) fn observe(&mut self, machine: &LogMachine, shared: &Shared, now: Monotonic) {
+        let renews = self.renewed.is_none_or(|renewed| now.since(renewed) >= RENEWED_AFTER);
+        if renews {
+            self.renewed = Some(now);
+        }
         for (group, marks) in machine.marks() {
+            if !renews && self.seen.get(&group) == Some(&marks) {
+                continue;
+            }
             let progress = shared.progress_of(group);
             // A sole voter's lease never ends. Its reads notice all the same if this thread hangs.
             let until = marks.reads_until.map(|until| until.min(now.after(TRUSTED_FOR)));

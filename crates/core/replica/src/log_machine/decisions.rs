@@ -44,6 +44,10 @@ impl Undecided {
         Ok(())
     }
 
+    pub(crate) fn has_work(&self) -> bool {
+        self.is_deciding || !self.requests.is_empty() || !self.decisions.is_empty()
+    }
+
     /// Forgets what belongs to another term.
     fn begin(&mut self, term: Term) {
         if self.term != term {

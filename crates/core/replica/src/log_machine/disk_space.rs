@@ -91,9 +91,9 @@ impl LogMachine {
     /// Closes snapshots that no member needs. An open one keeps deleted data in the engine.
     fn close_snapshots(&mut self, now: Monotonic) {
         let silence_max = self.config.election_timeout * SNAPSHOT_PATIENCE;
-        for (&group, log) in &mut self.groups {
+        for log in self.groups.values_mut() {
             for peer in log.take_unneeded_snapshots(now, silence_max) {
-                let close = ApplierEvent::CloseSnapshot { group, peer };
+                let close = ApplierEvent::CloseSnapshot { group: log.group, peer };
                 self.effects.push_back(LogEffect::Applier(close));
             }
         }

@@ -290,7 +290,7 @@ impl LogMachine {
         let Some(to) = core_leader.filter(|leader| learns && *leader != self.config.node) else {
             return;
         };
-        for (&group, log) in &self.groups {
+        for (&group, log) in self.groups.iter() {
             let Some(term) = log.leading() else { continue };
             let learners = self.learners_in_sync(group, now);
             let message = PeerMessage::LearnersInSync { group, term, learners };
@@ -499,8 +499,8 @@ impl LogMachine {
     /// Updates the memory limits of all groups after their number changed.
     pub(super) fn share_memory(&mut self) {
         let founded = self.groups.len() - self.config.groups.len();
-        for (&group, log) in &mut self.groups {
-            log.take_share(self.config.memory_share(group, founded));
+        for log in self.groups.values_mut() {
+            log.take_share(self.config.memory_share(log.group, founded));
         }
     }
 
