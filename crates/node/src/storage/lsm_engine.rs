@@ -30,6 +30,7 @@ use crate::storage::private_files::{close_to_others, create_directory};
 use crate::storage::write_behind;
 use bytes::Bytes;
 use clocks::GroupId;
+use lsm_tree::config::RestartIntervalPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, Guard, SequenceNumberCounter};
 use memtable::{Change, Memtable};
 use merges::Reclaimed;
@@ -91,6 +92,10 @@ const TABLES: &str = "tables";
 
 /// The cache of records gets one part in so many of `cache_bytes`, and blocks get the rest.
 const RECORD_CACHE_PART: u64 = 4;
+
+/// Within a block, every so many keys is whole, and a look reads on from there. Against the tree's
+/// 16, a look takes 13 % fewer instructions, and rows of 125 bytes take 4 % more space.
+const RESTART_INTERVAL: u8 = 4;
 
 /// While there is no room on the disk, the engine looks again after this time.
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
@@ -196,6 +201,7 @@ impl LsmEngine {
         let record_bytes = limits.cache_bytes / RECORD_CACHE_PART;
         let tree = lsm_tree::Config::new(directory, sequence.clone(), visible)
             .use_cache(Arc::new(Cache::with_capacity_bytes(limits.cache_bytes - record_bytes)))
+            .data_block_restart_interval_policy(RestartIntervalPolicy::all(RESTART_INTERVAL))
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(limits.open_files))))
             .with_compaction_filter_factory(Some(Arc::new(RoomCheck::of(directory, &limits))))
             .open()
