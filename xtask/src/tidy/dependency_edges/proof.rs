@@ -9,6 +9,7 @@ pub(super) const ROWS: &[Row] = &[
         external: &[],
         development: &["goldenscript", "porcupine-rs", "proptest"],
     },
+    Row { name: "costs", ours: &["clocks", "store"], external: &["bytes"], development: &[] },
     Row { name: "determinism", ours: &["clocks"], external: &[], development: &[] },
     Row { name: "viewer", ours: &[], external: &["serde", "serde_json"], development: &[] },
     Row {

@@ -134,7 +134,7 @@ pub(super) const ROWS: &[Row] = &[
         name: "sql_tasks",
         ours: &["clocks", "replica", "rows", "sql", "table_tasks", "tasks", "transactions"],
         external: &["bytes", "tokio"],
-        development: &[],
+        development: &["cluster", "costs", "store"],
     },
     Row {
         name: "node",

@@ -1,0 +1,70 @@
+//! What pgbench's transactions cost in sessions, tasks and the state machine, against `table.txt`.
+//!
+//! `UPDATE_GOLDENFILES=1 cargo test -p sql_tasks --test costs` writes the table. Not counted: the
+//! wire protocol, and consensus.
+
+mod connection;
+mod lone_member;
+
+use connection::Connection;
+use costs::{MeteredAllocator, check_table, measure};
+use lone_member::LoneMember;
+
+#[global_allocator]
+static ALLOCATOR: MeteredAllocator = MeteredAllocator;
+
+const TABLES: &str = "
+    create table branches (bid int primary key, bbalance int, filler char(88));
+    create table tellers (tid int primary key, bid int, tbalance int, filler char(84));
+    create table accounts (aid int primary key, bid int, abalance int, filler char(84));
+    create table history (tid int, bid int, aid int, delta int, mtime timestamp, filler char(22));
+    insert into branches values (1, 0);
+    insert into tellers select tid, 1, 0 from generate_series(1, 10) tid;
+    insert into accounts select aid, 1, 0, '' from generate_series(0, 199) aid";
+
+const STATEMENTS: [(&str, &str); 7] = [
+    ("begin", "begin"),
+    ("account", "update accounts set abalance = abalance + $1 where aid = $2"),
+    ("balance", "select abalance from accounts where aid = $1"),
+    ("teller", "update tellers set tbalance = tbalance + $1 where tid = $2"),
+    ("branch", "update branches set bbalance = bbalance + $1 where bid = $2"),
+    ("history", "insert into history values ($1, $2, $3, $4, current_timestamp)"),
+    ("end", "end"),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Script {
+    SimpleUpdate,
+    Tpcb,
+}
+
+fn transfer(connection: &mut Connection, account: u32, script: Script) {
+    let (teller, branch, delta) = (1 + account % 10, 1, 7);
+    connection.execute("begin", &[], "BEGIN");
+    connection.execute("account", &[delta, account], "UPDATE 1");
+    connection.execute("balance", &[account], "SELECT 1");
+    if script == Script::Tpcb {
+        connection.execute("teller", &[delta, teller], "UPDATE 1");
+        connection.execute("branch", &[delta, branch], "UPDATE 1");
+    }
+    connection.execute("history", &[teller, branch, account, delta], "INSERT 0 1");
+    connection.execute("end", &[], "COMMIT");
+}
+
+#[test]
+fn transactions_cost_what_the_table_says() {
+    let connection = &mut Connection::open(LoneMember::found());
+    connection.query(TABLES, "INSERT 0 200");
+    for (name, text) in STATEMENTS {
+        connection.prepare(name, text);
+    }
+    let as_text = |account| format!("select abalance from accounts where aid = {account}");
+    let loads = [
+        ("select-only", measure(|account| connection.execute("balance", &[account], "SELECT 1"))),
+        ("select-as-text", measure(|account| connection.query(&as_text(account), "SELECT 1"))),
+        ("simple-update", measure(|account| transfer(connection, account, Script::SimpleUpdate))),
+        ("tpcb", measure(|account| transfer(connection, account, Script::Tpcb))),
+    ];
+    connection.query("select from accounts where abalance = 14", "SELECT 120");
+    check_table(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/table.txt"), &loads);
+}
