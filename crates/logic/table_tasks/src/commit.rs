@@ -258,7 +258,7 @@ impl Tables {
 
     /// Learns where rows are now.
     pub(crate) async fn look_again(&self, host: &dyn Host) -> Result<(), String> {
-        let missing = self.catch_up(host).await?;
+        let missing = self.catch_up(host).await?.missing;
         let opened = self.open_soon(host, &missing).await;
         opened.map(drop).map_err(|error| error.to_string())
     }

@@ -11,6 +11,7 @@ mod commit;
 pub mod limits;
 mod lock_leader;
 mod locks;
+mod newest_readers;
 mod notifications;
 mod numbers;
 mod recovery;
@@ -33,8 +34,9 @@ pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
 
 use crate::limits::{CLUSTER_TIMEOUT, COPY_TIMEOUT, OPENING_INTERVAL, PART_BYTES};
-use clocks::{GroupId, LogIndex, NodeId};
+use clocks::{GroupId, NodeId};
 use commit::Finished;
+use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
 use rows::{Command, Commit, Reader, Timestamp};
@@ -50,8 +52,7 @@ pub struct Tables {
     part_bytes: usize,
     first: OnceLock<GroupId>,
     routes: Mutex<Option<KnownRoutes>>,
-    /// For groups without a copy here: a reader, and up to which entry it knows the group at least.
-    newest: Mutex<BTreeMap<GroupId, (LogIndex, Arc<Reader>)>>,
+    newest: NewestReaders,
     /// Groups that did not answer when they were asked last, and a timestamp that none of their
     /// commits has reached.
     silent: Mutex<BTreeMap<GroupId, Option<Timestamp>>>,
@@ -75,8 +76,15 @@ struct KnownRoutes {
 /// The rows of all groups, as this member had them at about one moment.
 pub(crate) struct Snapshots {
     /// The first group is the first one.
-    pub(crate) readers: Vec<(GroupId, Reader)>,
+    pub(crate) readers: Vec<(GroupId, Arc<Reader>)>,
     pub(crate) routes: Arc<Routes>,
+}
+
+/// A member that has all transactions that were acknowledged before it asked.
+pub(crate) struct CaughtUp {
+    /// Groups that do not answer. Their transactions may be lacking.
+    pub(crate) missing: BTreeSet<GroupId>,
+    first: (GroupId, Arc<Reader>),
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -134,7 +142,7 @@ impl Tables {
             part_bytes,
             first: OnceLock::new(),
             routes: Mutex::default(),
-            newest: Mutex::default(),
+            newest: NewestReaders::default(),
             silent: Mutex::default(),
             finished: Finished::default(),
             decided: Mutex::default(),
@@ -166,12 +174,16 @@ impl Tables {
         host: &SharedHost,
         obstacle: &MetObstacle,
     ) -> Result<SnapshotView, String> {
-        let missing = self.catch_up(&**host).await?;
+        let CaughtUp { missing, first } = self.catch_up(&**host).await?;
         let open = async || {
             let snapshots = self.open_soon(&**host, &missing).await;
             snapshots.map_err(|error| error.to_string())
         };
-        let mut snapshots = open().await?;
+        let newest = |group| self.newest.own_or_new(&**host, group);
+        let mut snapshots = match self.open_others(first, &*host.engine(), &missing, newest) {
+            Ok(snapshots) => snapshots,
+            Err(_) => open().await?,
+        };
         if let Some(above) = self.above(&missing, snapshots.clock()) {
             let (first, reader) = &snapshots.readers[0];
             if reader.clock() < above {
@@ -185,21 +197,25 @@ impl Tables {
         view.map_err(|error| error.to_string())
     }
 
-    /// Returns once this member has all transactions that were acknowledged before the call, but
-    /// for those of the groups that it returns: they do not answer.
-    pub(crate) async fn catch_up(&self, host: &dyn Host) -> Result<BTreeSet<GroupId>, String> {
+    /// Has this member catch up with all groups that answer.
+    pub(crate) async fn catch_up(&self, host: &dyn Host) -> Result<CaughtUp, String> {
         let first = self.found_first(host).await?;
-        let known = self.routes().map_or(vec![first], |routes| routes.groups().to_vec());
-        let mut missing = self.hear_from(host, first, known[1..].iter().copied()).await?;
-        let reader = self.patiently(host, || Reader::open(&host.engine(), first)).await;
-        let reader = reader.map_err(|error| error.to_string())?;
+        let routes = self.routes();
+        let known = routes.as_ref().map_or(&[][..], |routes| &routes.groups()[1..]);
+        let mut missing = self.hear_from(host, first, known.iter().copied()).await?;
+        let open = async || {
+            let reader = self.patiently(host, || self.newest.own_or_new(host, first)).await;
+            reader.map_err(|error| error.to_string())
+        };
+        let mut reader = open().await?;
         // Groups that rows have moved to since this member looked last.
         let others = reader.groups().iter().copied().filter(|group| !known.contains(group));
         let others: Vec<GroupId> = others.collect();
         if !others.is_empty() {
             missing.extend(self.hear_from(host, first, others.into_iter()).await?);
+            reader = open().await?;
         }
-        Ok(missing)
+        Ok(CaughtUp { missing, first: (first, reader) })
     }
 
     /// Opens the groups for reading. If a member is lost meanwhile whose copy is used, another one
@@ -217,10 +233,13 @@ impl Tables {
         host: &dyn Host,
         read: impl Fn() -> Result<T, StoreFailure>,
     ) -> Result<T, StoreFailure> {
-        let give_up = host.now().after(COPY_TIMEOUT);
+        let mut give_up = None;
         loop {
             let found = read();
-            if found.is_ok() || host.now() > give_up || !self.has_distant(&*host.engine()) {
+            if found.is_ok()
+                || host.now() > *give_up.get_or_insert_with(|| host.now().after(COPY_TIMEOUT))
+                || !self.has_distant(&*host.engine())
+            {
                 return found;
             }
             host.pause(OPENING_INTERVAL).await;
@@ -241,12 +260,23 @@ impl Tables {
         missing: &BTreeSet<GroupId>,
     ) -> Result<Snapshots, StoreFailure> {
         let first = self.first().expect("it was founded before the first read");
-        let reader = Reader::open(engine, first)?;
-        let others = reader.groups().to_vec();
-        let mut readers = vec![(first, reader)];
+        let open = |group| Reader::open(engine, group).map(Arc::new);
+        self.open_others((first, open(first)?), &**engine, missing, open)
+    }
+
+    /// The same, once the first group is open.
+    fn open_others(
+        &self,
+        first: (GroupId, Arc<Reader>),
+        engine: &dyn Engine,
+        missing: &BTreeSet<GroupId>,
+        open: impl Fn(GroupId) -> Result<Arc<Reader>, StoreFailure>,
+    ) -> Result<Snapshots, StoreFailure> {
+        let others = first.1.groups().to_vec();
+        let mut readers = vec![first];
         for group in others.iter().copied() {
             if !missing.contains(&group) || engine.holds(group) {
-                readers.push((group, Reader::open(engine, group)?));
+                readers.push((group, open(group)?));
             }
         }
         let routes = self.routes_of(&readers, &others)?;
@@ -255,7 +285,7 @@ impl Tables {
 
     fn routes_of(
         &self,
-        readers: &[(GroupId, Reader)],
+        readers: &[(GroupId, Arc<Reader>)],
         others: &[GroupId],
     ) -> Result<Arc<Routes>, StoreFailure> {
         let mut known = lock(&self.routes);
@@ -304,32 +334,9 @@ impl Tables {
         let Some(Route::In(group)) = self.routes().map(|routes| routes.of(key)) else {
             return Timestamp::default();
         };
-        let changed = self.newest(host, group).and_then(|reader| reader.changed_at(key));
+        let changed = self.newest.of(host, group).and_then(|reader| reader.changed_at(key));
         // Another member may not answer. Then the row counts as changed.
         changed.unwrap_or(Timestamp(u64::MAX))
-    }
-
-    /// A reader that knows all that this member has told of a group. It takes a while to open one
-    /// at another member, so that is used again until there is news.
-    fn newest(&self, host: &dyn Host, group: GroupId) -> Result<Arc<Reader>, StoreFailure> {
-        let engine = host.engine();
-        let open = || Reader::open(&engine, group).map(Arc::new);
-        if engine.holds(group) {
-            return open();
-        }
-        let index = host.visible(group);
-        let known = lock(&self.newest).get(&group).filter(|(at, _)| *at == index).cloned();
-        if let Some((_, reader)) = known {
-            return Ok(reader);
-        }
-        let reader = open()?;
-        lock(&self.newest).insert(group, (index, Arc::clone(&reader)));
-        Ok(reader)
-    }
-
-    /// Closes the readers that `newest` has kept: each one keeps deleted data on a disk.
-    pub(crate) fn close_newest(&self) {
-        lock(&self.newest).clear();
     }
 
     /// The first group of the tables, which is founded if there is none.

@@ -294,7 +294,7 @@ impl Tables {
         let mut readers = BTreeMap::new();
         let mut changed = |key: &Bytes| {
             let Route::In(group) = routes.of(key) else { return Timestamp::default() };
-            let reader = readers.entry(group).or_insert_with(|| self.newest(host, group).ok());
+            let reader = readers.entry(group).or_insert_with(|| self.newest.of(host, group).ok());
             let changed = reader.as_ref().and_then(|reader| reader.changed_at(key).ok());
             changed.unwrap_or_default()
         };

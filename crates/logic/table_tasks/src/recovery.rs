@@ -69,7 +69,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     let busy: Arc<Mutex<BTreeSet<Line>>> = Arc::default();
     loop {
         host.pause(CARE_INTERVAL).await;
-        tables.close_newest();
+        tables.newest.close();
         // Only a cluster with several groups has such transactions, and each member knows them.
         let Ok(Some(routes)) = tables.known(&*host) else { continue };
         let groups = routes.groups().to_vec();

@@ -47,7 +47,7 @@ impl Tables {
         spans: &[Span],
         to: Option<u32>,
     ) -> Result<(), NotMoved> {
-        let missing = self.catch_up(host).await?;
+        let missing = self.catch_up(host).await?.missing;
         let opened = self.open_soon(host, &missing).await;
         let routes = opened.map_err(|error| error.to_string())?.routes;
         let to = match to {

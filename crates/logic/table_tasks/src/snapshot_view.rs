@@ -68,7 +68,7 @@ impl Snapshots {
         match route {
             Route::In(id) => {
                 let reader = self.readers.iter().find(|(group, _)| *group == id);
-                reader.map(|(_, reader)| (id, reader)).ok_or(Obstacle::Moving(id))
+                reader.map(|(_, reader)| (id, &**reader)).ok_or(Obstacle::Moving(id))
             }
             Route::MovingTo(group) => Err(Obstacle::Moving(group)),
         }

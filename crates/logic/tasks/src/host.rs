@@ -50,7 +50,8 @@ pub trait Host: Send + Sync {
     /// which can take a while and fail.
     fn engine(&self) -> Arc<dyn Engine>;
 
-    /// What a reader that is opened now sees of a group at least.
+    /// What a reader that is opened now sees of a group at least. It includes all that the answers
+    /// to this member's writes and read barriers have promised.
     fn visible(&self, group: GroupId) -> LogIndex;
 
     /// The term in which this member leads the group, as far as it knows.

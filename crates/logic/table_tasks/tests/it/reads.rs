@@ -194,3 +194,23 @@ fn a_member_waits_until_it_has_opened_a_group() {
     cluster.run(client.add(&rows));
     assert_eq!(cluster.run(client.read(&rows)).1, [1]);
 }
+
+#[test]
+fn views_share_a_reader_until_the_member_has_applied_more() {
+    let (mut cluster, rows) = (Cluster::new(2), [row(20, 1)]);
+    let (writer, reader) = (Client::of(&cluster, 0), Client::of(&cluster, 1));
+    cluster.run(writer.add(&rows));
+    let before = cluster.open_snapshots(1);
+    let views = [(); 3].map(|()| cluster.run(reader.view()));
+    assert_eq!(cluster.open_snapshots(1), before + 1);
+    drop(views);
+    for number in 2..5 {
+        // This member applies the commit only for the read's barrier.
+        cluster.run(writer.add(&rows));
+        assert_eq!(cluster.run(reader.read(&rows)).1, [number]);
+        assert_eq!(cluster.open_snapshots(1), before + 1);
+    }
+    cluster.begin_member(&reader, 1);
+    cluster.pass(3 * SECOND);
+    assert_eq!(cluster.open_snapshots(1), before, "an idle reader is closed");
+}

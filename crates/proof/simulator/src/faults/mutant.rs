@@ -115,7 +115,8 @@ impl Mutant {
                 | Bug::NextCommitUnchecked
                 | Bug::CommitIntoSnapshots
                 | Bug::HorizonIgnored
-                | Bug::ReadsRenewed,
+                | Bug::ReadsRenewed
+                | Bug::StaleReaderReused,
             ) => &[Feature::TABLES],
             Mutant::Core(
                 Bug::ResolvedWithoutClock

@@ -210,6 +210,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::GroupsReadBehind), 0, SERIALIZABLE;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
+            fn a_stale_reader_that_is_used_again_is_caught() =
+                Mutant::Core(Bug::StaleReaderReused), 0, "a snapshot holds what was committed";
         }
     };
 }

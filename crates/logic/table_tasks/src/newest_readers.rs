@@ -1,0 +1,77 @@
+//! Newest Readers: one reader for each group, which all tasks of a member share until it has applied
+//! another entry.
+//!
+//! Invariant: a reader that is handed out has all that the member had told anybody at the call,
+//! by a write's answer or a read barrier. The host counts an entry as visible before it tells, so a
+//! reader is kept with the index that was visible *before* it was opened. Installing or giving up a
+//! copy changes that index too.
+//!
+//! The engine can be ahead of that index for a moment. A task that has seen something there, and
+//! relies on seeing it again, opens a reader of its own.
+
+use crate::lock;
+use clocks::{GroupId, LogIndex};
+use mutants::{Bug, planted};
+use rows::Reader;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use store::{Engine, StoreFailure};
+use tasks::Host;
+
+#[derive(Default)]
+pub(crate) struct NewestReaders(Mutex<BTreeMap<GroupId, Kept>>);
+
+struct Kept {
+    index: LogIndex,
+    /// It reads this member's own copy.
+    is_own: bool,
+    reader: Arc<Reader>,
+}
+
+impl NewestReaders {
+    /// For hints, which can do without a reader that fails.
+    pub(crate) fn of(&self, host: &dyn Host, group: GroupId) -> Result<Arc<Reader>, StoreFailure> {
+        let engine = host.engine();
+        self.reuse(&engine, group, host.visible(group), engine.holds(group))
+    }
+
+    /// For views. The copy at another member is opened anew, since that member may be gone.
+    pub(crate) fn own_or_new(
+        &self,
+        host: &dyn Host,
+        group: GroupId,
+    ) -> Result<Arc<Reader>, StoreFailure> {
+        let engine = host.engine();
+        match engine.holds(group) {
+            true => self.reuse(&engine, group, host.visible(group), true),
+            false => Reader::open(&engine, group).map(Arc::new),
+        }
+    }
+
+    /// Must be called from time to time: each reader keeps deleted data on a disk.
+    pub(crate) fn close(&self) {
+        lock(&self.0).clear();
+    }
+
+    fn reuse(
+        &self,
+        engine: &Arc<dyn Engine>,
+        group: GroupId,
+        index: LogIndex,
+        is_own: bool,
+    ) -> Result<Arc<Reader>, StoreFailure> {
+        let is_newest = |kept: &&Kept| {
+            let is_stale = kept.index + 1 == index && planted(Bug::StaleReaderReused);
+            kept.is_own == is_own && (kept.index == index || is_stale)
+        };
+        if let Some(kept) = lock(&self.0).get(&group).filter(is_newest) {
+            return Ok(Arc::clone(&kept.reader));
+        }
+        let reader = Arc::new(Reader::open(engine, group)?);
+        let kept = Kept { index, is_own, reader: Arc::clone(&reader) };
+        // Closing a snapshot can take a while, and other tasks need not wait for that.
+        let replaced = lock(&self.0).insert(group, kept);
+        drop(replaced);
+        Ok(reader)
+    }
+}
