@@ -1,7 +1,8 @@
 //! Catalog: all tables, indexes, sequences, views and types of one database, as rows describe them.
 //!
 //! Descriptors are rows like others: DDL is an ordinary transaction. One row, the *root*, changes
-//! with every DDL, so that a session knows with a single read whether its catalog is current.
+//! with every DDL, so that a session knows with a single read whether its catalog is current. It
+//! needs no read while its views say that no shared row has changed.
 
 pub(crate) mod databases;
 pub(crate) mod definition;
@@ -37,9 +38,9 @@ pub(crate) use partition::{
 };
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
-    ABANDONED_STORAGE, FIRST_STORAGE, Root, SEQUENCE_STORAGE, changed_descriptors, clear, create,
-    descriptor_key, differing_descriptors, load, load_sequence, next_temporary_root, root_key,
-    save, storage_prefix,
+    ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, SEQUENCE_STORAGE, changed_descriptors,
+    clear, create, descriptor_key, differing_descriptors, load, load_sequence, next_temporary_root,
+    reload, root_key, save, storage_prefix,
 };
 
 use crate::temporary;

@@ -42,7 +42,7 @@ use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
-use crate::catalog::{self, Catalog, Routine, TEMPORARY_SCHEMA};
+use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
 use crate::execute::{Lookups, Meter};
 use crate::limits;
@@ -125,6 +125,7 @@ pub(crate) struct Context {
     pub(crate) temporary_rows: TemporaryRows,
     /// Loaded, and perhaps no longer current: see [`Context::catalog`].
     pub(crate) known_catalog: Arc<Catalog>,
+    known_root: KnownRoot,
     locks: Arc<dyn Locks>,
     owner: Owner,
     shared_locks: SharedLocks,
@@ -165,6 +166,7 @@ impl Context {
             last_temporary: 0,
             temporary_rows: TemporaryRows::default(),
             known_catalog: Arc::new(catalog),
+            known_root: KnownRoot::default(),
             locks,
             owner: Owner(login.session),
             shared_locks: SharedLocks::default(),
@@ -308,8 +310,12 @@ impl Context {
             let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
             let has_temporary =
                 self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
+            let mut known_root = self.known_root;
             let transaction = self.transaction()?;
-            self.known_catalog = catalog::load(transaction, database, Some(&known), has_temporary)?;
+            let root = known_root.read(transaction, database)?;
+            self.known_catalog =
+                catalog::reload(transaction, database, root, Some(&known), has_temporary)?;
+            self.known_root = known_root;
             self.transaction.catalog_is_current = true;
         }
         Ok(self.known_catalog.clone())

@@ -23,7 +23,7 @@ fn all(transaction: &mut Transaction) -> Result<Vec<Family>> {
     let databases = Databases::load(transaction, Check::Never)?;
     let mut families = Vec::new();
     for (database, _) in databases.all() {
-        families.extend(of(&*load(transaction, database, None, false)?));
+        families.extend(of(&*load(transaction, database)?));
     }
     Ok(families)
 }

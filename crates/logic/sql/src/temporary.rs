@@ -203,6 +203,10 @@ impl RowView for SessionView {
         self.shared.feature_level()
     }
 
+    fn shared_since(&self) -> Option<Timestamp> {
+        self.shared.shared_since()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         match is_key(key) {
             true => Ok(self.rows.get(key).cloned()),

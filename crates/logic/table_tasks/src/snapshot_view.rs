@@ -31,6 +31,8 @@ pub struct SnapshotView {
     /// Shared rows have not changed between this timestamp, which the first group has reached, and
     /// that of the view.
     shared_at: Timestamp,
+    /// See [`RowView::shared_since`].
+    shared_since: Option<Timestamp>,
     feature_level: u32,
     /// Groups that did not answer.
     missing: BTreeSet<GroupId>,
@@ -85,8 +87,11 @@ impl SnapshotView {
     ) -> Result<SnapshotView, StoreFailure> {
         let timestamp = snapshots.clock();
         let shared_at = snapshots.shared_at(timestamp)?;
+        let (_, first) = &snapshots.readers[0];
+        let shared_since =
+            (shared_at <= first.clock()).then(|| first.shared_since().ok()).flatten();
         // The rules of a group change once all members know the new ones.
-        let feature_level = snapshots.readers[0].1.feature_level();
+        let feature_level = first.feature_level();
         let open = Mutex::new(Some((host.now(), Arc::new(snapshots))));
         let (host, tables) = (Arc::clone(host), Arc::clone(tables));
         let obstacle = Arc::clone(obstacle);
@@ -96,6 +101,7 @@ impl SnapshotView {
             tables,
             timestamp,
             shared_at,
+            shared_since,
             feature_level,
             missing,
             doubtful,
@@ -205,6 +211,10 @@ impl RowView for SnapshotView {
 
     fn feature_level(&self) -> u32 {
         self.feature_level
+    }
+
+    fn shared_since(&self) -> Option<Timestamp> {
+        self.shared_since
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {

@@ -28,6 +28,12 @@ pub trait RowView: Send + Sync {
         3
     }
 
+    /// Shared rows, such as definitions, are in this view what they were at that timestamp. So two
+    /// views with the same answer have the same ones. `None` if that is not known.
+    fn shared_since(&self) -> Option<Timestamp> {
+        None
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
 
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.

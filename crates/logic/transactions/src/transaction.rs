@@ -154,6 +154,11 @@ impl Transaction {
         self.view.feature_level()
     }
 
+    /// See [`RowView::shared_since`]. It says nothing about the transaction's own writes.
+    pub fn shared_since(&self) -> Option<Timestamp> {
+        self.view.shared_since()
+    }
+
     /// Number and size of a storage's committed rows.
     pub fn count(&self, storage: u32) -> Result<RowCount, Unready> {
         self.view.count(storage)
@@ -294,7 +299,7 @@ impl Transaction {
 
     /// Whether it will change this row.
     #[must_use]
-    pub fn writes(&self, key: &Bytes) -> bool {
+    pub fn writes(&self, key: &[u8]) -> bool {
         self.writes.contains_key(key)
     }
 

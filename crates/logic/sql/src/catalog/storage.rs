@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
+use rows::{Span, Timestamp};
 use serde::{Deserialize, Serialize};
 use sql_types::error::{Error, state};
 use sql_types::value::bits::is_bits;
@@ -61,6 +61,27 @@ impl Root {
 
     pub(crate) fn put(self, transaction: &mut Transaction, database: u32) {
         transaction.put(root_key(database), encode(&self));
+    }
+}
+
+/// The committed root that a session has read last, and since when shared rows were unchanged then.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct KnownRoot(Option<(Timestamp, Root)>);
+
+impl KnownRoot {
+    /// The root as the transaction sees it. The database must be the same each time.
+    pub(crate) fn read(&mut self, transaction: &mut Transaction, database: u32) -> Result<Root> {
+        let is_own = transaction.writes(&shared_key(database, 0));
+        let since = transaction.shared_since().filter(|_| !is_own);
+        if let Some((_, root)) = self.0.filter(|(known, _)| Some(*known) == since) {
+            return Ok(root);
+        }
+        let stored = transaction.get(&root_key(database), Check::Never)?;
+        let Some(root) = Root::decode(stored, database)? else {
+            return refuse(state::INVALID_DATABASE, "the database was dropped");
+        };
+        self.0 = since.map(|since| (since, root));
+        Ok(root)
     }
 }
 
@@ -135,10 +156,13 @@ pub(crate) fn descriptor_key(database: u32, oid: u32) -> Bytes {
     if temporary::is_number(oid) {
         return temporary::descriptor_key(oid);
     }
-    let mut key = storage_prefix(DESCRIPTOR_STORAGE);
-    key.extend_from_slice(&database.to_be_bytes());
-    key.extend_from_slice(&oid.to_be_bytes());
-    key.into()
+    Bytes::copy_from_slice(&shared_key(database, oid))
+}
+
+fn shared_key(database: u32, oid: u32) -> [u8; 12] {
+    let mut key = [0; 12];
+    key.copy_from_slice([DESCRIPTOR_STORAGE, database, oid].map(u32::to_be_bytes).as_flattened());
+    key
 }
 
 /// The row that every DDL changes.
@@ -150,17 +174,20 @@ pub(super) fn damaged(reason: impl std::fmt::Display) -> Fail {
     Fail::from(Error::new(state::IO_ERROR, format!("a descriptor cannot be read: {reason}")))
 }
 
-/// Reads the catalog, unless `known` is still current.
-pub(crate) fn load(
+/// Reads the catalog of a database, without temporary relations.
+pub(crate) fn load(transaction: &mut Transaction, database: u32) -> Result<Arc<Catalog>> {
+    let root = KnownRoot::default().read(transaction, database)?;
+    reload(transaction, database, root, None, false)
+}
+
+/// Reads the catalog that has this root, unless `known` is still current.
+pub(crate) fn reload(
     transaction: &mut Transaction,
     database: u32,
+    root: Root,
     known: Option<&Arc<Catalog>>,
     has_temporary: bool,
 ) -> Result<Arc<Catalog>> {
-    let stored = transaction.get(&root_key(database), Check::Never)?;
-    let Some(root) = Root::decode(stored, database)? else {
-        return refuse(state::INVALID_DATABASE, "the database was dropped");
-    };
     let own = match has_temporary {
         true => transaction.get(&temporary::root_key(), Check::Never)?,
         false => None,

@@ -98,7 +98,7 @@ fn find(context: &Context, databases: &Databases, name: &str) -> Result<u32> {
 
 /// Leaves the rows of all tables to be collected.
 fn clear(context: &mut Context, database: u32) -> Result<()> {
-    let catalog = catalog::load(context.transaction()?, database, None, false)?;
+    let catalog = catalog::load(context.transaction()?, database)?;
     for relation in catalog.relations.values().filter(|relation| relation.has_rows()) {
         rebuild::abandon_all(context, relation)?;
     }

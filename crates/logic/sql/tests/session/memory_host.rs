@@ -117,6 +117,14 @@ impl RowView for View {
         5
     }
 
+    fn shared_since(&self) -> Option<Timestamp> {
+        let store = self.store.lock().unwrap();
+        let shared = store.rows.iter().take_while(|(key, _)| !is_of_table(key));
+        let shared = shared.filter(|(key, _)| rows::is_shared(key));
+        let changes = shared.flat_map(|(_, versions)| versions).map(|(written, _)| *written);
+        changes.filter(|written| *written <= self.at).max()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.wait(key, &[])?;
         let mut store = self.store.lock().unwrap();
