@@ -22,8 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
-use rows::{Span, Timestamp};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
 use sql_types::value::datum::{Datum, Row};
@@ -48,7 +48,7 @@ use crate::execute::{Lookups, Meter};
 use crate::limits;
 use crate::locks::{Attempt, Locks, Owner, Strength};
 use crate::notifications::Notifications;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::CommonTable;
 use crate::plpgsql::Programs;
 use crate::prepared::NamedStatement;
@@ -489,42 +489,43 @@ impl Context {
         if let Some(refusal) = &self.write_refusal {
             return Err(refusal.clone().into());
         }
-        let Some(written) = self.lock_here(key, strength, waits)? else { return Ok(false) };
-        self.check_seen(key, written)?;
+        if !self.lock_here(key, strength, waits)? {
+            return Ok(false);
+        }
+        if self.is_overtaken(key)? {
+            return Err(self.overtaken(key));
+        }
         Ok(true)
     }
 
-    /// Takes a lock of this node. Returns when the row with its name was written last, or `None` if
-    /// `waits` is false and others hold it.
-    fn lock_here(
-        &mut self,
-        key: &Bytes,
-        strength: Strength,
-        waits: bool,
-    ) -> Result<Option<Timestamp>> {
+    /// Takes a lock of this node. Returns false if `waits` is false and others hold it.
+    fn lock_here(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
         match self.locks.lock(self.owner, key, strength, waits) {
-            Attempt::Taken { written } => {
+            Attempt::Taken => {
                 self.hold(key);
-                Ok(Some(written))
+                Ok(true)
             }
             Attempt::Held if waits => Err(self.wait_for(key)),
-            Attempt::Held => Ok(None),
+            Attempt::Held => Ok(false),
             Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
         }
     }
 
-    /// Has the statement begin anew if a row that it locks was changed since it was read.
-    fn check_seen(&mut self, key: &Bytes, written: Timestamp) -> Result<()> {
-        if self.transaction()?.timestamp() >= written {
-            return Ok(());
-        }
+    /// Whether the row with the name of a lock was written since the transaction got its view.
+    fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
+        let seen = self.transaction()?.timestamp();
+        Ok(self.locks.is_written_after(key, seen))
+    }
+
+    /// Has the statement begin anew, because a row that it locks was changed since it was read.
+    fn overtaken(&mut self, key: &Bytes) -> Fail {
         self.statement.overtaken.push(key.clone());
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.transaction.view_is_current = false;
-            return Err(Need::View.into());
+            return Need::View.into();
         }
         let message = "could not serialize access due to concurrent update";
-        refuse(state::SERIALIZATION_FAILURE, message)
+        Error::new(state::SERIALIZATION_FAILURE, message).into()
     }
 
     /// Locks all rows that a statement writes, unless there are very many.

@@ -21,9 +21,8 @@ pub enum Strength {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
-    /// The owner has it now, or had it already. It learns when the row under the lock was last
-    /// written: if that is newer than what it has read, it reads again.
-    Taken { written: Timestamp },
+    /// The owner has it now, or had it already.
+    Taken,
     /// Others hold it.
     Held,
     /// Others hold it, and wait for the owner.
@@ -34,6 +33,10 @@ pub enum Attempt {
 pub trait Locks: Send + Sync {
     /// `waits` says that the owner will wait if the lock is held.
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt;
+
+    /// Whether the row under a lock was written after this timestamp, perhaps by the lock's last
+    /// holder. An owner that has read it before then reads it again.
+    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool;
 
     /// Frees these locks, once the owner's transaction has ended.
     fn unlock(&self, owner: Owner, keys: &[Bytes]);

@@ -135,23 +135,20 @@ pub(crate) struct SessionLocks {
     pub(crate) tables: Arc<Tables>,
 }
 
-impl SessionLocks {
-    /// The row's last change that this node knows. The transaction that held the lock before has
-    /// been applied here.
-    fn written(&self, key: &Bytes) -> Timestamp {
-        self.tables.changed_at(&*self.host, key)
-    }
-}
-
 impl Locks for SessionLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
         let is_exclusive = strength == Strength::Exclusive;
         let attempt = self.shared.state().table.lock(owner.0, key, is_exclusive, waits);
         match attempt {
-            transactions::Attempt::Taken => Attempt::Taken { written: self.written(key) },
+            transactions::Attempt::Taken => Attempt::Taken,
             transactions::Attempt::Held => Attempt::Held,
             transactions::Attempt::Deadlock => Attempt::Deadlock,
         }
+    }
+
+    /// The transaction that held the lock before has been applied here.
+    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
+        self.tables.is_written_after(&*self.host, key, seen)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {

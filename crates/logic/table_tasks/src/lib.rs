@@ -39,7 +39,7 @@ use commit::Finished;
 use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
-use rows::{Command, Commit, Reader, Timestamp};
+use rows::{Command, Commit, Reader, Timestamp, is_shared};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use store::{Engine, Proposable, StoreFailure};
@@ -329,14 +329,19 @@ impl Tables {
         Ok(self.first())
     }
 
-    /// When a row was changed last, as far as this member knows.
-    pub fn changed_at(&self, host: &dyn Host, key: &[u8]) -> Timestamp {
+    /// Whether a row was changed after a timestamp, or is about to be, as far as this member knows.
+    pub fn is_written_after(&self, host: &dyn Host, key: &[u8], seen: Timestamp) -> bool {
         let Some(Route::In(group)) = self.routes().map(|routes| routes.of(key)) else {
-            return Timestamp::default();
+            return false;
         };
-        let changed = self.newest.of(host, group).and_then(|reader| reader.changed_at(key));
+        let is_written = self.newest.of(host, group).and_then(|reader| {
+            // Mostly the group's main record is enough to know. Prepared parts move its clock too.
+            let may_be =
+                reader.clock() > seen && (!is_shared(key) || reader.shared_since()? > seen);
+            Ok(may_be && reader.changed_at(key)? > seen)
+        });
         // Another member may not answer. Then the row counts as changed.
-        changed.unwrap_or(Timestamp(u64::MAX))
+        is_written.unwrap_or(seen < Timestamp(u64::MAX))
     }
 
     /// The first group of the tables, which is founded if there is none.

@@ -32,7 +32,7 @@ impl Context {
         if was_held && strength == Strength::Shared {
             return Ok(true);
         }
-        let Some(written) = self.lock_here(&key, strength, false)? else {
+        if !self.lock_here(&key, strength, false)? {
             // Those who share the key may go on to change the row.
             self.free_new_locks(|held| held == row);
             if !waits {
@@ -40,9 +40,9 @@ impl Context {
             }
             self.lock_here(&key, strength, true)?;
             return Err(self.wait_for(&key));
-        };
+        }
         let renews = !was_held && self.transaction.isolation == Isolation::ReadCommitted;
-        if renews && self.transaction()?.timestamp() < written {
+        if renews && self.is_overtaken(&key)? {
             self.renew_view();
             return Err(Need::View.into());
         }

@@ -113,7 +113,7 @@ impl Context {
         }
         let was_held = self.transaction.held.contains_key(key) || self.session_locks.has(key);
         match self.locks.lock(self.owner, key, strength, waits) {
-            Attempt::Taken { .. } => {
+            Attempt::Taken => {
                 self.statement.waiting.has_new_lock |= is_advisory(key) && !was_held;
                 self.shared_locks.adopt(key);
                 if session {

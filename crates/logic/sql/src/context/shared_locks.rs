@@ -154,8 +154,8 @@ impl Context {
         }
         let Some(taken) = self.shared_locks.taken.get(key) else { return Ok(Claim::Unknown) };
         let written = taken.written;
-        if written > Timestamp::default() {
-            self.check_seen(key, written)?;
+        if written > Timestamp::default() && self.transaction()?.timestamp() < written {
+            return Err(self.overtaken(key));
         }
         Ok(Claim::Ours)
     }

@@ -176,7 +176,7 @@ impl Context {
             let earlier = taken.len();
             for (_, usage) in uses.into_iter().filter(|(least, _)| mode >= least) {
                 let key = self.node_lock(table.oid, usage);
-                if self.lock_here(&key, Strength::Exclusive, false)?.is_none() {
+                if !self.lock_here(&key, Strength::Exclusive, false)? {
                     if !waits {
                         return Err(not_available(table));
                     }
@@ -288,7 +288,7 @@ impl Context {
         if self.transaction.held.contains_key(&key) {
             return Ok(true);
         }
-        let Some(written) = self.lock_here(&key, Strength::Shared, false)? else {
+        if !self.lock_here(&key, Strength::Shared, false)? {
             if !waits {
                 return Ok(false);
             }
@@ -297,10 +297,10 @@ impl Context {
             self.renew_unused_view();
             self.lock_here(&key, Strength::Shared, true)?;
             return Err(self.wait_for(&key));
-        };
+        }
         self.transaction.table_locks.used.insert(table);
         // A holder has committed since the statement got its view.
-        if self.transaction()?.timestamp() < written && self.renew_unused_view() {
+        if self.is_overtaken(&key)? && self.renew_unused_view() {
             return Err(Need::View.into());
         }
         Ok(true)

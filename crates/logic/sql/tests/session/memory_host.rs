@@ -209,14 +209,16 @@ impl Locks for SharedLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
         let exclusive = strength == Strength::Exclusive;
         match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
-            transactions::Attempt::Taken => {
-                let store = self.store.lock().unwrap();
-                let last = store.rows.get(key).and_then(|versions| versions.last());
-                Attempt::Taken { written: last.map_or(Timestamp(0), |(written, _)| *written) }
-            }
+            transactions::Attempt::Taken => Attempt::Taken,
             transactions::Attempt::Held => Attempt::Held,
             transactions::Attempt::Deadlock => Attempt::Deadlock,
         }
+    }
+
+    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
+        let store = self.store.lock().unwrap();
+        let last = store.rows.get(key).and_then(|versions| versions.last());
+        last.is_some_and(|(written, _)| *written > seen)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {

@@ -82,7 +82,7 @@ fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
     let reading = cluster.begin(async move { reader.read_in(&view, &read).await });
     cluster.pass(SECOND);
     // What it changed while the member was lost counts as changed.
-    assert_eq!(client.tables.changed_at(&*client.host, &rows[1]), Timestamp(u64::MAX));
+    assert!(client.tables.is_written_after(&*client.host, &rows[1], Timestamp(u64::MAX - 1)));
     cluster.run(Client::of(&cluster, 0).add(&rows));
     cluster.lose_copies(false);
     let found = cluster.run(reading).expect("older versions are still there");
@@ -100,12 +100,12 @@ fn no_snapshot_stays_open_for_long() {
     view.0.rest();
     assert_eq!(cluster.open_snapshots(0), before);
     // This one is used again until there is news.
-    let changed = [(); 2].map(|()| client.tables.changed_at(&*client.host, &rows[1]));
-    assert!(changed[0] == changed[1] && changed[0] <= view.0.timestamp());
+    let is_written = || client.tables.is_written_after(&*client.host, &rows[1], view.0.timestamp());
+    assert!(!is_written() && !is_written());
     assert_eq!(cluster.open_snapshots(0), before + 1);
     cluster.run(Client::of(&cluster, 0).add(&rows));
     cluster.pass(SOON);
-    assert!(client.tables.changed_at(&*client.host, &rows[1]) > changed[0]);
+    assert!(is_written());
     assert_eq!(cluster.open_snapshots(0), before + 1);
     for task in leader_tasks(&client.host, &client.tables, |_| None, None) {
         drop(cluster.begin(task));

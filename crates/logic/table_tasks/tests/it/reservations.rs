@@ -90,7 +90,8 @@ fn a_statement_that_is_overtaken_before_each_commit_reserves_its_rows_too() {
             client.tables.reserve(&client.host, &attempts).await;
             let numbers = client.read(&rows).await;
             pause(&client, THOUGHT).await;
-            let changed = |row: &Bytes| client.tables.changed_at(&*client.host, row) > numbers.0;
+            let changed =
+                |row: &Bytes| client.tables.is_written_after(&*client.host, row, numbers.0);
             if rows.iter().any(changed) {
                 attempts.on_overtaken(&rows);
                 continue;
