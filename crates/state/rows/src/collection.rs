@@ -1,14 +1,15 @@
 //! Collection: the list of changes, and the removal of versions that no transaction can read.
 //!
 //! Each commit lists the rows that it changed, with the version that it replaced. Once the horizon
-//! has passed a commit, those replaced versions are removed from the engine, a few at a time.
+//! has passed a commit, those replaced versions are removed from the engine, a few at a time. So are
+//! the records of deleted rows, which the list marks: no other row has to be read.
 //!
 //! The engine passes deleted records one by one until it merges them away. So each step goes on
 //! where the last one has ended, and what is known to be removed is not looked for again.
 
 use crate::Timestamp;
 use crate::key_layout::{self, CHANGES, DECISIONS, PARTS, TRANSACTION_BYTES, changed_at};
-use crate::limits::{ABANDONED_STORAGES, LONG_RECORD_BYTES, STORAGE_BYTES};
+use crate::limits::{ABANDONED_STORAGES, LONG_RECORD_BYTES, MARKED_DELETIONS_LEVEL, STORAGE_BYTES};
 use crate::participant::Decision;
 use crate::row_counts::storage_of;
 use crate::shard_table::{Place, ShardTable};
@@ -18,11 +19,15 @@ use bytes::{BufMut, Bytes, BytesMut};
 use mutants::{Bug, planted};
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use store::codec::{get_bytes, get_u32, get_u64, put_bytes, put_count};
+use store::codec::{get_bytes, get_flags, get_u32, get_u64, put_bytes};
 use store::{
     Bounds, DecodeError, EngineSnapshot, Layout, PREFIX_LENGTH, StoreFailure, WriteBatch,
     after_prefix, as_slices,
 };
+
+/// Set in the count of a list that marks its deletions.
+const MARKS_DELETIONS: u32 = 1 << 31;
+const DELETED: u8 = 1;
 
 /// A row that a commit has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,15 +35,22 @@ pub(crate) struct Change {
     pub(crate) key: Bytes,
     /// The version before; zero if there was none.
     pub(crate) replaced: Timestamp,
+    /// The commit has deleted the row, or its list does not tell.
+    pub(crate) may_be_deleted: bool,
 }
 
-pub(crate) fn encode_changes(changes: &[Change]) -> Bytes {
-    let bytes = changes.iter().map(|change| change.key.len() + 12).sum::<usize>();
+pub(crate) fn encode_changes(changes: &[Change], feature_level: u32) -> Bytes {
+    let has_marks = feature_level >= MARKED_DELETIONS_LEVEL;
+    let bytes = changes.iter().map(|change| change.key.len() + 13).sum::<usize>();
     let mut out = BytesMut::with_capacity(4 + bytes);
-    put_count(&mut out, changes.len());
+    let count = u32::try_from(changes.len()).expect("the changes are those of one command");
+    out.put_u32(if has_marks { count | MARKS_DELETIONS } else { count });
     for change in changes {
         put_bytes(&mut out, &change.key);
         out.put_u64(change.replaced.0);
+        if has_marks {
+            out.put_u8(if change.may_be_deleted { DELETED } else { 0 });
+        }
     }
     out.freeze()
 }
@@ -50,9 +62,11 @@ pub(crate) fn read_changes(
 ) -> Result<(Timestamp, Vec<Change>), DecodeError> {
     let at = changed_at(key).ok_or(DecodeError("a list of changes has no timestamp"))?;
     let count = get_u32(&mut record)?;
+    let (has_marks, count) = (count & MARKS_DELETIONS != 0, count & !MARKS_DELETIONS);
     let read = |_| {
         let (key, replaced) = (get_bytes(&mut record)?, get_u64(&mut record)?);
-        Ok(Change { key, replaced: Timestamp(replaced) })
+        let may_be_deleted = !has_marks || get_flags(&mut record, DELETED)? == DELETED;
+        Ok(Change { key, replaced: Timestamp(replaced), may_be_deleted })
     };
     let changes = (0..count).map(read).collect::<Result<_, DecodeError>>()?;
     if record.is_empty() { Ok((at, changes)) } else { Err(DecodeError("changes are too long")) }
@@ -192,17 +206,18 @@ impl Collection {
             if step.left == 0 || !self.remove_storages(step, &changes)? {
                 return Ok(false);
             }
-            // New rows replaced nothing, but each is looked at.
             step.left = step.left.saturating_sub(changes.len());
-            for Change { key, replaced } in changes {
+            for Change { key, replaced, may_be_deleted } in changes {
                 if replaced > Timestamp(0) {
                     step.removed.delete(key_layout::past(layout, &key, replaced));
                 }
-                let now = key_layout::now(layout, &key);
-                let newest = state.get(&now)?.map(Version::decode).transpose().map_err(corrupt)?;
+                let now = || key_layout::now(layout, &key);
+                // A deleted row may have been written again since.
+                let newest = if may_be_deleted { state.get(&now())? } else { None };
+                let newest = newest.map(Version::decode).transpose().map_err(corrupt)?;
                 let is_gone = |newest: Version| newest.at == at && newest.value.is_none();
                 if newest.is_some_and(is_gone) || abandoned(&key).is_some() {
-                    step.removed.delete(now);
+                    step.removed.delete(now());
                 }
             }
             let part = key_layout::part_of_changes(&key).unwrap_or_default();

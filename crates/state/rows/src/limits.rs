@@ -49,5 +49,7 @@ pub const RESERVATIONS_LEVEL: u32 = 4;
 pub const MOVES_LEVEL: u32 = 4;
 /// The feature level from which a refused transaction loses its parts.
 pub const REFUSED_PARTS_LEVEL: u32 = 4;
+/// The feature level from which lists of changes mark deletions.
+pub const MARKED_DELETIONS_LEVEL: u32 = 5;
 /// A step of the collection looks at some records. One that is longer than this counts as several.
 pub const LONG_RECORD_BYTES: usize = 16 << 10;

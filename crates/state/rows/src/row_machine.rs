@@ -255,10 +255,10 @@ impl RowMachine {
                 let past = key_layout::past(batch.layout, &key, before.at);
                 batch.overlay.put(past, before.encode());
             }
-            let replaced_another = replaced > Timestamp(0);
+            let (replaced_another, may_be_deleted) = (replaced > Timestamp(0), value.is_none());
             batch.overlay.put(now, Version { at, value, replaced_another }.encode());
             self.recent.add(at, &key);
-            changes.push(Change { key, replaced });
+            changes.push(Change { key, replaced, may_be_deleted });
             if changes.len() == CHANGES_PER_PART {
                 self.put_changes(batch, (at, part), &mut changes);
                 part += 1;
@@ -278,7 +278,7 @@ impl RowMachine {
         changes: &mut Vec<Change>,
     ) {
         let key = key_layout::changes(batch.layout, at, part);
-        batch.overlay.put(key, encode_changes(changes));
+        batch.overlay.put(key, encode_changes(changes, batch.feature_level));
         changes.clear();
         self.collection.on_list(at, part);
     }

@@ -184,7 +184,9 @@ impl RowMachine {
                     let past = key_layout::past(batch.layout, &key, before.at);
                     batch.overlay.put(past, before.encode());
                 }
-                changes.entry(version.at).or_default().push(Change { key: key.clone(), replaced });
+                let may_be_deleted = version.value.is_none();
+                let change = Change { key: key.clone(), replaced, may_be_deleted };
+                changes.entry(version.at).or_default().push(change);
                 newest = Some(Version { replaced_another: newest.is_some(), ..version });
             }
             if let Some(newest) = newest {

@@ -21,6 +21,44 @@ fn passed_per_row(group: &mut Group) -> [usize; 2] {
     [group.engine.passed() - passed, records - group.records()].map(|count| count / ROWS)
 }
 
+/// Has the horizon pass everything. Returns how many rows the removal has then asked for, about.
+fn gets_per_row(group: &mut Group) -> usize {
+    group.enter(&Command::MoveHorizon(Timestamp(u64::MAX)));
+    let gets = group.engine.gets();
+    group.collect();
+    (group.engine.gets() - gets) / ROWS
+}
+
+#[test]
+fn only_deleted_rows_are_read_again() {
+    let mut group = Group::new();
+    write_rows(&mut group, Some(1));
+    write_rows(&mut group, Some(2));
+    assert_eq!(gets_per_row(&mut group), 0);
+    write_rows(&mut group, None);
+    assert_eq!(gets_per_row(&mut group), 1);
+    assert!(group.records() <= Group::new().records() + 1, "at most their count is left");
+}
+
+#[test]
+fn lists_without_marks_are_collected_after_an_upgrade() {
+    let mut group = Group::of_level(4);
+    write_rows(&mut group, Some(1));
+    write_rows(&mut group, None);
+    group.raise_to(5);
+    let rows = (0..ROWS / 2).map(|row| write(&key(&format!("t000{row:04}")), Some(2)));
+    group.commit(vec![], rows.collect());
+    for mut member in [group.restarted(), group.copied(), group] {
+        let records = member.records();
+        assert_eq!(gets_per_row(&mut member), 2, "each row of the two old lists");
+        let removed = 2 * (records - member.records()) / ROWS;
+        assert_eq!(removed, 4, "the first versions and the deletions");
+        let (reader, all) = (member.reader(), Span::prefix(b"t000"));
+        let left = reader.scan(&all, rows::Direction::Ascending, ROWS, reader.clock());
+        assert_eq!(left.map(|rows| rows.len()), Ok(ROWS / 2));
+    }
+}
+
 #[test]
 fn the_rows_of_a_dropped_table_are_passed_once() {
     let mut group = Group::new();

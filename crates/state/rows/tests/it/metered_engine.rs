@@ -21,6 +21,7 @@ pub(crate) struct MeteredEngine {
 #[derive(Default)]
 struct Counts {
     passed: AtomicUsize,
+    gets: AtomicUsize,
     bytes: AtomicUsize,
 }
 
@@ -38,6 +39,11 @@ impl MeteredEngine {
     /// The number of records that scans have read so far, and of deleted ones that they passed.
     pub(crate) fn passed(&self) -> usize {
         self.counts.passed.load(Ordering::Relaxed)
+    }
+
+    /// The number of single records that were asked for so far.
+    pub(crate) fn gets(&self) -> usize {
+        self.counts.gets.load(Ordering::Relaxed)
     }
 
     /// The size of all values that were read so far.
@@ -125,6 +131,7 @@ impl Snapshot {
 
 impl EngineSnapshot for Snapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.counts.gets.fetch_add(1, Ordering::Relaxed);
         let value = self.snapshot.get(key)?;
         value.iter().for_each(|value| self.count(value));
         Ok(value)

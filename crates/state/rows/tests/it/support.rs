@@ -34,15 +34,19 @@ pub(crate) fn read(span: Span, since: u64) -> Read {
 impl Group {
     /// A group that follows the rules of the newest feature level.
     pub(crate) fn new() -> Group {
-        Group::of_level(4)
+        Group::of_level(5)
     }
 
     /// A group that follows the rules of this feature level.
     pub(crate) fn of_level(level: u32) -> Group {
         let mut group = Group::on(MeteredEngine::default());
         group.apply(FrameCommand::OpenSession.encode());
-        group.apply(FrameCommand::RaiseRules { level }.encode());
+        group.raise_to(level);
         group
+    }
+
+    pub(crate) fn raise_to(&mut self, level: u32) {
+        self.apply(FrameCommand::RaiseRules { level }.encode());
     }
 
     fn on(engine: MeteredEngine) -> Group {
