@@ -23,9 +23,17 @@ pub(crate) struct RecentChanges {
     after: Timestamp,
     rows: BTreeMap<Bytes, Timestamp>,
     /// In the order of their commits. A row that changed again has an older entry too.
-    order: VecDeque<(Timestamp, Bytes)>,
+    order: VecDeque<RecentChange>,
     /// Of the keys in `order`.
     bytes: usize,
+}
+
+#[derive(Debug)]
+struct RecentChange {
+    key: Bytes,
+    at: Timestamp,
+    /// The latest of all changes up to this one.
+    clock: Timestamp,
 }
 
 impl RecentChanges {
@@ -39,9 +47,10 @@ impl RecentChanges {
         let key = Bytes::copy_from_slice(key);
         self.rows.insert(key.clone(), at);
         self.bytes += key.len();
-        self.order.push_back((at, key));
+        let clock = self.order.back().map_or(at, |last| last.clock.max(at));
+        self.order.push_back(RecentChange { key, at, clock });
         while self.order.len() > RECENT_CHANGES || self.bytes > RECENT_BYTES {
-            let (at, key) = self.order.pop_front().expect("it is not empty");
+            let RecentChange { key, at, .. } = self.order.pop_front().expect("it is not empty");
             self.bytes -= key.len();
             // A transaction over several groups may come after later ones.
             self.after = self.after.max(at);
@@ -51,11 +60,22 @@ impl RecentChanges {
         }
     }
 
+    /// Goes through the changed rows that the reads cover, or through the changes since the reads
+    /// if those are fewer. The head of a queue covers all rows that were deleted lately.
     fn has_changed(&self, reads: &ReadPieces) -> bool {
-        reads.0.iter().any(|piece| {
+        let Some(since) = reads.0.iter().map(|piece| piece.since).min() else { return false };
+        let first = self.order.partition_point(|change| change.clock <= since);
+        let mut covered = reads.0.iter().flat_map(|piece| {
             let bounds = (Bound::Included(piece.start), Bound::Excluded(piece.end));
-            self.rows.range::<Bytes, _>(bounds).any(|(_, at)| is_later(*at, piece.since))
-        })
+            self.rows.range::<Bytes, _>(bounds).map(|(_, at)| is_later(*at, piece.since))
+        });
+        for RecentChange { key, at, .. } in self.order.range(first..) {
+            let Some(is_missed) = covered.next() else { return false };
+            if is_missed || reads.miss(key, *at) {
+                return true;
+            }
+        }
+        false
     }
 }
 
@@ -205,6 +225,7 @@ mod tests {
         ) {
             let reads: Vec<&Read> = reads.iter().filter(|read| !read.span.is_empty()).collect();
             let pieces = ReadPieces::of(&reads);
+            let (mut all, mut is_any_missed) = (RecentChanges::from(Timestamp(0)), false);
             for (key, at) in changes {
                 let mut naive = reads.iter().filter(|read| read.span.contains(&key));
                 let is_missed = naive.any(|read| at > read.since.0);
@@ -212,6 +233,12 @@ mod tests {
                 let mut recent = RecentChanges::from(Timestamp(0));
                 recent.add(Timestamp(at), &key);
                 prop_assert_eq!(recent.has_changed(&pieces), is_missed);
+                // The changes of one row come in their order, and those of several in any.
+                if all.rows.get(&key).is_none_or(|last| last.0 < at) {
+                    all.add(Timestamp(at), &key);
+                    is_any_missed |= is_missed;
+                }
+                prop_assert_eq!(all.has_changed(&pieces), is_any_missed);
             }
         }
     }
