@@ -53,3 +53,11 @@ pub const REFUSED_PARTS_LEVEL: u32 = 4;
 pub const MARKED_DELETIONS_LEVEL: u32 = 5;
 /// A step of the collection looks at some records. One that is longer than this counts as several.
 pub const LONG_RECORD_BYTES: usize = 16 << 10;
+/// Deleted rows that have to follow each other for scans to hop over them.
+pub const RUN_ROWS_MIN: usize = 64;
+/// Commits since their last deletion from which neighbouring runs of deleted rows merge.
+pub const RUN_MERGE_AGE: u64 = 256;
+/// Keys of its rows that a run keeps, about.
+pub const RUN_MARKS: usize = 32;
+/// Memory of one group's runs at which a member forgets them.
+pub const RUN_BYTES: usize = 4 << 20;

@@ -2,7 +2,7 @@
 
 use crate::commit::{Holder, Timestamp};
 use crate::held_transactions::{Held, decode_row, heads, holder_of_head};
-use crate::key_layout::{self, DECISIONS, HELD_ROWS, NOW};
+use crate::key_layout::{self, DECISIONS, HELD_ROWS};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
 use crate::main_record::MainRecord;
 use crate::participant::Decision;
@@ -10,7 +10,7 @@ use crate::row_counts::RowCount;
 use crate::shard_table::ShardTable;
 use crate::span::Span;
 use crate::version::Version;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use std::ops::Bound;
@@ -151,6 +151,9 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn shared_since(&self) -> Result<Timestamp, StoreFailure> {
+        if self.main.held == 0 {
+            return Ok(self.main.shared);
+        }
         for storage in SHARED_STORAGES {
             if self.holder(&Span::prefix(&storage.to_be_bytes()), self.main.clock)?.is_some() {
                 return Ok(self.main.clock);
@@ -250,15 +253,17 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn changed_at(&self, key: &[u8]) -> Result<Timestamp, StoreFailure> {
-        let row = Span::key(&Bytes::copy_from_slice(key));
-        if let Some((_, prepared)) = self.holder(&row, Timestamp(u64::MAX))? {
+        let row = || Span::key(&Bytes::copy_from_slice(key));
+        if self.main.held > 0
+            && let Some((_, prepared)) = self.holder(&row(), Timestamp(u64::MAX))?
+        {
             return Ok(prepared);
         }
         Ok(self.newest(key)?.map_or(Timestamp(0), |version| version.at))
     }
 
     /// A transaction that will write to this span, and can commit at `at` or before.
-    fn holder(
+    pub(crate) fn holder(
         &self,
         span: &Span,
         at: Timestamp,
@@ -279,11 +284,13 @@ impl Reader {
         &self,
         span: &Span,
     ) -> impl Iterator<Item = Result<(Holder, Timestamp), StoreFailure>> {
-        let (layout, span) = (self.view.layout(), span.with_short_bounds());
-        let bound = |key| layout.key(HELD_ROWS, key);
-        let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
-        let (from, to) = as_slices(&bounds);
-        let pairs = (self.main.held > 0).then(|| self.view.snapshot().scan(from, to));
+        let pairs = (self.main.held > 0).then(|| {
+            let (layout, span) = (self.view.layout(), span.with_short_bounds());
+            let bound = |key| layout.key(HELD_ROWS, key);
+            let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
+            let (from, to) = as_slices(&bounds);
+            self.view.snapshot().scan(from, to)
+        });
         let decode = |record| decode_row(record).map_err(|_| self.view.corrupt("a held row"));
         pairs.into_iter().flatten().map(move |pair| decode(pair?.1))
     }
@@ -321,35 +328,58 @@ impl Reader {
         limit: usize,
         at: Timestamp,
     ) -> Result<Vec<Row>, ReadError> {
+        self.checked_scan(span, direction, limit, at, |span| {
+            let seen = |pair: Result<(Bytes, Version), StoreFailure>| {
+                let (key, newest) = pair?;
+                Ok(self.seen(&key, newest, at)?.map(|value| (key, value)))
+            };
+            let rows = self.newest_versions(span, direction).map(seen);
+            rows.filter_map(Result::transpose).take(limit).collect()
+        })
+    }
+
+    /// The rows that `scan` finds in a span, if they can be read at the timestamp.
+    pub(crate) fn checked_scan(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+        at: Timestamp,
+        scan: impl FnOnce(&Span) -> Result<Vec<Row>, StoreFailure>,
+    ) -> Result<Vec<Row>, ReadError> {
         self.check(at)?;
         let span = span.with_short_bounds();
-        if span.is_empty() {
+        if span.is_empty() || limit == 0 {
             return Ok(Vec::new());
         }
-        let layout = self.view.layout();
-        let (first, last) = (layout.key(NOW, &span.start), layout.key(NOW, &span.end));
-        let bounds = (Bound::Included(first), Bound::Excluded(last));
-        let (from, to) = as_slices(&bounds);
-        let pairs = match direction {
-            Direction::Ascending => self.view.snapshot().scan(from, to),
-            Direction::Descending => self.view.snapshot().scan_back(from, to),
-        };
-        let mut rows = Vec::new();
-        for pair in pairs {
-            if rows.len() == limit {
-                break;
-            }
-            let (key, record) = pair?;
-            let key = key.slice(PREFIX_LENGTH..);
-            if let Some(value) = self.seen(&key, self.version(record)?, at)? {
-                rows.push((key, value));
-            }
-        }
+        let rows = scan(&span)?;
         if self.main.held > 0 {
             let last = rows.last().filter(|_| rows.len() == limit).map(|(key, _)| key.clone());
             self.check_held(&read_until(span, last, direction), at)?;
         }
         Ok(rows)
+    }
+
+    /// The key and the newest version of each row in a span, also of deleted ones.
+    pub(crate) fn newest_versions(
+        &self,
+        span: &Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Version), StoreFailure>> + use<'_> {
+        let pairs = (!span.is_empty()).then(|| {
+            let bound = |key| key_layout::now(self.view.layout(), key);
+            let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
+            let (from, to) = as_slices(&bounds);
+            match direction {
+                Direction::Ascending => self.view.snapshot().scan(from, to),
+                Direction::Descending => self.view.snapshot().scan_back(from, to),
+            }
+        });
+        pairs.into_iter().flatten().map(|pair| {
+            let (mut key, record) = pair?;
+            key.advance(PREFIX_LENGTH);
+            Ok((key, self.version(record)?))
+        })
     }
 
     /// Number and size of a storage's rows, as of the last commit.
@@ -389,7 +419,7 @@ impl Reader {
     }
 
     /// The value at `at` of the row whose newest version this is.
-    fn seen(
+    pub(crate) fn seen(
         &self,
         key: &[u8],
         newest: Version,

@@ -48,6 +48,16 @@ impl Span {
         (&self.start).max(&other.start) < (&self.end).min(&other.end)
     }
 
+    /// Its keys that are smaller than this one.
+    pub(crate) fn below(&self, key: &Bytes) -> Span {
+        Span { start: self.start.clone(), end: key.min(&self.end).clone() }
+    }
+
+    /// Its keys from this one on.
+    pub(crate) fn at_least(&self, key: &Bytes) -> Span {
+        Span { start: key.max(&self.start).clone(), end: self.end.clone() }
+    }
+
     /// The same rows, with bounds that the engine can take: no row has a longer key.
     pub(crate) fn with_short_bounds(&self) -> Span {
         let short = |bound: &Bytes| match bound.get(..KEY_BYTES_MAX) {

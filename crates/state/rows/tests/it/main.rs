@@ -3,6 +3,7 @@
 mod against_a_model;
 mod collection;
 mod commit_feed;
+mod deleted_runs;
 mod metered_engine;
 mod moves;
 mod participants;
