@@ -39,7 +39,7 @@ use commit::Finished;
 use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
-use rows::{Command, Commit, Reader, Timestamp, is_shared};
+use rows::{Command, Commit, DeletedRuns, Reader, Timestamp, is_shared};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use store::{Engine, Proposable, StoreFailure};
@@ -53,6 +53,8 @@ pub struct Tables {
     first: OnceLock<GroupId>,
     routes: Mutex<Option<KnownRoutes>>,
     newest: NewestReaders,
+    /// Spans that this member's scans hop over.
+    deleted: DeletedRuns,
     /// Groups that did not answer when they were asked last, and a timestamp that none of their
     /// commits has reached.
     silent: Mutex<BTreeMap<GroupId, Option<Timestamp>>>,
@@ -143,6 +145,7 @@ impl Tables {
             first: OnceLock::new(),
             routes: Mutex::default(),
             newest: NewestReaders::default(),
+            deleted: DeletedRuns::default(),
             silent: Mutex::default(),
             finished: Finished::default(),
             decided: Mutex::default(),

@@ -237,7 +237,8 @@ impl RowView for SnapshotView {
                 break;
             }
             let at = if is_shared(&piece.start) { self.shared_at } else { self.timestamp };
-            let scan = |reader: &Reader| reader.scan(&piece, direction, left, at);
+            let scan =
+                |reader: &Reader| self.tables.deleted.scan(reader, &piece, direction, left, at);
             let found = self.read(&snapshots, route, scan)?;
             if rows.is_empty() {
                 rows = found;
