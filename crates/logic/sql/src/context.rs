@@ -51,7 +51,7 @@ use crate::notifications::Notifications;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::CommonTable;
 use crate::plpgsql::Programs;
-use crate::prepared::NamedStatement;
+use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
 use crate::settings::Settings;
 use crate::step::{Need, Notice};
@@ -112,7 +112,7 @@ pub(crate) struct Context {
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) now: i64,
     pub(crate) sequences: Sequences,
-    pub(crate) statements: BTreeMap<String, NamedStatement>,
+    pub(crate) statements: NamedStatements,
     pub(crate) notices: Vec<Notice>,
     /// What `set_config` has changed: name, value, and whether only for the transaction.
     pub(crate) changed_settings: Vec<(String, String, bool)>,
@@ -158,7 +158,7 @@ impl Context {
             settings: Settings::new(&login.user),
             now: 0,
             sequences: Sequences::default(),
-            statements: BTreeMap::new(),
+            statements: NamedStatements::default(),
             notices: Vec::new(),
             changed_settings: Vec::new(),
             programs: Programs::default(),

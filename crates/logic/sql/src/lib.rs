@@ -86,7 +86,7 @@ pub use effects::{Outside, WorkflowStart};
 pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use related_tables::{Family, families};
 pub use session::{Login, Session};
-pub use settings::SERVER_VERSION;
+pub use settings::{SERVER_VERSION, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter};
 pub use step::{

@@ -132,6 +132,39 @@ pub(crate) struct NamedStatement {
     pub(crate) columns: Option<Arc<[OutputColumn]>>,
 }
 
+/// The named statements of a session. Object mappers keep hundreds, and each request asks what they
+/// take.
+#[derive(Default)]
+pub(crate) struct NamedStatements {
+    by_name: BTreeMap<String, NamedStatement>,
+    memory: usize,
+}
+
+impl NamedStatements {
+    pub(crate) fn by_name(&self) -> &BTreeMap<String, NamedStatement> {
+        &self.by_name
+    }
+
+    /// What they take together, about.
+    pub(crate) fn memory(&self) -> usize {
+        self.memory
+    }
+
+    pub(crate) fn insert(&mut self, name: &str, statement: NamedStatement) {
+        self.memory += statement.memory;
+        let replaced = self.by_name.insert(name.to_owned(), statement);
+        self.memory -= replaced.map_or(0, |replaced| replaced.memory);
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) -> Option<NamedStatement> {
+        self.by_name.remove(name).inspect(|removed| self.memory -= removed.memory)
+    }
+
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
 /// Refuses a plan whose rows have other columns than the client was told.
 pub(crate) fn check_columns(
     told: Option<&Arc<[OutputColumn]>>,
@@ -170,6 +203,11 @@ impl PlanCache {
         let (source, plan) = self.plans.get(&statement.id)?;
         let is_valid = !plan.uses_catalog || source.as_ptr() == Arc::as_ptr(catalog);
         is_valid.then(|| plan.clone())
+    }
+
+    /// Whether the statement has used the catalog when it was planned last.
+    pub(crate) fn needs_view(&self, statement: &Prepared) -> bool {
+        self.plans.get(&statement.id).is_some_and(|(_, plan)| plan.uses_catalog)
     }
 
     pub(crate) fn clear(&mut self) {

@@ -6,6 +6,7 @@
 mod commands;
 mod errand;
 mod extended;
+mod formats;
 mod portal;
 mod shapes;
 mod transaction_block;
@@ -14,6 +15,7 @@ pub(crate) use commands::{answer, setting_value};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use memory::{Account, Share};
@@ -32,7 +34,7 @@ use crate::outcome::{Fail, Pause, Result};
 use crate::parser;
 use crate::prepared::{PlanCache, Prepared};
 use crate::sequences::SequenceState;
-use crate::settings::Settings;
+use crate::settings::{Settings, Timeout};
 use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
 
 /// Who a session belongs to. The host has checked it.
@@ -78,6 +80,8 @@ pub struct Session {
     /// What they take, about.
     cached_bytes: usize,
     task: Option<Task>,
+    /// The request of the extended protocol that has ended last.
+    answered: Option<Request>,
     errand: Option<Errand>,
     /// Why the request has failed, until the host is told.
     failure: Option<Box<Error>>,
@@ -115,6 +119,7 @@ impl Session {
             shapes: BTreeMap::new(),
             cached_bytes: 0,
             task: None,
+            answered: None,
             errand: None,
             failure: None,
             steps: VecDeque::new(),
@@ -153,8 +158,7 @@ impl Session {
     pub fn end_turn(&mut self) {
         self.context.work.end_turn();
         if self.task.is_none() && self.block.is_none() {
-            let statements = self.context.statements.values();
-            let named: usize = statements.map(|known| known.memory).sum();
+            let named = self.context.statements.memory();
             let programs = self.context.programs.memory();
             let temporary = self.context.temporary_rows.bytes();
             let held: usize = self.portals.values_mut().map(|portal| portal.memory()).sum();
@@ -205,9 +209,9 @@ impl Session {
         self.shown.clone()
     }
 
-    /// `statement_timeout`, `lock_timeout` and others, in milliseconds; 0 for none.
-    pub fn timeout_millis(&self, name: &str) -> u64 {
-        self.context.settings.duration_millis(name)
+    /// `None` if it is not set.
+    pub fn timeout(&self, timeout: Timeout) -> Option<Duration> {
+        self.context.settings.timeout(timeout)
     }
 
     pub fn transaction_status(&self) -> TransactionStatus {
@@ -262,7 +266,7 @@ impl Session {
     pub fn start(&mut self, request: Request) {
         assert!(self.task.is_none(), "the request before this one has not ended");
         self.context.work.begin_request();
-        self.attempts = 0;
+        (self.attempts, self.answered) = (0, None);
         self.copy_input.clear();
         self.is_one_of_several = false;
         self.task = Some(match request {
@@ -274,6 +278,12 @@ impl Session {
             },
             request => Task::Extended(request),
         });
+    }
+
+    /// Gives back the request that has ended, so that the host need not copy it to repeat it. The
+    /// text of a simple query is used up.
+    pub fn take_answered(&mut self) -> Option<Request> {
+        self.answered.take()
     }
 
     fn parse_text(&mut self, text: &str) -> Result<Vec<parser::Parsed>> {
@@ -364,19 +374,25 @@ impl Session {
             };
             let result = stopped.and_then(|()| self.advance(&mut task));
             match result {
-                Ok(finished) => {
-                    if !finished {
-                        self.task = Some(task);
-                    }
-                }
+                Ok(true) => self.end_task(task),
+                Ok(false) => self.task = Some(task),
                 Err(Fail::Pause(pause)) => {
                     self.task = Some(task);
                     if let Some(step) = self.pause(pause) {
                         return step;
                     }
                 }
-                Err(Fail::Error(error)) => self.fail(*error),
+                Err(Fail::Error(error)) => {
+                    self.end_task(task);
+                    self.fail(*error);
+                }
             }
+        }
+    }
+
+    fn end_task(&mut self, task: Task) {
+        if let Task::Extended(request) = task {
+            self.answered = Some(request);
         }
     }
 

@@ -2,8 +2,10 @@
 //!
 //! Settings that tune PostgreSQL's own machinery are accepted and have no effect.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use sql_types::error::{Error, state};
 use sql_types::value::date_style::DateStyle;
@@ -12,6 +14,7 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+use crate::context::Isolation;
 use crate::planner::PlanChoice;
 
 /// The version whose catalogs and answers clients find here.
@@ -24,7 +27,16 @@ const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
 const PLAN_CHOICE: &str = "quorate.plan";
 
-/// Hosts ask for these several times a statement.
+/// Settings that hosts ask for several times a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timeout {
+    Statement,
+    Lock,
+    IdleInTransaction,
+    IdleSession,
+}
+
+/// The name of each [`Timeout`].
 const TIMEOUTS: [&str; 4] = [
     "statement_timeout",
     "lock_timeout",
@@ -76,6 +88,9 @@ pub(crate) struct Settings {
     /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
     pub(crate) is_replica: bool,
     pub(crate) plan_choice: PlanChoice,
+    /// What transactions begin with.
+    pub(crate) default_isolation: Isolation,
+    pub(crate) default_read_only: bool,
     /// One for each of [`TIMEOUTS`].
     timeouts_millis: [u64; TIMEOUTS.len()],
 }
@@ -96,6 +111,8 @@ impl Settings {
             searches_english: true,
             is_replica: false,
             plan_choice: PlanChoice::Cheapest,
+            default_isolation: Isolation::default(),
+            default_read_only: false,
             timeouts_millis: [0; TIMEOUTS.len()],
         };
         settings.refresh();
@@ -119,10 +136,13 @@ impl Settings {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        let name = name.to_ascii_lowercase();
-        match self.changed.get(&name) {
+        let name = match name.bytes().any(|letter| letter.is_ascii_uppercase()) {
+            true => Cow::Owned(name.to_ascii_lowercase()),
+            false => Cow::Borrowed(name),
+        };
+        match self.changed.get(&*name) {
             Some(value) => Some(value),
-            None => BY_NAME.get(&name).map(|known| known.default),
+            None => BY_NAME.get(&*name).map(|known| known.default),
         }
     }
 
@@ -191,12 +211,9 @@ impl Settings {
         Self { searches_english: true, ..settings }
     }
 
-    /// Milliseconds; 0 for none.
-    pub(crate) fn duration_millis(&self, name: &str) -> u64 {
-        match TIMEOUTS.iter().position(|timeout| *timeout == name) {
-            Some(place) => self.timeouts_millis[place],
-            None => self.parsed_millis(name),
-        }
+    pub(crate) fn timeout(&self, timeout: Timeout) -> Option<Duration> {
+        let millis = self.timeouts_millis[timeout as usize];
+        (millis > 0).then(|| Duration::from_millis(millis))
     }
 
     fn parsed_millis(&self, name: &str) -> u64 {
@@ -235,7 +252,10 @@ impl Settings {
         let path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
         let is_replica = value("session_replication_role") == "replica";
         let plan_choice = PlanChoice::named(value(PLAN_CHOICE)).unwrap_or(PlanChoice::Cheapest);
+        let isolation = Isolation::named(self.get("default_transaction_isolation"));
+        let is_read_only = value("default_transaction_read_only") == "on";
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
+        (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
         self.is_replica = is_replica;
         self.plan_choice = plan_choice;
         self.style = Arc::new(style);

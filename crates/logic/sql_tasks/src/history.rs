@@ -4,7 +4,7 @@
 //! the same as before, the client cannot tell the difference, and does not hear of the conflict.
 //! Spanner's client libraries do the same.
 
-use crate::limits::{HISTORY_BYTES_MAX, HISTORY_REQUESTS_MAX};
+use crate::limits::{HISTORY_BYTES_MAX, HISTORY_REQUESTS_KEPT, HISTORY_REQUESTS_MAX};
 use bytes::Bytes;
 use sql::Request;
 
@@ -28,20 +28,24 @@ pub(crate) struct History {
 impl History {
     /// The transaction has ended.
     pub(crate) fn clear(&mut self) {
-        *self = History::default();
+        self.asked.clear();
+        self.asked.shrink_to(HISTORY_REQUESTS_KEPT);
+        (self.bytes, self.is_broken) = (0, false);
     }
 
     /// The transaction cannot run again.
     pub(crate) fn spoil(&mut self) {
-        *self = History { is_broken: true, ..History::default() };
+        self.clear();
+        self.is_broken = true;
     }
 
-    pub(crate) fn note(&mut self, asked: Asked) {
-        if self.is_broken || !has_effect(&asked.request) {
+    /// `answer` gives the hash, if one is needed.
+    pub(crate) fn note(&mut self, request: Request, now: i64, answer: impl FnOnce() -> u64) {
+        if self.is_broken || !has_effect(&request) {
             return;
         }
-        self.bytes += weight(&asked.request);
-        self.asked.push(asked);
+        self.bytes += weight(&request);
+        self.asked.push(Asked { request, now, answer: answer() });
         if self.bytes > HISTORY_BYTES_MAX || self.asked.len() > HISTORY_REQUESTS_MAX {
             self.spoil();
         }
@@ -79,19 +83,19 @@ pub(crate) fn weight(request: &Request) -> usize {
 mod tests {
     use super::*;
 
-    fn query(text: &str) -> Asked {
-        Asked { request: Request::Query { text: text.to_owned() }, now: 0, answer: 1 }
+    fn query(text: &str) -> Request {
+        Request::Query { text: text.to_owned() }
     }
 
     #[test]
     fn a_transaction_that_is_too_large_is_not_remembered() {
         let mut history = History::default();
-        history.note(query("begin"));
-        history.note(Asked { request: Request::Sync, now: 0, answer: 2 });
+        history.note(query("begin"), 0, || 1);
+        history.note(Request::Sync, 0, || 2);
         assert_eq!(history.whole().map(<[Asked]>::len), Some(1));
-        history.note(query(&"x".repeat(HISTORY_BYTES_MAX)));
+        history.note(query(&"x".repeat(HISTORY_BYTES_MAX)), 0, || 3);
         assert!(history.whole().is_none());
-        history.note(query("commit"));
+        history.note(query("commit"), 0, || 4);
         assert!(history.whole().is_none(), "its beginning is lost");
         history.clear();
         assert_eq!(history.whole().map(<[Asked]>::len), Some(0));

@@ -15,9 +15,10 @@ use clocks::Monotonic;
 use commits::Commits;
 use rows::Timestamp;
 use sql::limits::SHORT_TURN;
-use sql::{Error, Interrupt, Locks, Need, Request, Session, ShardMove, TransactionStatus, state};
+use sql::{
+    Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
+};
 use std::sync::{Arc, PoisonError};
-use std::time::Duration;
 use table_tasks::{MetObstacle, SnapshotView, Tables};
 use tasks::SharedHost;
 use tasks::join::first_of;
@@ -124,8 +125,10 @@ impl SessionRunner {
         if history::weight(&request) > HISTORY_BYTES_MAX {
             self.history.spoil();
         }
-        let again = self.history.whole().is_some().then(|| request.clone());
+        let is_query = matches!(request, Request::Query { .. });
+        let copy = (is_query && self.history.whole().is_some()).then(|| request.clone());
         let Answered { mut session, mut result } = self.run(client, session, request, now).await?;
+        let again = copy.or(session.take_answered());
         let mut repetitions = 0;
         while let (Err(error), Some(request)) = (&result, &again)
             && error.code == state::SERIALIZATION_FAILURE
@@ -146,6 +149,7 @@ impl SessionRunner {
         }
         if repetitions > 0 {
             session.end_repetition(result.is_ok());
+            session.take_answered();
         }
         self.end_commits();
         let is_repeatable = match &result {
@@ -158,8 +162,8 @@ impl SessionRunner {
         };
         match again {
             Some(request) if is_repeatable => {
-                let answer = client.hash_answer(result.as_ref().err().map(Box::as_ref));
-                self.history.note(Asked { request, now, answer });
+                let error = result.as_ref().err().map(Box::as_ref);
+                self.history.note(request, now, || client.hash_answer(error));
             }
             _ => self.history.spoil(),
         }
@@ -257,8 +261,7 @@ impl SessionRunner {
 
     /// Begins a request. Without the right to read, the session ends it.
     fn start(&mut self, client: &impl Client, session: &mut Session, request: Request) {
-        let limit = session.timeout_millis("statement_timeout");
-        let ends_at = (limit > 0).then(|| self.host.now().after(Duration::from_millis(limit)));
+        let ends_at = session.timeout(Timeout::Statement).map(|limit| self.host.now().after(limit));
         // The rows of a held cursor need nothing from the host.
         let is_statement = matches!(request, Request::Query { .. } | Request::Execute { .. });
         session.start(request);

@@ -41,7 +41,7 @@ pub struct Transaction {
     /// Memory that `writes` and `undo` take, about.
     held_bytes: usize,
     /// For each statement that runs now, the innermost last: what had been written under the keys
-    /// that were written since [`Transaction::keep_earlier`].
+    /// that were written since [`Transaction::keep_earlier`]. Empty stands for one `None`.
     earlier: Vec<Option<Earlier>>,
     /// The last row that a get has found in the view. A writer asks for it again.
     last_found: Option<Row>,
@@ -67,26 +67,28 @@ impl Transaction {
             writes: BTreeMap::new(),
             undo: Vec::new(),
             held_bytes: 0,
-            earlier: vec![None],
+            earlier: Vec::new(),
             last_found: None,
         }
     }
 
     /// From now on, writes can be looked behind: see [`Transaction::scan_earlier`].
     pub fn keep_earlier(&mut self) {
-        if let Some(innermost) = self.earlier.last_mut() {
-            innermost.get_or_insert_default();
+        match self.earlier.last_mut() {
+            Some(innermost) => _ = innermost.get_or_insert_default(),
+            None => self.earlier.push(Some(Earlier::new())),
         }
     }
 
     pub fn forget_earlier(&mut self) {
-        self.earlier = vec![None];
+        self.earlier.clear();
     }
 
     /// A statement begins within another one. Returns what ends it: see [`Transaction::leave`].
     pub fn enter(&mut self) -> usize {
-        self.earlier.push(None);
-        self.earlier.len() - 1
+        let depth = self.earlier.len().max(1);
+        self.earlier.resize(depth + 1, None);
+        depth
     }
 
     pub fn leave(&mut self, depth: usize) {

@@ -1,6 +1,6 @@
 //! How long a client may say nothing, as its session's settings have it.
 
-use sql::{Session, SqlState, TransactionStatus};
+use sql::{Session, SqlState, Timeout, TransactionStatus};
 use std::time::Duration;
 
 /// What the client is told once it was silent for too long.
@@ -19,10 +19,8 @@ pub(super) struct Patience {
 impl Patience {
     pub(super) fn of(session: &Session) -> Patience {
         let is_idle = session.transaction_status() == TransactionStatus::Idle;
-        let setting =
-            if is_idle { "idle_session_timeout" } else { "idle_in_transaction_session_timeout" };
-        let millis = session.timeout_millis(setting);
-        Patience { is_idle, at_most: (millis > 0).then(|| Duration::from_millis(millis)) }
+        let timeout = if is_idle { Timeout::IdleSession } else { Timeout::IdleInTransaction };
+        Patience { is_idle, at_most: session.timeout(timeout) }
     }
 
     /// Returns when it ends.

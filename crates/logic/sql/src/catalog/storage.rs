@@ -28,6 +28,8 @@ pub(crate) const ABANDONED_STORAGE: u32 = 5;
 /// Storages of tables and indexes begin here.
 pub(crate) const FIRST_STORAGE: u32 = 16_384;
 
+const USUAL_KEY_BYTES: usize = 32;
+
 /// How many descriptors one read fetches.
 const LOAD_CHUNK: usize = 1000;
 
@@ -147,8 +149,11 @@ fn is_new(kind: u32) -> bool {
         )
 }
 
+/// The beginning of a key, with room for the rest of a usual one.
 pub(crate) fn storage_prefix(storage: u32) -> Vec<u8> {
-    storage.to_be_bytes().to_vec()
+    let mut key = Vec::with_capacity(USUAL_KEY_BYTES);
+    key.extend_from_slice(&storage.to_be_bytes());
+    key
 }
 
 /// The row that changes with every DDL on this object.

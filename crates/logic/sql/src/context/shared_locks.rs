@@ -287,21 +287,18 @@ impl Context {
 
     /// Frees what the transaction has locked since it had so many savepoints.
     pub(crate) fn free_locks_from(&mut self, depth: usize) {
-        let mut free = BTreeSet::new();
         if depth == 0 {
             self.transaction.table_locks.end_grants();
         }
-        self.transaction.held.retain(|key, held| {
-            let stays = held.depth < depth;
-            if !stays {
-                free.insert(key.clone());
-            }
-            stays
-        });
-        free.append(&mut self.shared_locks.unused);
+        let held = self.transaction.held.extract_if(.., |_, held| held.depth >= depth);
+        let mut free: Vec<Bytes> = held.map(|(key, _)| key).collect();
+        if !self.shared_locks.unused.is_empty() {
+            free.extend(std::mem::take(&mut self.shared_locks.unused));
+            free.sort_unstable();
+            free.dedup();
+        }
         self.transaction.lock_depth = self.transaction.lock_depth.min(depth);
-        let free: Vec<Bytes> =
-            free.into_iter().filter(|key| !self.session_locks.has(key)).collect();
+        free.retain(|key| !self.session_locks.has(key));
         if !free.is_empty() || std::mem::take(&mut self.shared_locks.has_waited) {
             self.unlock(&free);
         }

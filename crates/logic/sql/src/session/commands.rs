@@ -14,6 +14,7 @@ use sqlparser::ast::{
     SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement, Value,
 };
 
+use super::formats::Formats;
 use super::portal::{Portal, no_rows};
 use super::{Session, missing};
 use crate::context::Isolation;
@@ -393,7 +394,7 @@ impl Session {
         }
         let command = Command::Statement(Box::new(Statement::Query(query.clone())));
         let statement = Arc::new(Prepared::new(Parsed { command }, Vec::new(), self.text()));
-        let mut portal = Portal::new(statement.clone(), Arc::from([]), Vec::new());
+        let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
         portal.held = held;
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;

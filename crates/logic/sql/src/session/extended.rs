@@ -8,6 +8,7 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
 
+use super::formats::Formats;
 use super::portal::Portal;
 use super::{Session, missing};
 use crate::limits;
@@ -19,7 +20,7 @@ use crate::step::{Format, Request, Step};
 
 impl Session {
     /// Returns whether the request has ended.
-    pub(super) fn advance_extended(&mut self, request: &mut Request) -> Result<bool> {
+    pub(super) fn advance_extended(&mut self, request: &Request) -> Result<bool> {
         match request {
             Request::Query { .. } => Ok(true),
             Request::Connect => {
@@ -30,27 +31,22 @@ impl Session {
             Request::Parse { statement, text, parameter_types } => {
                 self.parse(statement, text, parameter_types)
             }
-            Request::Bind { portal, statement, .. } => {
-                let (portal, statement) = (portal.clone(), statement.clone());
-                self.bind(&portal, &statement, request)
-            }
+            Request::Bind { portal, statement, .. } => self.bind(portal, statement, request),
             Request::DescribeStatement { statement } => {
                 let statement = self.statement(statement)?;
                 let plan = self.described_plan(&statement)?;
                 let parameters = plan.as_ref().map_or(&[][..], |plan| &plan.parameters);
                 let types = parameters.iter().map(|data_type| data_type.oid).collect();
                 self.steps.push_back(Step::Parameters(types));
-                let portal = Portal::new(statement, Arc::from([]), Vec::new());
-                self.describe(&portal, plan.as_deref())
+                self.describe(&statement, &Formats::default(), plan.as_deref())
             }
             Request::DescribePortal { portal } => {
-                let Some(found) = self.portals.remove(portal) else {
+                let Some(found) = self.portals.get(portal) else {
                     return Err(missing(state::INVALID_CURSOR_NAME, "portal", portal));
                 };
-                let plan = self.described_plan(&found.statement);
-                let result = plan.and_then(|plan| self.describe(&found, plan.as_deref()));
-                self.portals.insert(portal.clone(), found);
-                result
+                let (statement, formats) = (found.statement.clone(), found.formats.clone());
+                let plan = self.described_plan(&statement)?;
+                self.describe(&statement, &formats, plan.as_deref())
             }
             Request::Execute { portal, row_limit, sync_follows } => {
                 let Some(mut found) = self.portals.remove(portal) else {
@@ -84,7 +80,7 @@ impl Session {
     }
 
     pub(super) fn named_statement(&self, name: &str) -> Result<&NamedStatement> {
-        let found = self.context.statements.get(name);
+        let found = self.context.statements.by_name().get(name);
         found.ok_or_else(|| missing(state::INVALID_STATEMENT_NAME, "prepared statement", name))
     }
 
@@ -96,7 +92,7 @@ impl Session {
         plan: Option<&Plan>,
         from_sql: bool,
     ) -> Result<()> {
-        let statements = &mut self.context.statements;
+        let statements = self.context.statements.by_name();
         if !name.is_empty() && statements.contains_key(name) {
             let message = format!("prepared statement \"{name}\" already exists");
             return refuse(state::DUPLICATE_PREPARED_STATEMENT, message);
@@ -128,7 +124,7 @@ impl Session {
             parameters: plan.map(|plan| plan.parameters.clone()).unwrap_or_default(),
             columns: plan.and_then(|plan| plan.columns.clone()),
         };
-        statements.insert(name.to_owned(), named);
+        self.context.statements.insert(name, named);
         Ok(())
     }
 
@@ -165,13 +161,18 @@ impl Session {
         self.plan(statement).map(Some)
     }
 
-    fn describe(&mut self, portal: &Portal, plan: Option<&Plan>) -> Result<bool> {
+    fn describe(
+        &mut self,
+        statement: &Prepared,
+        formats: &Formats,
+        plan: Option<&Plan>,
+    ) -> Result<bool> {
         let columns = match plan {
             Some(plan) => plan.columns.clone(),
-            None => self.command_columns(&portal.statement)?,
+            None => self.command_columns(statement)?,
         };
         self.steps.push_back(match columns {
-            Some(columns) => Step::Columns(portal.describe(&columns)),
+            Some(columns) => Step::Columns(formats.describe(&columns)),
             None => Step::NoColumns,
         });
         Ok(true)
@@ -191,7 +192,7 @@ impl Session {
         let plan = self.described_plan(&statement)?;
         let named = self.named_statement(named)?;
         // The plan may be another one by now. The client sends what it was told.
-        let (told, types) = (named.columns.clone(), named.parameters.clone());
+        let (told, types) = (named.columns.clone(), &named.parameters);
         if let Some(plan) = &plan {
             check_columns(told.as_ref(), plan.columns.as_ref())?;
         }
@@ -206,16 +207,14 @@ impl Session {
         if parameters.iter().flatten().map(Bytes::len).sum::<usize>() > limits::SHORT_TEXT_BYTES {
             self.context.work.give_way()?;
         }
-        let format = |position: usize| match &parameter_formats[..] {
-            [] => Format::Text,
-            [all] => *all,
-            formats => formats.get(position).copied().unwrap_or_default(),
-        };
-        let values = parameters.iter().zip(&types).enumerate().map(|(position, (value, &kind))| {
-            self.read_parameter(value.as_ref(), kind, format(position))
-        });
-        let values = values.collect::<Result<Arc<[Datum]>, Error>>()?;
-        let mut portal = Portal::new(statement, values, result_formats.clone());
+        let formats = Formats::of(parameter_formats);
+        // Collected from a known number, they need one allocation.
+        let mut values: Arc<[Datum]> = types.iter().map(|_| Datum::Null).collect();
+        for (position, value) in Arc::make_mut(&mut values).iter_mut().enumerate() {
+            let (given, format) = (parameters[position].as_ref(), formats.at(position));
+            *value = self.read_parameter(given, types[position], format)?;
+        }
+        let mut portal = Portal::new(statement, values, Formats::of(result_formats));
         portal.told = told;
         self.portals.insert(name.to_owned(), Box::new(portal));
         Ok(true)

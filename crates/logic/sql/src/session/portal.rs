@@ -9,6 +9,7 @@ use sql_types::value::{binary_form, text_form};
 use sql_types::work::bytes_of;
 use sqlparser::ast::Statement;
 
+use super::formats::Formats;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
@@ -20,14 +21,14 @@ use crate::parser::{Command, Motion, Utility};
 use crate::plan::OutputColumn;
 use crate::plpgsql::cursors::OpenCursor;
 use crate::prepared::{Prepared, check_columns};
-use crate::step::{ColumnDescription, DataRow, Format, Need, Step};
+use crate::step::{DataRow, Format, Need, Step};
 
 pub(super) struct Portal {
     pub(super) statement: Arc<Prepared>,
     pub(super) parameters: Arc<[Datum]>,
     /// Literals that the parameters come from.
     pub(super) shaped: Option<Shaped>,
-    formats: Vec<Format>,
+    pub(super) formats: Formats,
     /// The columns that the client knows from a description.
     pub(super) told: Option<Arc<[OutputColumn]>>,
     /// The simple protocol describes the columns without being asked.
@@ -55,7 +56,7 @@ impl Portal {
     pub(super) fn new(
         statement: Arc<Prepared>,
         parameters: Arc<[Datum]>,
-        formats: Vec<Format>,
+        formats: Formats,
     ) -> Self {
         Self {
             statement,
@@ -78,7 +79,7 @@ impl Portal {
     }
 
     pub(super) fn plain(statement: Arc<Prepared>, shaped: Option<Shaped>) -> Self {
-        Self { plain: true, shaped, ..Self::new(statement, Arc::from([]), Vec::new()) }
+        Self { plain: true, shaped, ..Self::new(statement, Arc::default(), Formats::default()) }
     }
 
     /// What it takes between two transactions, at most.
@@ -93,27 +94,6 @@ impl Portal {
         *self.held_bytes.insert(bytes)
     }
 
-    fn format(&self, column: usize) -> Format {
-        match &self.formats[..] {
-            [] => Format::Text,
-            [all] => *all,
-            formats => formats.get(column).copied().unwrap_or_default(),
-        }
-    }
-
-    pub(super) fn describe(&self, columns: &[OutputColumn]) -> Vec<ColumnDescription> {
-        let describe = |(position, column): (usize, &OutputColumn)| ColumnDescription {
-            name: column.name.clone(),
-            table: column.table,
-            attribute: column.attribute,
-            type_oid: column.data_type.oid,
-            type_size: column.data_type.size(),
-            type_modifier: column.data_type.modifier,
-            format: self.format(position),
-        };
-        columns.iter().enumerate().map(describe).collect()
-    }
-
     /// Opens a cursor: the statement has begun elsewhere.
     pub(super) fn open(&mut self, running: Running, run: Run) {
         self.begun = true;
@@ -123,6 +103,11 @@ impl Portal {
 
     pub(super) fn is_begun(&self) -> bool {
         self.begun
+    }
+
+    /// Whether it has rows that are not read yet.
+    fn reads_on(&self) -> bool {
+        matches!(self.running, Some(Running::Rows { rows: Rows::Cursor(_), .. }))
     }
 
     /// For cursors: their rows are read with FETCH.
@@ -215,6 +200,9 @@ impl Session {
             // The table may have changed at another node meanwhile.
             let plan = self.plan(&portal.statement)?;
             check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
+        } else if self.plans.needs_view(&portal.statement) {
+            // An attempt without a view would be in vain.
+            self.context.catalog()?;
         }
         let savepoint = self.context.savepoint();
         let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
@@ -259,7 +247,8 @@ impl Session {
 
     /// Reads the rest of all open portals, which must not see what later statements write.
     pub(super) fn settle_portals(&mut self) -> Result<()> {
-        let names: Vec<String> = self.portals.keys().cloned().collect();
+        let open = self.portals.iter().filter(|(_, portal)| portal.reads_on());
+        let names: Vec<String> = open.map(|(name, _)| name.clone()).collect();
         for name in names {
             let Some(mut portal) = self.portals.remove(&name) else { continue };
             let result = self.settle(&mut portal);
@@ -288,7 +277,7 @@ impl Session {
         if portal.plain
             && let Some(columns) = portal.columns()
         {
-            self.steps.push_back(Step::Columns(portal.describe(&columns)));
+            self.steps.push_back(Step::Columns(portal.formats.describe(&columns)));
             portal.plain = false;
         }
         let mut running = portal.running.take();
@@ -347,6 +336,10 @@ impl Session {
                 }
             };
             let Some(row) = row else {
+                if let Rows::Cursor(_) = rows {
+                    // Nothing is left to settle before the next statement or the commit.
+                    *rows = Rows::Ready(VecDeque::new());
+                }
                 let tag = match tag {
                     Tag::Select => format!("SELECT {}", portal.sent),
                     Tag::Fetch => format!("FETCH {}", portal.sent),
@@ -374,7 +367,7 @@ impl Session {
                 encoded.push_null();
                 continue;
             }
-            encoded.push(|out| match portal.format(position) {
+            encoded.push(|out| match portal.formats.at(position) {
                 Format::Text => text_form::output(value, column.data_type, &forms, out),
                 Format::Binary => binary_form::write(value, column.data_type, &forms, out),
             });

@@ -62,10 +62,8 @@ impl Session {
             context.transaction.start = context.now;
             context.sequences.begin_transaction();
             context.begin_session_locks();
-            let is = |name, value: &str| context.settings.get(name) == Some(value);
-            context.transaction.isolation =
-                Isolation::named(context.settings.get("default_transaction_isolation"));
-            context.transaction.read_only = is("default_transaction_read_only", "on");
+            context.transaction.isolation = context.settings.default_isolation;
+            context.transaction.read_only = context.settings.default_read_only;
             Block {
                 explicit,
                 failed: false,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use clocks::Monotonic;
 use sql::{
     Error, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState, Strength,
+    Timeout,
 };
 use std::pin::pin;
 use std::time::Duration;
@@ -27,8 +28,7 @@ pub(super) struct Limits {
 impl Limits {
     /// `since` is when the session has begun to wait.
     pub(super) fn of(session: &Session, since: Monotonic) -> Limits {
-        let limit = session.timeout_millis("lock_timeout");
-        let gives_up_at = (limit > 0).then(|| since.after(Duration::from_millis(limit)));
+        let gives_up_at = session.timeout(Timeout::Lock).map(|limit| since.after(limit));
         Limits { interrupter: session.interrupter(), gives_up_at }
     }
 }

@@ -93,7 +93,7 @@ fn roles(context: &Context, table: &mut Table) {
 
 fn prepared_statements(context: &Context, table: &mut Table) {
     // The unnamed statement of the protocol is not listed.
-    for (name, named) in context.statements.iter().filter(|(name, _)| !name.is_empty()) {
+    for (name, named) in context.statements.by_name().iter().filter(|(name, _)| !name.is_empty()) {
         let types = named.parameters.iter().map(|kind| Datum::Int(i64::from(kind.oid)));
         table.add(&[
             ("name", Datum::text(name)),
