@@ -7,6 +7,8 @@
 use sql::{Activity, Interrupt, Interrupter};
 use sql_tasks::SessionList;
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use table_tasks::Tables;
 use tasks::SharedHost;
@@ -49,7 +51,7 @@ struct Cancellable {
     number: u64,
     /// `None` while the client logs in.
     interrupter: Option<Interrupter>,
-    cancelled: Arc<Notify>,
+    cancelled: Cancellation,
     termination: Termination,
     /// `None` while the client logs in.
     activity: SharedActivity,
@@ -57,7 +59,18 @@ struct Cancellable {
 
 /// Tells a session to end. It is told whenever it asks from then on.
 #[derive(Clone, Default)]
-pub(crate) struct Termination(Arc<Notify>);
+pub(crate) struct Termination(Arc<Flag>);
+
+/// Ends one wait of an interrupted statement. A notice may come before the statement waits.
+#[derive(Clone, Default)]
+pub(crate) struct Cancellation(Arc<Flag>);
+
+/// A notice with a flag, which each message can read without a lock.
+#[derive(Default)]
+struct Flag {
+    is_raised: AtomicBool,
+    notice: Notify,
+}
 
 /// What a session does.
 pub(crate) type SharedActivity = Arc<Mutex<Option<Activity>>>;
@@ -70,9 +83,7 @@ pub(crate) struct Registration {
     pub(crate) secret: [u8; 4],
     /// Unique in the cluster.
     pub(crate) number: u64,
-    /// Notified after the statement was interrupted, so that it stops waiting. A notice may come
-    /// before the statement waits.
-    pub(crate) cancelled: Arc<Notify>,
+    pub(crate) cancelled: Cancellation,
     pub(crate) termination: Termination,
     activity: SharedActivity,
 }
@@ -97,7 +108,7 @@ impl Sessions {
 
     /// Both numbers are random. The process id is only this node's until the session has logged in.
     pub(crate) fn register(sessions: &Arc<Sessions>, secret: [u8; 4], number: u64) -> Registration {
-        let (cancelled, termination) = (Arc::new(Notify::new()), Termination::default());
+        let (cancelled, termination) = (Cancellation::default(), Termination::default());
         let activity = SharedActivity::default();
         let mut running = sessions.running();
         let process_id = running.free_id(0);
@@ -105,7 +116,7 @@ impl Sessions {
             secret,
             number,
             interrupter: None,
-            cancelled: Arc::clone(&cancelled),
+            cancelled: cancelled.clone(),
             termination: termination.clone(),
             activity: Arc::clone(&activity),
         };
@@ -163,13 +174,13 @@ impl Cancellable {
     fn interrupt(&self, reason: Interrupt) {
         if let Some(interrupter) = &self.interrupter {
             interrupter.interrupt(reason);
-            self.cancelled.notify_one();
+            self.cancelled.notify();
         }
     }
 
     fn end(&self) {
         self.interrupt(Interrupt::Terminated);
-        self.termination.0.notify_one();
+        self.termination.tell();
     }
 
     fn shown(&self) -> Option<Activity> {
@@ -190,23 +201,43 @@ impl Drop for InterruptsAll {
 }
 
 impl Termination {
+    fn tell(&self) {
+        self.0.is_raised.store(true, Ordering::SeqCst);
+        self.0.notice.notify_waiters();
+    }
+
+    pub(crate) fn is_told(&self) -> bool {
+        self.0.is_raised.load(Ordering::SeqCst)
+    }
+
     /// Returns once the session is to end.
     pub(crate) async fn told(&self) {
-        self.0.notified().await;
-        self.0.notify_one();
+        let notified = self.0.notice.notified();
+        if !self.is_told() {
+            notified.await;
+        }
+    }
+}
+
+impl Cancellation {
+    fn notify(&self) {
+        self.0.notice.notify_one();
+        self.0.is_raised.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) async fn notified(&self) {
+        self.0.notice.notified().await;
+    }
+
+    /// Forgets a notice that came too late for the last statement.
+    pub(crate) fn forget(&self) {
+        if self.0.is_raised.swap(false, Ordering::SeqCst) {
+            pin!(self.0.notice.notified()).enable();
+        }
     }
 }
 
 impl Registration {
-    /// Forgets a notice that came too late for the last statement.
-    pub(crate) async fn begin_request(&self) {
-        tokio::select! {
-            biased;
-            () = self.cancelled.notified() => {}
-            () = std::future::ready(()) => {}
-        }
-    }
-
     /// Changes what others are shown of the session.
     pub(crate) fn show(&self, change: impl FnOnce(&mut Option<Activity>)) {
         change(&mut self.activity.lock().unwrap_or_else(PoisonError::into_inner));

@@ -6,8 +6,10 @@
 mod answer;
 mod login;
 mod patience;
+mod rare_event;
 mod statements;
 mod turns;
+mod waiting;
 
 use crate::cancellation::{Registration, Sessions};
 use crate::front_end::Shared;
@@ -26,13 +28,12 @@ use clocks::Monotonic;
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle, SecureStream, TraceParent};
 use patience::Patience;
+use rare_event::RareEvent;
 use sql::{Error, Request, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{SessionRunner, passed};
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
 use store::Caller;
-use table_tasks::limits::SNAPSHOT_LIFE;
 use tasks::SharedHost;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep, timeout};
@@ -118,12 +119,12 @@ impl Connection {
         );
         let logging_in = timeout(LOGIN_TIMEOUT, self.log_in(runner, startup, certified)).await;
         let session = logging_in.map_err(|_| Ended("the login took too long".to_owned()))??;
-        let node = self.node.clone();
-        let served = tokio::select! {
+        let grace = RareEvent::new(grace(self.node.clone()));
+        tokio::select! {
+            biased;
+            () = grace => Err(Ended("the node stops".to_owned())),
             served = self.messages(runner, session) => served,
-            () = grace(&node) => Err(Ended("the node stops".to_owned())),
-        };
-        served
+        }
     }
 
     /// Tells the client that the connection ends, and why.
@@ -149,9 +150,11 @@ impl Connection {
         runner: &mut SessionRunner,
         mut session: Box<Session>,
     ) -> Result<(), Ended> {
-        let mut skips_to_sync = false;
+        let (mut skips_to_sync, mut alarms) = (false, self.alarms());
         loop {
-            let Some(received) = self.next_message(runner, Patience::of(&session)).await? else {
+            let Some(received) =
+                self.next_message(runner, Patience::of(&session), &mut alarms).await?
+            else {
                 return Ok(());
             };
             match received.message {
@@ -231,53 +234,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Waits for the next message. A transaction that waits for its client holds no snapshot.
-    async fn next_message(
-        &mut self,
-        runner: &mut SessionRunner,
-        patience: Patience,
-    ) -> Result<Option<Received>, Ended> {
-        if patience.is_idle {
-            runner.drop_view();
-        }
-        let termination = self.registration.termination.clone();
-        if self.reader.next_kind().is_some() {
-            tokio::select! {
-                biased;
-                () = termination.told() => return Err(self.terminate().await),
-                received = self.receive(self.shared.budget.most) => return received,
-            }
-        }
-        let (node, view) = (self.node.clone(), runner.view());
-        let pause = async {
-            match view {
-                Some(view) => {
-                    tokio::time::sleep(SNAPSHOT_LIFE).await;
-                    view.rest();
-                    std::future::pending().await
-                }
-                None => std::future::pending().await,
-            }
-        };
-        let inbox = Arc::clone(&self.inbox);
-        let (is_idle, mut over, mut pause) = (patience.is_idle, pin!(patience.ends()), pin!(pause));
-        loop {
-            tokio::select! {
-                biased;
-                // Clients may send without a pause.
-                () = termination.told() => break,
-                received = self.receive(self.shared.budget.most) => return received,
-                (code, why) = &mut over => return Err(self.dismiss(code, why).await),
-                () = node.stopping() => break,
-                () = &mut pause => break,
-                () = inbox.news.notified(), if is_idle => {}
-            }
-            self.put_notifications(runner).await?;
-            self.flush().await?;
-        }
-        Err(self.terminate().await)
-    }
-
     async fn terminate(&mut self) -> Ended {
         let why = "terminating connection due to administrator command";
         self.dismiss(state::ADMIN_SHUTDOWN, why).await
@@ -326,6 +282,8 @@ impl Connection {
             }
             sleep(STOPPED_CLIENT).await;
         };
+        // Mostly the socket takes all at once, and no timer is needed.
+        let stalled = async { sleep(STALLED_CLIENT).await };
         let sent = async {
             self.stream.write_all(&self.out).await?;
             self.stream.flush().await
@@ -335,7 +293,7 @@ impl Connection {
             sent = sent => sent.map(|()| true)?,
             () = terminated => false,
             () = stopped => false,
-            () = sleep(STALLED_CLIENT) => false,
+            () = stalled => false,
         };
         if !is_sent {
             return Err(Ended("the client takes no answers".to_owned()));
@@ -359,7 +317,7 @@ fn completion(request: &Request) -> Option<Plain> {
 }
 
 /// Returns a moment after the node begins to stop.
-async fn grace(node: &NodeHandle) {
+async fn grace(node: NodeHandle) {
     node.stopping().await;
     tokio::time::sleep(SHUTDOWN_GRACE).await;
 }

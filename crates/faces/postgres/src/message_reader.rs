@@ -58,6 +58,11 @@ impl MessageReader {
         self.received.first().copied()
     }
 
+    /// Whether all of the next message has arrived, so that [`MessageReader::next`] does not wait.
+    pub(crate) fn has_message(&self) -> bool {
+        length_of(&self.received, usize::MAX).is_ok_and(|length| self.received.len() > length)
+    }
+
     /// The next message; `None` once the client is gone. What was read of it is kept if the future
     /// is dropped.
     pub(crate) async fn next(
@@ -66,8 +71,7 @@ impl MessageReader {
         most: usize,
     ) -> Result<Option<Received>, ReadError> {
         while self.received.len() < HEAD {
-            // Clients send many small messages at once.
-            self.received.reserve(READ_BYTES);
+            self.make_room();
             if stream.read_buf(&mut self.received).await? == 0 {
                 return Ok(None);
             }
@@ -127,7 +131,7 @@ impl MessageReader {
     /// client that leaves is not noticed.
     pub(crate) async fn left(&mut self, stream: &mut (impl AsyncRead + Unpin)) {
         while self.received.len() < AHEAD_BYTES {
-            self.received.reserve(READ_BYTES);
+            self.make_room();
             if !matches!(stream.read_buf(&mut self.received).await, Ok(1..)) {
                 return;
             }
@@ -153,6 +157,15 @@ impl MessageReader {
             self.received.advance(1 + length);
         }
         data.freeze()
+    }
+
+    /// Clients send many small messages at once. Parameters that a transaction keeps share the
+    /// buffer, so the rest of it is used before a new one is allocated.
+    fn make_room(&mut self) {
+        let spare = self.received.capacity() - self.received.len();
+        if !self.received.try_reclaim(READ_BYTES) && spare < READ_BYTES / 4 {
+            self.received.reserve(READ_BYTES);
+        }
     }
 
     fn take(&mut self, length: usize) -> Result<FrontendMessage, Malformed> {
@@ -210,6 +223,21 @@ mod tests {
             assert_eq!(format!("{:?}", next.message), expected);
         }
         assert!(reader.next(&mut stream, 99).await.expect("nothing is wrong").is_none());
+    }
+
+    /// Trap: each statement of a transaction took a new buffer, which its parameters then kept.
+    #[tokio::test]
+    async fn small_messages_share_a_buffer_while_they_are_kept() {
+        let sent = message(b'd', b"kept");
+        let mut reader = MessageReader::new(Arc::default());
+        let mut kept = Vec::new();
+        for _ in 0..2 {
+            let next =
+                reader.next(&mut &sent[..], 99).await.expect("it is right").expect("one came");
+            let FrontendMessage::CopyData(data) = next.message else { panic!("it is data") };
+            kept.push(data);
+        }
+        assert_eq!(kept[0].as_ptr().wrapping_add(sent.len()), kept[1].as_ptr());
     }
 
     #[tokio::test]

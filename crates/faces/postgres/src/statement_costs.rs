@@ -26,19 +26,24 @@ struct Cost {
     longest: Duration,
 }
 
+impl Cost {
+    fn add(&mut self, took: Duration, has_failed: bool) {
+        self.calls += 1;
+        self.failed += u64::from(has_failed);
+        self.total += took;
+        self.longest = self.longest.max(took);
+    }
+}
+
 impl StatementCosts {
     pub(crate) fn add(&self, text: &Arc<str>, took: Duration, has_failed: bool) {
         let mut by_text = self.by_text.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_new = !by_text.contains_key(text);
+        if let Some(cost) = by_text.get_mut(text) {
+            return cost.add(took, has_failed);
+        }
         let is_told_apart = text.len() <= TEXT_BYTES_MAX && by_text.len() < STATEMENTS_MAX;
-        let cost = match is_new && !is_told_apart {
-            true => by_text.entry(Arc::from(OTHERS)).or_default(),
-            false => by_text.entry(Arc::clone(text)).or_default(),
-        };
-        cost.calls += 1;
-        cost.failed += u64::from(has_failed);
-        cost.total += took;
-        cost.longest = cost.longest.max(took);
+        let text = if is_told_apart { Arc::clone(text) } else { Arc::from(OTHERS) };
+        by_text.entry(text).or_default().add(took, has_failed);
     }
 
     /// The most expensive first.

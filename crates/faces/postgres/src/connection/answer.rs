@@ -35,14 +35,15 @@ impl Connection {
         request: Request,
     ) -> Result<(Box<Session>, bool), Ended> {
         self.note_trace_parent(&request);
+        let now = now_micros();
         let Some(text) = session.text_of(&request) else {
-            let (session, failure) = self.answer_request(runner, session, request).await?;
+            let (session, failure) = self.answer_request(runner, session, request, now).await?;
             return Ok((session, failure.is_none()));
         };
-        let begun = self.begin_statement(text, &session);
+        let begun = self.begin_statement(text, &session, now);
         let trace = self.node.begin_trace(|| self.trace_parent.take());
         let (session, failure) =
-            trace.follow(pin!(self.answer_request(runner, session, request))).await?;
+            trace.follow(pin!(self.answer_request(runner, session, request, now))).await?;
         self.end_statement(begun, trace, &session, failure);
         Ok((session, failure.is_none()))
     }
@@ -53,6 +54,7 @@ impl Connection {
         runner: &mut SessionRunner,
         session: Box<Session>,
         mut request: Request,
+        now: i64,
     ) -> Result<(Box<Session>, Option<SqlState>), Ended> {
         if let Request::Execute { sync_follows, .. } = &mut request {
             *sync_follows = self.reader.next_kind() == Some(b'S');
@@ -61,8 +63,7 @@ impl Connection {
         if self.out.len() >= OUTPUT_BYTES / 2 {
             self.flush().await?;
         }
-        let Answered { session, result } =
-            runner.answer(self, session, request, now_micros()).await?;
+        let Answered { session, result } = runner.answer(self, session, request, now).await?;
         if let Err(error) = &result {
             if error.code == state::ADMIN_SHUTDOWN {
                 return Err(self.dismiss(error.code, &error.message).await);
@@ -86,7 +87,7 @@ impl Client for Connection {
             return Err(self.dismiss(error.code, &error.message).await);
         }
         self.was_stopped = false;
-        self.registration.begin_request().await;
+        self.registration.cancelled.forget();
         Ok(())
     }
 
@@ -133,7 +134,7 @@ impl Client for Connection {
         ends_at: Option<Monotonic>,
     ) -> Result<(), Ended> {
         let termination = self.registration.termination.clone();
-        let cancelled = Arc::clone(&self.registration.cancelled);
+        let cancelled = self.registration.cancelled.clone();
         let host = Arc::clone(&self.host);
         let received = tokio::select! {
             biased;

@@ -7,6 +7,9 @@ use sql::{Activity, Request, Session, SqlState, TransactionStatus};
 use std::sync::Arc;
 use std::time::Instant;
 
+/// No verb with metrics of its own is so long.
+const VERB_BYTES: usize = 16;
+
 impl Connection {
     /// From now on the session is listed.
     pub(super) fn show_login(&self, user: &str) {
@@ -28,8 +31,7 @@ impl Connection {
         self.registration.show(|shown| *shown = Some(activity));
     }
 
-    pub(super) fn begin_statement(&self, text: Arc<str>, session: &Session) -> Instant {
-        let now = now_micros();
+    pub(super) fn begin_statement(&self, text: Arc<str>, session: &Session, now: i64) -> Instant {
         let application = session.setting("application_name").unwrap_or_default();
         self.registration.show(|shown| {
             let Some(shown) = shown else { return };
@@ -62,11 +64,11 @@ impl Connection {
         let (took, text) = (begun.elapsed(), session.last_statement());
         let has_failed = failure.is_some();
         self.shared.costs.add(&text, took, has_failed);
-        let verb = text.split(|letter: char| !letter.is_ascii_alphabetic()).next();
-        let verb = verb.unwrap_or_default().to_ascii_lowercase();
-        self.shared.calls.add(&verb, took, has_failed);
+        let mut letters = [0; VERB_BYTES];
+        let verb = verb_of(&text, &mut letters);
+        self.shared.calls.add(verb, took, has_failed);
         trace.end(|| {
-            let operation = self.shared.calls.name_of(&verb).to_ascii_uppercase();
+            let operation = self.shared.calls.name_of(verb).to_ascii_uppercase();
             CallSummary::new(format!("postgresql/{operation}"))
                 .text("db.system.name", "postgresql")
                 .text("db.namespace", &self.database)
@@ -93,4 +95,14 @@ impl Connection {
             };
         });
     }
+}
+
+/// The first word of a statement in lower case, as far as there is room for it.
+fn verb_of<'a>(text: &str, room: &'a mut [u8]) -> &'a str {
+    let mut length = 0;
+    for (place, letter) in room.iter_mut().zip(text.bytes().take_while(u8::is_ascii_alphabetic)) {
+        *place = letter.to_ascii_lowercase();
+        length += 1;
+    }
+    std::str::from_utf8(&room[..length]).unwrap_or_default()
 }

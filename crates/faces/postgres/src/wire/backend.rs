@@ -14,9 +14,8 @@ pub(crate) enum Severity {
 
 /// Writes a message: its type, its length, and what `write` adds.
 fn put(out: &mut BytesMut, kind: u8, write: impl FnOnce(&mut BytesMut)) {
-    out.put_u8(kind);
-    let start = out.len();
-    out.put_u32(0);
+    let start = out.len() + 1;
+    out.extend_from_slice(&[kind, 0, 0, 0, 0]);
     write(out);
     let length = u32::try_from(out.len() - start).expect("a message is smaller than 4 GiB");
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
@@ -24,7 +23,7 @@ fn put(out: &mut BytesMut, kind: u8, write: impl FnOnce(&mut BytesMut)) {
 
 fn put_text(out: &mut BytesMut, text: &str) {
     // A zero byte would end the text early.
-    out.extend(text.bytes().filter(|byte| *byte != 0));
+    text.as_bytes().split(|byte| *byte == 0).for_each(|part| out.extend_from_slice(part));
     out.put_u8(0);
 }
 

@@ -115,10 +115,10 @@ fn named(input: &mut Bytes) -> Result<(u8, String), Malformed> {
 /// A text up to its zero byte.
 pub(crate) fn get_text(input: &mut Bytes) -> Result<String, Malformed> {
     let end = input.iter().position(|byte| *byte == 0).ok_or(TOO_SHORT)?;
-    let text = input.split_to(end);
-    input.advance(1);
-    let text = std::str::from_utf8(&text);
-    Ok(text.map_err(|_| Malformed("a text is not valid UTF-8"))?.to_owned())
+    let text = std::str::from_utf8(&input[..end]);
+    let text = text.map_err(|_| Malformed("a text is not valid UTF-8"))?.to_owned();
+    input.advance(end + 1);
+    Ok(text)
 }
 
 #[cfg(test)]

@@ -1,0 +1,110 @@
+//! Waiting for a client's next message, and what can happen meanwhile.
+//!
+//! A message that has arrived is taken at once. Timers and subscriptions outlast a wait, so the
+//! usual one sets up nothing.
+
+use super::patience::Patience;
+use super::rare_event::RareEvent;
+use super::{Connection, Ended};
+use crate::message_reader::Received;
+use sql_tasks::SessionRunner;
+use std::pin::pin;
+use std::sync::Arc;
+use table_tasks::limits::SNAPSHOT_LIFE;
+
+/// What a connection waits for besides its client.
+pub(super) struct Alarms {
+    others: RareEvent<Alarm>,
+    /// When the view of an open transaction gives its snapshots back. It may have been set for an
+    /// earlier view, and then comes early.
+    rest: Option<RareEvent<()>>,
+}
+
+enum Alarm {
+    /// The session is terminated, or the node stops.
+    End,
+    Notifications,
+}
+
+impl Connection {
+    pub(super) fn alarms(&self) -> Alarms {
+        Alarms { others: self.next_alarm(), rest: None }
+    }
+
+    fn next_alarm(&self) -> RareEvent<Alarm> {
+        let (node, inbox) = (self.node.clone(), Arc::clone(&self.inbox));
+        let termination = self.registration.termination.clone();
+        RareEvent::new(async move {
+            tokio::select! {
+                biased;
+                () = termination.told() => Alarm::End,
+                () = node.stopping() => Alarm::End,
+                () = inbox.news.notified() => Alarm::Notifications,
+            }
+        })
+    }
+
+    /// `None` once the client is gone.
+    pub(super) async fn next_message(
+        &mut self,
+        runner: &mut SessionRunner,
+        patience: Patience,
+        alarms: &mut Alarms,
+    ) -> Result<Option<Received>, Ended> {
+        // Clients may send without a pause.
+        if self.registration.termination.is_told() {
+            return Err(self.terminate().await);
+        }
+        if self.reader.has_message() {
+            return self.receive(self.shared.budget.most).await;
+        }
+        if patience.is_idle {
+            runner.drop_view();
+        }
+        if self.reader.next_kind().is_none() {
+            return self.await_message(runner, patience, alarms).await;
+        }
+        let termination = self.registration.termination.clone();
+        tokio::select! {
+            biased;
+            () = termination.told() => Err(self.terminate().await),
+            received = self.receive(self.shared.budget.most) => received,
+        }
+    }
+
+    /// A transaction that waits for its client holds no snapshot for long.
+    async fn await_message(
+        &mut self,
+        runner: &mut SessionRunner,
+        patience: Patience,
+        alarms: &mut Alarms,
+    ) -> Result<Option<Received>, Ended> {
+        let (mut view, mut over) = (runner.view(), pin!(patience.ends()));
+        loop {
+            let rest = async {
+                let timer = || RareEvent::new(tokio::time::sleep(SNAPSHOT_LIFE));
+                alarms.rest.get_or_insert_with(timer).await;
+                alarms.rest = None;
+            };
+            let alarm = tokio::select! {
+                biased;
+                received = self.receive(self.shared.budget.most) => return received,
+                (code, why) = &mut over => return Err(self.dismiss(code, why).await),
+                alarm = &mut alarms.others => alarm,
+                () = rest, if view.is_some() => {
+                    view.take().inspect(|view| view.rest());
+                    continue;
+                }
+            };
+            if let Alarm::End = alarm {
+                return Err(self.terminate().await);
+            }
+            alarms.others = self.next_alarm();
+            // Otherwise the client gets them at the end of its transaction.
+            if patience.is_idle {
+                self.put_notifications(runner).await?;
+                self.flush().await?;
+            }
+        }
+    }
+}
