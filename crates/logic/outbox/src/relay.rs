@@ -140,6 +140,14 @@ impl Relay {
         self.begin_round(reader)
     }
 
+    /// Whether the lane has effects. It takes one look, so a relay that rests can ask often.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn has_effects(&self, reader: &Reader) -> Result<bool, StoreFailure> {
+        Ok(reader.count(self.lane.storage())?.rows > 0)
+    }
+
     /// Answers [`Errand::Describe`].
     pub fn describe(&mut self, id: u128, topic: Topic) {
         self.topics.insert(id, topic);

@@ -6,7 +6,7 @@
 
 use crate::limits::{DELIVERY_TIMEOUT, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
 use crate::{Tables, workflow_starts};
-use clocks::{GroupId, Term};
+use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::PATIENCE;
 use outbox::{Errand, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
@@ -40,7 +40,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), lane: Lane) {
         let outbox = tables.find_first(&*host).ok().flatten();
         if let Some(outbox) = outbox
             && let Some(term) = host.leads(outbox)
-            && let Err(Interrupted(why)) = deliver(&*host, (outbox, term), lane).await
+            && let Err(Interrupted(why)) = deliver(&*host, &tables, (outbox, term), lane).await
         {
             tracing::debug!("effects of transactions are delivered later: {why}");
         }
@@ -51,6 +51,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), lane: Lane) {
 /// Delivers effects as long as the member leads in this term.
 async fn deliver(
     host: &dyn Host,
+    tables: &Tables,
     (outbox, term): (GroupId, Term),
     lane: Lane,
 ) -> Result<(), Interrupted> {
@@ -102,14 +103,46 @@ async fn deliver(
             Errand::Start { round, requests } => {
                 relay.on_started(workflow_starts::run(host, round, requests).await?);
             }
+            Errand::Rest if under_way.is_empty() => {
+                await_effects(host, tables, &relay, outbox, seen, is_silent_at).await?;
+            }
             Errand::Rest => {
                 host.pause(RELAY_REST).await;
-                let news = first_of(host.applied_beyond(outbox, seen), host.pause(LEAD_INTERVAL));
-                hear(&mut relay, &mut under_way, news).await?;
+                hear(&mut relay, &mut under_way, news(host, outbox, seen)).await?;
             }
         }
     }
     Ok(())
+}
+
+/// Lets commits without effects pass, so that they cost the relay no job on another thread. Returns
+/// at `until` in any case.
+async fn await_effects(
+    host: &dyn Host,
+    tables: &Tables,
+    relay: &Relay,
+    outbox: GroupId,
+    mut seen: LogIndex,
+    until: Monotonic,
+) -> Result<(), StoreFailure> {
+    loop {
+        host.pause(RELAY_REST).await;
+        if host.visible(outbox) == seen {
+            news(host, outbox, seen).await;
+        }
+        if host.now() >= until || host.leads(outbox).is_none() {
+            return Ok(());
+        }
+        let before = std::mem::replace(&mut seen, host.visible(outbox));
+        if seen != before && relay.has_effects(&*tables.newest.of(host, outbox)?)? {
+            return Ok(());
+        }
+    }
+}
+
+/// Returns once the group has applied more, or after a while.
+async fn news(host: &dyn Host, outbox: GroupId, seen: LogIndex) {
+    first_of(host.applied_beyond(outbox, seen), host.pause(LEAD_INTERVAL)).await;
 }
 
 async fn topic(host: &dyn Host, id: u128) -> Result<Topic, Interrupted> {
