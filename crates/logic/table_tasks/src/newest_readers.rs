@@ -1,5 +1,5 @@
-//! Newest Readers: one reader for each group, which all tasks of a member share until it has applied
-//! another entry.
+//! Newest Readers: one reader for each group, which all tasks of a member share until it has
+//! applied another entry.
 //!
 //! Invariant: a reader that is handed out has all that the member had told anybody at the call,
 //! by a write's answer or a read barrier. The host counts an entry as visible before it tells, so a

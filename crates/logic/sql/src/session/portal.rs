@@ -329,23 +329,16 @@ impl Session {
                     None => rows.pop_front(),
                 },
                 Rows::Cursor(cursor) => {
-                    std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-                    let row = cursor.next(&mut self.context);
-                    std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-                    row?
+                    let row = self.read_on(cursor, &mut portal.run)?;
+                    if row.is_none() {
+                        // Nothing is left to settle before the next statement or the commit.
+                        *rows = Rows::Ready(VecDeque::new());
+                    }
+                    row
                 }
             };
             let Some(row) = row else {
-                if let Rows::Cursor(_) = rows {
-                    // Nothing is left to settle before the next statement or the commit.
-                    *rows = Rows::Ready(VecDeque::new());
-                }
-                let tag = match tag {
-                    Tag::Select => format!("SELECT {}", portal.sent),
-                    Tag::Fetch => format!("FETCH {}", portal.sent),
-                    Tag::Fixed(tag) => tag.clone(),
-                };
-                portal.sent = 0;
+                let tag = completed(tag, std::mem::take(&mut portal.sent));
                 self.hand_out_notices();
                 self.steps.push_back(Step::Complete(tag));
                 return Ok(true);
@@ -357,6 +350,14 @@ impl Session {
             self.steps.push_back(Step::Row(row));
         }
         Ok(false)
+    }
+
+    /// The next row of a portal's cursor, which needs the portal's run.
+    fn read_on(&mut self, cursor: &mut impl Cursor, run: &mut Run) -> Result<Option<Row>> {
+        std::mem::swap(&mut self.context.statement.run, run);
+        let row = cursor.next(&mut self.context);
+        std::mem::swap(&mut self.context.statement.run, run);
+        row
     }
 
     fn encode(&self, row: &[Datum], columns: &[OutputColumn], portal: &Portal) -> DataRow {
@@ -404,6 +405,15 @@ impl Session {
                 refuse(state::QUERY_CANCELED, message)
             }
         }
+    }
+}
+
+/// The command tag after so many rows.
+fn completed(tag: &Tag, rows: u64) -> String {
+    match tag {
+        Tag::Select => format!("SELECT {rows}"),
+        Tag::Fetch => format!("FETCH {rows}"),
+        Tag::Fixed(tag) => tag.clone(),
     }
 }
 

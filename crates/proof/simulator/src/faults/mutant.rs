@@ -79,10 +79,8 @@ impl Mutant {
             }
             Mutant::GateIgnored => &[Feature::ROLLING_UPGRADE, Feature::LEASES],
             Mutant::LeaseClockFromOwn | Mutant::LeaseClockFromZero => &[Feature::LEASES],
-            Mutant::RenewalRevives
-            | Mutant::Core(Bug::SlackRemoved | Bug::DeposedTick | Bug::LeasesNotInSnapshot) => {
-                &[Feature::LEASES]
-            }
+            Mutant::RenewalRevives | Mutant::Core(Bug::SlackRemoved) => &[Feature::LEASES],
+            Mutant::Core(Bug::DeposedTick | Bug::LeasesNotInSnapshot) => &[Feature::LEASES],
             Mutant::FenceForgotten => &[Feature::LOCKS],
             Mutant::EmptyDiskReturns | Mutant::AnsweredBeforeAdoption => &[Feature::OPERATOR],
             Mutant::NestedUnchecked | Mutant::ReadUnchecked => &[Feature::ACCOUNTS],
