@@ -40,7 +40,11 @@ impl Pool {
 
     /// Replaces a share by another one. Refuses a larger one that does not fit.
     fn change(&self, from: usize, to: usize) -> bool {
-        if to <= from {
+        // All threads share the sum, and small requests leave it as it is.
+        if to == from {
+            return true;
+        }
+        if to < from {
             self.taken.fetch_sub(from - to, Ordering::Relaxed);
             return true;
         }

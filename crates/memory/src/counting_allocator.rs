@@ -36,6 +36,7 @@ pub fn adopt(bytes: usize) {
     count(bytes, 0);
 }
 
+#[inline]
 fn count(bytes: usize, freed: usize) {
     // No layout is larger than `isize::MAX`.
     TAKEN.set(TAKEN.get().wrapping_add_unsigned(bytes).wrapping_sub_unsigned(freed));
@@ -44,24 +45,28 @@ fn count(bytes: usize, freed: usize) {
 // SAFETY: every call goes to the allocator inside, with the same arguments; counting allocates
 // nothing and does not unwind.
 unsafe impl<A: GlobalAlloc> GlobalAlloc for CountingAllocator<A> {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size(), 0);
         // SAFETY: the caller keeps the promises of this method.
         unsafe { self.0.alloc(layout) }
     }
 
+    #[inline]
     unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
         count(0, layout.size());
         // SAFETY: as above.
         unsafe { self.0.dealloc(place, layout) }
     }
 
+    #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(layout.size(), 0);
         // SAFETY: as above.
         unsafe { self.0.alloc_zeroed(layout) }
     }
 
+    #[inline]
     unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         count(size, layout.size());
         // SAFETY: as above.

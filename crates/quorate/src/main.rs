@@ -52,8 +52,9 @@ const VERSION: &str = if simulator::PLANTED_BUGS_COMPILED_IN {
 
 /// With the allocator of the C library, writes spent a fifth of the server's time there.
 #[global_allocator]
-static ALLOCATOR: memory::CountingAllocator<mimalloc::MiMalloc> =
-    memory::CountingAllocator(mimalloc::MiMalloc);
+static ALLOCATOR: memory::CountingAllocator<memory::ThreadCache<mimalloc::MiMalloc>> =
+    // SAFETY: it is the only cache, and counting passes all calls on to it.
+    memory::CountingAllocator(unsafe { memory::ThreadCache::new(mimalloc::MiMalloc) });
 
 /// Why a command failed.
 enum Failure {
