@@ -6,6 +6,7 @@
 mod key_locks;
 mod numbers;
 mod other_changes;
+mod postponed_advisory_locks;
 mod postponed_claims;
 mod reliance;
 mod savepoint;

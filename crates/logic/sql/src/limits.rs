@@ -90,7 +90,7 @@ pub const LOCKED_ROWS: usize = 10_000;
 /// How often a statement begins anew for a table lock. It takes further ones all at once.
 pub const TABLE_LOCK_RESTARTS: u32 = 8;
 
-/// The same for locks of rows.
+/// The same for locks of rows, and advisory locks.
 pub const ROW_LOCK_RESTARTS: u32 = 4;
 
 /// How often a statement that locks several tables waits for one without the others. Then it keeps

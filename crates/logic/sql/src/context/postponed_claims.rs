@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use transactions::{Patience, is_advisory};
 
+use super::postponed_advisory_locks::PostponedAdvisoryLocks;
 use super::{Claim, Context};
 use crate::limits::ROW_LOCK_RESTARTS;
 use crate::locks::Strength;
@@ -19,10 +20,11 @@ use crate::outcome::{Fail, Result};
 /// Of one statement.
 #[derive(Default)]
 pub(super) struct PostponedClaims {
-    /// How often it has begun anew to ask for rows.
-    restarts: u32,
+    /// How often it has begun anew to ask for rows or advisory locks.
+    pub(super) restarts: u32,
     /// In the order in which the run came to them.
     wanted: Vec<(Bytes, Strength)>,
+    pub(super) advisory: PostponedAdvisoryLocks,
 }
 
 impl Context {
@@ -34,9 +36,8 @@ impl Context {
         patience: Patience,
         enough: usize,
     ) -> Result<()> {
-        let may_postpone = patience == Patience::Waits && self.can_unwind();
-        let claims = &mut self.statement.postponed_claims;
-        if may_postpone && claims.restarts >= ROW_LOCK_RESTARTS {
+        if patience == Patience::Waits && self.postpones() {
+            let claims = &mut self.statement.postponed_claims;
             claims.wanted.extend(keys.iter().map(|key| (key.clone(), strength)));
             return Ok(());
         }
@@ -45,9 +46,15 @@ impl Context {
         claimed
     }
 
+    /// Whether the statement has begun anew so often that it asks for further locks at its end.
+    pub(super) fn postpones(&self) -> bool {
+        self.can_unwind() && self.statement.postponed_claims.restarts >= ROW_LOCK_RESTARTS
+    }
+
     /// Must follow each run of a statement.
     pub(crate) fn claim_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
         let wanted = std::mem::take(&mut self.statement.postponed_claims.wanted);
+        self.end_assuming(&result)?;
         if wanted.is_empty() || matches!(result, Err(Fail::Pause(_))) {
             return result;
         }
@@ -64,7 +71,7 @@ impl Context {
     }
 
     /// Frees what the run has locked at this node only: the holder of the leader's lock needs it.
-    fn free_unclaimed(&mut self) {
+    pub(super) fn free_unclaimed(&mut self) {
         let is_unclaimed = |key: &&Bytes| !is_advisory(key) && self.claim_of(key) != Claim::Ours;
         let unclaimed: BTreeSet<Bytes> =
             self.transaction.held.keys().filter(is_unclaimed).cloned().collect();

@@ -8,6 +8,7 @@ use sql_types::error::state;
 use transactions::is_advisory;
 
 use super::Context;
+use super::postponed_advisory_locks::Grant;
 use crate::locks::{Attempt, Strength};
 use crate::outcome::{Result, refuse};
 use crate::temporary;
@@ -108,13 +109,17 @@ impl Context {
         if temporary::is_key(key) {
             return Ok(true);
         }
-        if is_advisory(key) && !self.claim(key, strength, waits)? {
-            return Ok(false);
-        }
+        let grant = is_advisory(key).then(|| self.claim_advisory(key, strength, waits));
+        let is_new = match grant.transpose()? {
+            Some(Grant::Assumed) => return Ok(true),
+            Some(Grant::Refused) => return Ok(false),
+            Some(Grant::Given) => true,
+            Some(Grant::GivenBeforeView) | None => false,
+        };
         let was_held = self.transaction.held.contains_key(key) || self.session_locks.has(key);
         match self.locks.lock(self.owner, key, strength, waits) {
             Attempt::Taken => {
-                self.statement.waiting.has_new_lock |= is_advisory(key) && !was_held;
+                self.statement.waiting.has_new_lock |= is_new && !was_held;
                 self.shared_locks.adopt(key);
                 if session {
                     let kept = &mut self.session_locks.kept;
@@ -136,9 +141,14 @@ impl Context {
     /// Returns whether the session had it.
     pub(crate) fn unlock_advisory(&mut self, key: &Bytes) -> bool {
         let held = &mut self.session_locks.held;
-        let Some(place) = held.iter().rposition(|held| held == key) else { return false };
+        let Some(place) = held.iter().rposition(|held| held == key) else {
+            return self.has_assumed(key);
+        };
         held.remove(place);
-        self.free_unused(vec![key.clone()]);
+        match self.postpones() {
+            true => self.session_locks.kept.push(key.clone()),
+            false => self.free_unused(vec![key.clone()]),
+        }
         true
     }
 

@@ -141,9 +141,14 @@ impl Context {
             seen: seen.unwrap_or_default(),
             keys: unknown,
         };
+        Err(self.ask_leader(request))
+    }
+
+    /// Has the statement run again with the answer.
+    pub(super) fn ask_leader(&mut self, request: LockRequest) -> Fail {
         self.shared_locks.asked = Some(request.clone());
         self.shared_locks.has_waited = true;
-        Err(Need::ClusterLocks(Box::new(request)).into())
+        Need::ClusterLocks(Box::new(request)).into()
     }
 
     /// What became of a lock that was asked for. Begins the statement anew if the row was changed

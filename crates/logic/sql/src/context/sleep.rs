@@ -22,6 +22,7 @@ impl Sleep {
 
 impl Context {
     pub(crate) fn sleep(&mut self, micros: u64) -> Result<()> {
+        self.claim_assumed()?;
         let Sleep { asked, slept } = &mut self.statement.sleep;
         *asked = asked.saturating_add(micros);
         if *asked <= *slept {

@@ -399,7 +399,9 @@ impl Session {
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;
         portal.open(running, std::mem::take(&mut self.context.statement.run));
-        self.settle(&mut portal)?;
+        let settled = self.settle(&mut portal);
+        // A run that lacks locks is undone, which a portal would outlast.
+        self.context.claim_postponed(settled)?;
         self.portals.insert(name, Box::new(portal));
         Ok(())
     }
@@ -442,7 +444,8 @@ impl Session {
             true => Ok(()),
             false => {
                 self.context.statement.run.parameters = portal.parameters.clone();
-                self.execute(&portal.statement.clone()).and_then(|running| {
+                let running = self.execute(&portal.statement.clone());
+                self.context.claim_postponed(running).and_then(|running| {
                     portal.open(running, std::mem::take(&mut self.context.statement.run));
                     self.settle(&mut portal)
                 })

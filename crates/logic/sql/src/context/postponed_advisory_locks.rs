@@ -1,0 +1,97 @@
+//! Postponed advisory locks: those that a statement asks the leader for all at once.
+//!
+//! As with rows (`postponed_claims`), a statement that has begun anew a few times goes on as if it
+//! had each further lock. It asks for them in their order when it ends, waits, or is about to have
+//! a lasting effect. It keeps those that it frees until its end, or each run would ask again.
+//!
+//! Invariant: a run that has assumed a lock is always undone. The next one has a newer view.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{Claim, Context};
+use crate::locks::{LockRequest, Strength};
+use crate::outcome::{Fail, Pause, Result};
+use crate::step::Need;
+
+/// Of one statement.
+#[derive(Default)]
+pub(super) struct PostponedAdvisoryLocks {
+    /// For those that the run has assumed.
+    request: Option<LockRequest>,
+    /// Those of earlier requests, after each of which the view was renewed.
+    asked: BTreeSet<Bytes>,
+}
+
+/// What became of an advisory lock at the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Grant {
+    Given,
+    /// It was given before the view was made, so the view has all that the lock guards.
+    GivenBeforeView,
+    Assumed,
+    Refused,
+}
+
+impl Context {
+    pub(super) fn claim_advisory(
+        &mut self,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Result<Grant> {
+        let needed = match self.claim(key, strength, waits) {
+            Ok(true) if self.was_postponed(key) => return Ok(Grant::GivenBeforeView),
+            Ok(true) => return Ok(Grant::Given),
+            Ok(false) => return Ok(Grant::Refused),
+            Err(Fail::Pause(Pause::Host(Need::ClusterLocks(needed)))) if self.postpones() => needed,
+            Err(fail) => {
+                self.statement.postponed_claims.restarts += 1;
+                return Err(fail);
+            }
+        };
+        match &mut self.statement.postponed_claims.advisory.request {
+            Some(all) if (all.strength, all.patience) == (needed.strength, needed.patience) => {
+                all.keys.push(key.clone());
+            }
+            // One request has locks of one kind, and the earlier ones come first.
+            Some(_) => self.claim_assumed()?,
+            none => *none = Some(LockRequest { enough: usize::MAX, ..*needed }),
+        }
+        Ok(Grant::Assumed)
+    }
+
+    fn was_postponed(&self, key: &Bytes) -> bool {
+        self.statement.postponed_claims.advisory.asked.contains(key)
+            && self.claim_of(key) == Claim::Ours
+    }
+
+    pub(super) fn has_assumed(&self, key: &Bytes) -> bool {
+        let request = self.statement.postponed_claims.advisory.request.as_ref();
+        request.is_some_and(|request| request.keys.iter().rev().any(|own| own == key))
+    }
+
+    /// Undoes the run if it has assumed locks, and asks for them.
+    pub(super) fn claim_assumed(&mut self) -> Result<()> {
+        let locks = &mut self.statement.postponed_claims.advisory;
+        let Some(mut request) = locks.request.take() else { return Ok(()) };
+        let mut keys = BTreeSet::new();
+        request.keys.retain(|key| keys.insert(key.clone()));
+        locks.asked.append(&mut keys);
+        self.free_unclaimed();
+        self.renew_view();
+        Err(self.ask_leader(request))
+    }
+
+    /// Must follow each run of a statement.
+    pub(super) fn end_assuming<T>(&mut self, result: &Result<T>) -> Result<()> {
+        if let Err(Fail::Pause(Pause::Host(Need::Thread | Need::Settle | Need::Reserve(_)))) =
+            result
+        {
+            // The host has to serve these, and the next run assumes the locks again.
+            self.statement.postponed_claims.advisory.request = None;
+        }
+        self.claim_assumed()
+    }
+}
