@@ -290,6 +290,10 @@ impl TableWriter {
         format!("({})", shown.collect::<Vec<_>>().join(", "))
     }
 
+    pub(crate) fn has_triggers(&self) -> bool {
+        self.triggers.is_some()
+    }
+
     /// Fires the triggers of a statement that come before or after all its rows.
     pub(crate) fn fire_for_statement(
         &self,

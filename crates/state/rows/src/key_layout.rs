@@ -39,7 +39,7 @@ pub(crate) fn now(layout: Layout, key: &[u8]) -> Bytes {
 /// Versions of a row are neighbours, the newest first. Zero bytes are escaped, so that a key that
 /// begins with another one is not mistaken for a version of it.
 pub(crate) fn past(layout: Layout, key: &[u8], at: Timestamp) -> Bytes {
-    let mut out = layout.prefix(PAST, key.len() + 12);
+    let mut out = layout.prefix(PAST, 2 * key.len() + 10);
     put_escaped(&mut out, key);
     out.put_u64(!at.0);
     out.freeze()

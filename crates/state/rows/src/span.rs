@@ -20,6 +20,14 @@ impl Span {
         Self { start: key.clone(), end: end.into() }
     }
 
+    /// The same, with both bounds in the key's buffer.
+    #[must_use]
+    pub fn of_key(mut key: Vec<u8>) -> Self {
+        key.push(0);
+        let end = Bytes::from(key);
+        Self { start: end.slice(..end.len() - 1), end }
+    }
+
     /// Whether this is the span of a single key.
     #[must_use]
     pub fn is_key(&self) -> bool {

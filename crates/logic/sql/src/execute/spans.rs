@@ -2,7 +2,6 @@
 //!
 //! Invariant: the spans hold all wanted rows. Where a value has no key of its own, they hold more.
 
-use bytes::Bytes;
 use rows::Span;
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::{DataType, category, is_integer, oid};
@@ -108,7 +107,7 @@ impl Spans {
             && !range.parts.contains(&KeyPart::Null);
         for prefix in prefixes {
             if is_key {
-                self.spans.push(Span::key(&Bytes::from(prefix)));
+                self.spans.push(Span::of_key(prefix));
             } else if range.bounds.is_empty() {
                 self.spans.push(Span::prefix(&prefix));
             } else {
@@ -210,7 +209,21 @@ impl<'a> Key<'a> {
             KeyPart::Null => {
                 return Ok(prefixes.iter_mut().all(|prefix| self.put(&Datum::Null, prefix)));
             }
-            KeyPart::Equal(value) => vec![evaluate(value, &[], context)?],
+            KeyPart::Equal(value) => {
+                return Ok(match self.fitted(evaluate(value, &[], context)?, context)? {
+                    KeyValue::Fits(value) => {
+                        context.burn(prefixes.len())?;
+                        prefixes
+                            .iter_mut()
+                            .fold(true, |all, prefix| self.put(&value, prefix) && all)
+                    }
+                    KeyValue::Never => {
+                        prefixes.clear();
+                        true
+                    }
+                    KeyValue::Unknown => false,
+                });
+            }
             KeyPart::Any(array) => match evaluate(array, &[], context)? {
                 Datum::Array(array) => array.values.clone(),
                 _ => Vec::new(),

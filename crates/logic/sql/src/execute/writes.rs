@@ -56,6 +56,11 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
 /// Fires the triggers that do not ask for each row.
 fn fire_for_statement(plan: &PlanKind, is_before: bool, context: &mut Context) -> Result<()> {
     match plan {
+        PlanKind::Insert(Insert { writer, .. }) | PlanKind::Update(Update { writer, .. })
+            if !writer.has_triggers() =>
+        {
+            Ok(())
+        }
         PlanKind::Insert(insert) => {
             let conflict = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
             let set = conflict.map(|update| set_columns(&update.assignments));
@@ -166,7 +171,7 @@ fn targets(
 ) -> Result<Vec<(Bytes, Row)>> {
     let rows = collect(open_node(source, context)?.as_mut(), context)?;
     let mut seen = std::collections::BTreeSet::new();
-    let mut targets = Vec::with_capacity(rows.len());
+    let (is_single, mut targets) = (rows.len() == 1, Vec::with_capacity(rows.len()));
     for row in rows {
         let Datum::Bytes(key) = &row[width] else { continue };
         let key = Bytes::copy_from_slice(key);
@@ -176,7 +181,7 @@ fn targets(
             continue;
         }
         // Of several parts of a statement, the first one writes a row.
-        if !context.is_written_now(&key) && seen.insert(key.clone()) {
+        if !context.is_written_now(&key) && (is_single || seen.insert(key.clone())) {
             targets.push((key, row));
         }
     }

@@ -31,7 +31,12 @@ const FOLDED: u8 = 12;
 const WIDE_NUMERIC: u8 = 13;
 
 pub fn encode_row(row: &[Datum]) -> Bytes {
-    let mut out = Vec::with_capacity(row.len() * 8);
+    let bytes = |value: &Datum| match value {
+        Datum::Text(text) => 4 + text.len(),
+        Datum::Bytes(bytes) => 4 + bytes.len(),
+        _ => 9,
+    };
+    let mut out = Vec::with_capacity(row.iter().map(bytes).sum());
     for value in row {
         encode(value, &mut out);
     }
