@@ -193,6 +193,12 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
             Some(rows) => Box::new(Kept { rows, next: 0 }),
             None => recursion::open_late(*id, context),
         },
+        Node::Filter { input, condition } if condition.is_fixed() => {
+            match is_true(condition, &[], context)? {
+                true => open_for(input, demand, context)?,
+                false => Box::new(Ready([].into())),
+            }
+        }
         Node::Filter { input, .. } => {
             Box::new(Filter { input: open_for(input, loose, context)?, node: node.clone() })
         }
@@ -214,7 +220,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
         Node::Join(_) => join::open(node, loose, context)?,
         Node::Lookup { input, lookup } => lookup::open(input, lookup, loose, context)?,
         Node::Aggregate { .. } => aggregate::open(node, loose, context)?,
-        Node::Window { input, calls } => window::open(input, calls, context)?,
+        Node::Window { .. } => window::open(node, loose, context)?,
         Node::Sort { input, keys, presorted } => {
             sort::open(input, keys, *presorted, demand, context)?
         }
@@ -224,9 +230,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
         Node::Limit { input, offset, count, ties } => {
             open_limit(input, [offset, count], ties, context)?
         }
-        Node::Combine { left, right, operation, all } => {
-            combine::open([left, right], *operation, *all, loose, context)?
-        }
+        Node::Combine { .. } => combine::open(node, demand, context)?,
         Node::With { tables, body } => {
             compute_tables(tables, body, context)?;
             open_for(body, demand, context)?
@@ -376,6 +380,9 @@ fn open_limit(
     };
     let skipped = number(offset, "OFFSET")?.unwrap_or(0);
     let left = number(count, "LIMIT")?.unwrap_or(u64::MAX);
+    if left == 0 && !input.locks_or_writes() {
+        return Ok(Box::new(Ready([].into())));
+    }
     let demand = match usize::try_from(skipped.saturating_add(left)) {
         Ok(rows) if ties.is_empty() => Demand::AtMost(rows),
         Ok(rows) => Demand::About(rows.saturating_add(1)),

@@ -3,11 +3,13 @@
 //! Nodes take rows from nodes below them. The binder makes a tree that says what the statement
 //! means, and `planner` makes a cheaper one of the same nodes. Neither holds the state of a run.
 
+mod covering;
 mod expression;
 pub(crate) mod indexed;
 mod node;
 mod scan;
 mod traversal;
+mod window_reach;
 
 use std::sync::Arc;
 
@@ -15,6 +17,7 @@ use sql_types::value::data_type::DataType;
 
 pub(crate) use sql_types::functions::Signature;
 
+pub(crate) use covering::Covering;
 pub(crate) use expression::{
     Call, Comparison, Expr, ProgramCall, Quantifier, Subquery, SubqueryKind,
 };

@@ -10,14 +10,16 @@
 //! | File                      | Decides                                                  |
 //! |---------------------------|----------------------------------------------------------|
 //! | `rewrites`, `implied`     | what conditions say, and through which nodes they pass   |
+//! | `fixed_conditions`        | which conditions are computed once, and which ones now   |
 //! | `common_tables`           | which tables of WITH are computed in place               |
 //! | `access_paths`, `orders`  | what an index can find, and in which order               |
-//! | `probes`, `costs`         | how many rows that are, and what reading them costs      |
+//! | `probes`, `samples`       | how many rows that are                                   |
+//! | `costs`                   | what reading them costs                                  |
 //! | `scans`                   | the access to a table or to its partitions               |
-//! | `aggregates`              | which groups and extremes an index's order serves        |
+//! | `aggregates`, `windows`   | which groups, extremes and windows an index serves       |
 //! | `join_graph`, `joins`     | the order of joins                                       |
 //! | `lookups`                 | how joins and correlated subqueries find their rows      |
-//! | `columns_in_use`          | which columns are decoded                                |
+//! | `columns_in_use`          | which columns are decoded, and whether an index has them |
 //! | `subqueries`              | plans within expressions                                 |
 //! | `kept_plan`               | when a statement is planned anew                         |
 
@@ -26,6 +28,7 @@ mod aggregates;
 mod columns_in_use;
 mod common_tables;
 mod costs;
+mod fixed_conditions;
 mod implied;
 mod join_graph;
 mod joins;
@@ -34,8 +37,10 @@ mod lookups;
 mod orders;
 mod probes;
 mod rewrites;
+mod samples;
 mod scans;
 mod subqueries;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,6 +50,7 @@ use sql_types::value::datum::Datum;
 use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
+use self::fixed_conditions::{Assumption, is_gate};
 pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan, PlanChoice};
 use self::probes::Statistics;
 use self::rewrites::{conjunction, conjuncts_of, passing};
@@ -68,6 +74,9 @@ struct Planner<'a> {
     /// The state of the random numbers, under a seed.
     random: Option<u64>,
     statistics: Statistics,
+    /// A join has looked dear, so better estimates and a wider search are worth their cost.
+    takes_samples: bool,
+    assumptions: Vec<Assumption>,
     /// Nodes count their rows, for EXPLAIN.
     measures: bool,
     /// Scans that depend on a row around them may keep a map. Not so within another lookup.
@@ -119,6 +128,8 @@ impl<'a> Planner<'a> {
             context,
             random,
             statistics: Statistics::default(),
+            takes_samples: false,
+            assumptions: Vec::new(),
             measures: false,
             keeps_maps: true,
             common_tables: BTreeMap::new(),
@@ -147,20 +158,30 @@ impl<'a> Planner<'a> {
         goal: &Goal,
         used: Option<BTreeSet<usize>>,
     ) -> Result<Planned> {
-        let mut planned = self.plan(node, Vec::new(), goal)?;
+        // An index that has all columns costs less, so scans have to know theirs.
+        let mut node = node.clone();
+        columns_in_use::narrow(&mut node, used.clone());
+        let mut planned = self.plan(&node, Vec::new(), goal)?;
         columns_in_use::narrow(&mut planned.node, used);
         self.complete(&mut planned.node, planned.estimate.rows)?;
         Ok(planned)
     }
 
     /// The rows of a bound node that meet the conditions.
-    fn plan(&mut self, node: &Arc<Node>, conditions: Vec<Expr>, goal: &Goal) -> Result<Planned> {
+    fn plan(
+        &mut self,
+        node: &Arc<Node>,
+        mut conditions: Vec<Expr>,
+        goal: &Goal,
+    ) -> Result<Planned> {
         self.context.burn(1)?;
         self.steps += 1;
-        match self.plan_correlated(node, &conditions, goal)? {
-            Some(planned) => Ok(planned),
-            None => self.plan_directly(node, conditions, goal),
-        }
+        let gates = conditions.extract_if(.., |one| is_gate(node, one)).collect();
+        let planned = match self.plan_correlated(node, &conditions, goal)? {
+            Some(planned) => planned,
+            None => self.plan_directly(node, conditions, goal)?,
+        };
+        Ok(self.gated(planned, gates))
     }
 
     fn plan_directly(
@@ -172,7 +193,8 @@ impl<'a> Planner<'a> {
         match &**node {
             Node::Filter { input, condition } => {
                 // A view's own conditions come first: they may keep errors from the others.
-                let mut all = self.with_implied(conjuncts_of(condition));
+                let own = conjuncts_of(&*self.for_this_run(condition)?);
+                let mut all = self.with_implied(own);
                 all.extend(conditions);
                 self.plan(input, all, goal)
             }
@@ -203,6 +225,7 @@ impl<'a> Planner<'a> {
             Node::Append { .. } => return self.plan_append(node, conditions, goal),
             Node::Sort { input, keys, .. } => return self.plan_sort(input, keys, conditions, goal),
             Node::Aggregate { .. } => return self.plan_aggregate(node, conditions, goal),
+            Node::Window { .. } => return self.plan_window(node, conditions, goal),
             Node::Combine { .. } => return self.plan_combine(node, conditions, goal),
             _ => return self.plan_above_input(node, conditions, goal),
         };
@@ -229,7 +252,6 @@ impl<'a> Planner<'a> {
         let known = input.estimate;
         let estimate = match node {
             Node::Limit { .. } => known.limited(limit),
-            Node::Window { .. } => known.blocking(sort_cost(None), known.rows),
             Node::ProjectSet { .. } => Estimate { rows: known.rows * 10.0, ..known },
             Node::Project { .. } => known,
             _ => known.with_work(ROW_WORK),
@@ -279,20 +301,31 @@ impl<'a> Planner<'a> {
         self.planned(Arc::new(sort), estimate, keys.len())
     }
 
+    /// The sides of a union are merged if an index gives one of them the wanted order.
     fn plan_combine(&mut self, node: &Node, conditions: Vec<Expr>, goal: &Goal) -> Result<Planned> {
-        let &Node::Combine { ref left, ref right, operation, all } = node else {
+        let &Node::Combine { ref left, ref right, operation, all, .. } = node else {
             unreachable!("the node combines queries")
         };
-        let goal = if operation == SetOperation::Union { goal.unordered() } else { Goal::ALL };
+        let goal = match operation {
+            SetOperation::Union if goal.rows.is_some() && node.is_repeatable() => goal.clone(),
+            SetOperation::Union => goal.unordered(),
+            _ => Goal::ALL,
+        };
         let left = self.plan(left, conditions.clone(), &goal)?;
         let right = self.plan(right, conditions, &goal)?;
+        let order = goal.order[..left.sorted.max(right.sorted)].to_vec();
+        let [left, right] = [left, right].map(|side| self.sorted(side, &order, goal.rows));
         let both = left.estimate.followed_by(right.estimate);
         let estimate = match operation {
-            SetOperation::Union => both,
+            SetOperation::Union if order.is_empty() => both,
+            SetOperation::Union => {
+                Estimate { startup: both.startup + right.estimate.startup, ..both }
+            }
             _ => both.blocking(ROW_WORK, left.estimate.rows),
         };
-        let node = Node::Combine { left: left.node, right: right.node, operation, all };
-        Ok(self.planned(Arc::new(node), estimate, 0))
+        let sorted = order.len();
+        let node = Node::Combine { left: left.node, right: right.node, operation, all, order };
+        Ok(self.planned(Arc::new(node), estimate, sorted))
     }
 
     fn filtered(&mut self, input: Planned, conditions: Vec<Expr>) -> Planned {

@@ -188,7 +188,7 @@ impl Binder<'_> {
         let all = quantifier == SetQuantifier::All;
         self.combine(left, right, name, |left, right| {
             let (left, right) = (Arc::new(left), Arc::new(right));
-            Node::Combine { left, right, operation, all }
+            Node::Combine { left, right, operation, all, order: Vec::new() }
         })
     }
 
@@ -331,7 +331,13 @@ impl Binder<'_> {
         if !self.kept.contains_key(&id) {
             let bound = self.combine(first, step, "UNION", |left, right| {
                 let (left, right) = (Arc::new(left), Arc::new(right));
-                Node::Combine { left, right, operation: SetOperation::Union, all }
+                Node::Combine {
+                    left,
+                    right,
+                    operation: SetOperation::Union,
+                    all,
+                    order: Vec::new(),
+                }
             })?;
             return Ok((CommonTablePlan::Once(Arc::new(bound.node)), bound.columns));
         }

@@ -377,7 +377,7 @@ impl Binder<'_> {
                 width,
             );
             width += windows.len();
-            node = Node::Window { input: Arc::new(node), calls: windows };
+            node = Node::Window { input: Arc::new(node), calls: windows, is_presorted: false };
         }
         let sets = std::mem::take(&mut self.calls.sets);
         if !sets.is_empty() {

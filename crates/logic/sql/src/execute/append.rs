@@ -25,9 +25,13 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
     if order.is_empty() || waiting.len() < 2 {
         return Ok(Box::new(Append { waiting, current: None, demand }));
     }
-    let behind = waiting.iter().map(|input| open_for(input, demand, context));
-    let behind = behind.collect::<Result<_>>()?;
-    Ok(Box::new(Merge { keys: order.clone(), heads: Vec::new(), behind }))
+    let inputs = waiting.iter().map(|input| open_for(input, demand, context));
+    Ok(merged(inputs.collect::<Result<_>>()?, order))
+}
+
+/// The rows of cursors that all have this order.
+pub(super) fn merged(inputs: Vec<Box<dyn Cursor>>, order: &[SortKey]) -> Box<dyn Cursor> {
+    Box::new(Merge { keys: order.to_vec(), heads: Vec::new(), behind: inputs })
 }
 
 struct Append {
@@ -55,9 +59,9 @@ impl Cursor for Append {
 
 struct Merge {
     keys: Vec<SortKey>,
-    /// The next row of each partition. The first in the order lies last.
+    /// The next row of each input. The first in the order lies last.
     heads: Vec<Head>,
-    /// Partitions whose next row is not read yet.
+    /// Inputs whose next row is not read yet.
     behind: Vec<Box<dyn Cursor>>,
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
+use super::append::merged;
 use super::recursion::Recursion;
 use super::{Cursor, Demand, Ready, collect, evaluate_all, open as open_node, open_for, writes};
 use crate::context::Context;
@@ -60,17 +61,20 @@ impl Cursor for Chain {
     }
 }
 
-pub(super) fn open(
-    [left, right]: [&Arc<Node>; 2],
-    operation: SetOperation,
-    all: bool,
-    demand: Demand,
-    context: &mut Context,
-) -> Result<Box<dyn Cursor>> {
+pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
+    let &Node::Combine { ref left, ref right, operation, all, ref order } = node else {
+        unreachable!("the node combines queries")
+    };
     if operation == SetOperation::Union {
-        let first = Some(open_for(left, demand, context)?);
-        let chain = Chain { first, second: right.clone(), demand, opened: None };
-        return Ok(if all { Box::new(chain) } else { open_distinct(Box::new(chain), None) });
+        let demand = if all { demand } else { demand.loosened() };
+        let first = open_for(left, demand, context)?;
+        let both = match order.is_empty() {
+            true => {
+                Box::new(Chain { first: Some(first), second: right.clone(), demand, opened: None })
+            }
+            false => merged(vec![first, open_for(right, demand, context)?], order),
+        };
+        return Ok(if all { both } else { open_distinct(both, None) });
     }
     let mut first = open_node(left, context)?;
     let mut second = open_node(right, context)?;

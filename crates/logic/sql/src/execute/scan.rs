@@ -168,19 +168,28 @@ impl TableScan {
         }
     }
 
-    /// The key and the stored form of the next row.
-    fn next_stored(&mut self, context: &mut Context) -> Result<Option<(Bytes, Bytes)>> {
+    /// The next row that the access finds, with its key if that is wanted.
+    fn next_found(&mut self, context: &mut Context) -> Result<Option<Row>> {
         while !self.ready.is_empty() || self.fill(context)? {
             let Some((key, value)) = self.ready.pop_front() else { continue };
-            let table = &scan_of(&self.node).table;
+            let Scan { table, columns, covering, with_key, .. } = scan_of(&self.node);
+            let keyed = |mut row: Row, key: &[u8]| {
+                row.extend(with_key.then(|| Datum::Bytes(key.into())));
+                Some(row)
+            };
+            let covering = covering.as_ref().filter(|_| self.seen.is_none());
+            if let Some(row) = covering.and_then(|one| one.row(&key, &value, table.columns.len())) {
+                return Ok(if *with_key { keyed(row, &row_key(table, &value)) } else { Some(row) });
+            }
             let is_row = key.starts_with(&table.storage.to_be_bytes());
             let key = if is_row { key } else { row_key(table, &value) };
             if self.seen.as_mut().is_some_and(|seen| !seen.insert(Bytes::copy_from_slice(&key))) {
                 continue;
             }
-            let row = if is_row { Some(value) } else { self.get(&key, context)? };
-            if let Some(row) = row {
-                return Ok(Some((key, row)));
+            let stored = if is_row { Some(value) } else { self.get(&key, context)? };
+            if let Some(stored) = stored {
+                let row = stored_columns(table, &key, &stored, columns.as_deref(), context)?;
+                return Ok(keyed(row, &key));
             }
         }
         Ok(None)
@@ -203,14 +212,8 @@ pub(crate) fn row_key(table: &Relation, place: &[u8]) -> Bytes {
 
 impl Cursor for TableScan {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        while let Some((key, value)) = self.next_stored(context)? {
-            let scan = scan_of(&self.node);
-            let mut row =
-                stored_columns(&scan.table, &key, &value, scan.columns.as_deref(), context)?;
-            if scan.with_key {
-                row.push(Datum::Bytes(key[..].into()));
-            }
-            match &scan.condition {
+        while let Some(row) = self.next_found(context)? {
+            match &scan_of(&self.node).condition {
                 Some(condition) if !is_true(condition, &row, context)? => {
                     context.statement.run.meter.note_removed();
                 }

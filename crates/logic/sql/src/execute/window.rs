@@ -1,4 +1,7 @@
 //! Window functions: values over the rows around each row.
+//!
+//! All rows are read and sorted, unless they come in the window's order. Then the functions run on
+//! the first rows, and on twice as many whenever more are wanted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +11,7 @@ use sql_types::value::datum::{Datum, Row};
 
 use super::aggregate::State;
 use super::sort::{burn_for, order};
-use super::{Cursor, Ready, collect, evaluate, evaluate_all, open as open_node};
+use super::{Cursor, Demand, Ready, collect, evaluate, evaluate_all, open_for};
 use crate::bind::check_offset;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
@@ -45,14 +48,94 @@ fn peers(rows: &[(Vec<Datum>, usize)]) -> Vec<Peers> {
 }
 
 pub(super) fn open(
-    input: &Arc<Node>,
-    calls: &[WindowCall],
+    node: &Arc<Node>,
+    demand: Demand,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    let mut cursor = open_node(input, context)?;
-    let input = collect(cursor.as_mut(), context)?;
+    let Node::Window { input, calls, is_presorted } = &**node else {
+        unreachable!("it has windows")
+    };
+    if *is_presorted {
+        let mut input = open_for(input, demand, context)?;
+        return Ok(Box::new(Presorted {
+            node: node.clone(),
+            border: WindowCall::border(calls),
+            ahead: input.next(context)?,
+            input,
+            rows: Vec::new(),
+            wanted: if let Demand::About(rows) = demand { rows } else { 1 },
+            ready: Ready([].into()),
+        }));
+    }
+    let mut rows = collect(open_for(input, Demand::All, context)?.as_mut(), context)?;
+    let Results { mut of_rows, order } = results(&rows, calls, context)?;
+    // As in PostgreSQL, rows leave in the order of the last window.
+    let row = |position: usize| {
+        let mut row = std::mem::take(&mut rows[position]);
+        row.append(&mut of_rows[position]);
+        row
+    };
+    Ok(Box::new(Ready(order.into_iter().map(row).collect())))
+}
+
+struct Presorted {
+    node: Arc<Node>,
+    /// See [`WindowCall::border`].
+    border: Option<Vec<Expr>>,
+    input: Box<dyn Cursor>,
+    /// The rows whose results are known, and the one behind them.
+    rows: Vec<Row>,
+    ahead: Option<Row>,
+    /// So many rows get their results next, at least.
+    wanted: usize,
+    ready: Ready,
+}
+
+impl Presorted {
+    fn read_more(&mut self, context: &mut Context) -> Result<()> {
+        let Node::Window { calls, .. } = &*self.node else { unreachable!("it has windows") };
+        let known = self.rows.len();
+        while let Some(row) = self.ahead.take() {
+            context.burn(1)?;
+            self.ahead = self.input.next(context)?;
+            let is_enough = self.rows.len() + 1 >= self.wanted
+                && match (&self.border, &self.ahead) {
+                    (Some(border), Some(next)) => {
+                        evaluate_all(border, &row, context)? != evaluate_all(border, next, context)?
+                    }
+                    _ => true,
+                };
+            self.rows.push(row);
+            if is_enough {
+                break;
+            }
+        }
+        self.wanted = 2 * self.rows.len();
+        let new = self.rows.iter().zip(results(&self.rows, calls, context)?.of_rows).skip(known);
+        self.ready = Ready(new.map(|(row, values)| [&row[..], &values].concat()).collect());
+        Ok(())
+    }
+}
+
+impl Cursor for Presorted {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        if self.ready.0.is_empty() && self.ahead.is_some() {
+            self.read_more(context)?;
+        }
+        self.ready.next(context)
+    }
+}
+
+struct Results {
+    /// For each row, the value of each call.
+    of_rows: Vec<Row>,
+    /// The places of the rows in the order of the last window.
+    order: Vec<usize>,
+}
+
+fn results(input: &[Row], calls: &[WindowCall], context: &mut Context) -> Result<Results> {
     let mut results = vec![Vec::with_capacity(calls.len()); input.len()];
-    let mut last_order: Option<Vec<usize>> = None;
+    let mut last_order = Vec::new();
     for call in calls {
         let mut partitions: BTreeMap<Vec<Datum>, Vec<(Vec<Datum>, usize)>> = BTreeMap::new();
         for (position, row) in input.iter().enumerate() {
@@ -69,7 +152,7 @@ pub(super) fn open(
             rows.sort_by(|left, right| order(&call.order, &left.0, &right.0));
             in_order.extend(rows.iter().map(|(_, position)| *position));
             let peers = peers(&rows);
-            let mut partition = Partition { call, rows, peers, keys: Vec::new(), input: &input };
+            let mut partition = Partition { call, rows, peers, keys: Vec::new(), input };
             if let Some(limits) = &call.frame.limits {
                 let keys = (0..partition.rows.len())
                     .map(|place| evaluate(&limits.key, partition.row(place), context));
@@ -79,17 +162,9 @@ pub(super) fn open(
                 results[partition.rows[place].1].push(value);
             }
         }
-        last_order = Some(in_order);
+        last_order = in_order;
     }
-    // As in PostgreSQL, rows leave in the order of the last window.
-    let order = last_order.unwrap_or_default();
-    let mut rows: Vec<Option<Row>> = input.into_iter().map(Some).collect();
-    let row = |position: usize| {
-        let mut row = rows[position].take().unwrap_or_default();
-        row.append(&mut results[position]);
-        row
-    };
-    Ok(Box::new(Ready(order.into_iter().map(row).collect())))
+    Ok(Results { of_rows: results, order: last_order })
 }
 
 impl Partition<'_> {

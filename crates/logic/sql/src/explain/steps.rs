@@ -92,6 +92,7 @@ fn of_node(node: &Node, measures: &Measures) -> Step {
         Node::Sort { .. } => step("Incremental Sort"),
         Node::Distinct { .. } => step("Unique"),
         Node::Limit { .. } => step("Limit"),
+        Node::Combine { order, .. } if !order.is_empty() => step("Merge Append"),
         Node::Combine { operation: SetOperation::Union, .. } => step("Append"),
         Node::Combine { .. } => step("SetOp"),
         Node::With { tables, body } => {
@@ -143,8 +144,9 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
         Direction::Ascending => ("Forward", ""),
         Direction::Descending => ("Backward", " Backward"),
     };
-    let mut step = Step::on("Index Scan", table, Vec::new());
-    step.title = Some(format!("Index Scan{shown} using {index} on {table}"));
+    let kind = if scan.covering.is_some() { "Index Only Scan" } else { "Index Scan" };
+    let mut step = Step::on(kind, table, Vec::new());
+    step.title = Some(format!("{kind}{shown} using {index} on {table}"));
     step.properties
         .extend([("Index Name", index.clone()), ("Scan Direction", direction.to_owned())]);
     step

@@ -70,6 +70,8 @@ pub(crate) enum Node {
     Window {
         input: Arc<Node>,
         calls: Vec<WindowCall>,
+        /// All calls have one window, and the input has its order.
+        is_presorted: bool,
     },
     Sort {
         input: Arc<Node>,
@@ -94,6 +96,8 @@ pub(crate) enum Node {
         right: Arc<Node>,
         operation: SetOperation,
         all: bool,
+        /// Both sides of a union have this order, and are merged. Empty if one follows the other.
+        order: Vec<SortKey>,
     },
     /// Computes the tables of a WITH before `body`.
     With {
@@ -182,7 +186,7 @@ pub(crate) struct Join {
     pub(crate) lookup: Lookup,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SortKey {
     pub(crate) value: Expr,
     pub(crate) descending: bool,
@@ -291,6 +295,12 @@ pub(crate) enum CommonTablePlan {
     },
     /// INSERT, UPDATE or DELETE with RETURNING.
     Write(Arc<super::PlanKind>),
+}
+
+impl SortKey {
+    pub(crate) fn ascending(value: Expr) -> Self {
+        Self { value, descending: false, nulls_first: false }
+    }
 }
 
 impl Node {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use sql_types::value::datum::Datum;
 use transactions::Direction;
 
-use super::{Comparison, Expr, SortKey};
+use super::{Comparison, Covering, Expr, SortKey};
 use crate::catalog::Relation;
 
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ pub(crate) struct Scan {
     pub(crate) order: Vec<SortKey>,
     /// Whether each column is used; the others may be NULL. `None` if all are.
     pub(crate) columns: Option<Vec<bool>>,
+    /// The entries of the index have these columns, so the rows are not read.
+    pub(crate) covering: Option<Arc<Covering>>,
 }
 
 /// Which rows of a table are read.
@@ -96,6 +98,7 @@ impl Scan {
             direction: Direction::Ascending,
             order: Vec::new(),
             columns: None,
+            covering: None,
         }
     }
 }

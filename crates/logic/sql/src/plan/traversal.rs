@@ -131,7 +131,9 @@ macro_rules! expressions {
                     window_expressions!(all, call $(, $mutable)?);
                 }
             }
-            Node::Sort { keys, .. } => all.extend(sort_values!(keys $(, $mutable)?)),
+            Node::Sort { keys, .. } | Node::Combine { order: keys, .. } => {
+                all.extend(sort_values!(keys $(, $mutable)?));
+            }
             Node::Distinct { on, .. } => all.extend(IntoIterator::into_iter(on).flatten()),
             Node::Limit { offset, count, ties, .. } => {
                 all.extend(offset);
@@ -140,7 +142,6 @@ macro_rules! expressions {
             }
             Node::SystemScan { .. }
             | Node::Kept(_)
-            | Node::Combine { .. }
             | Node::With { .. }
             | Node::Lock { .. }
             | Node::Measured { .. } => {}

@@ -32,7 +32,12 @@ impl Planner<'_> {
         let may_stream = sets.len() == 1 && goal.rows.is_some();
         let is_plain = |group: &Expr| !group.is_volatile() && !group.has_subquery();
         let mut presorted = Vec::new();
-        let mut below = goal.translated(|key| {
+        // Any groups will do, so the first ones in their own order do.
+        let mut own = goal.clone();
+        if may_stream && goal.order.is_empty() {
+            own.order = (0..groups.len()).map(Expr::Column).map(SortKey::ascending).collect();
+        }
+        let mut below = own.translated(|key| {
             let Expr::Column(place) = *key else { return None };
             let group = groups.get(place).filter(|group| may_stream && is_plain(group))?;
             presorted.push(place);
@@ -53,7 +58,7 @@ impl Planner<'_> {
         };
         let (groups, sets, calls) = (groups.clone(), sets.clone(), calls.clone());
         let node = Node::Aggregate { input: rows.node, groups, sets, calls, presorted };
-        Ok(self.planned(Arc::new(node), estimate, rows.sorted))
+        Ok(self.planned(Arc::new(node), estimate, rows.sorted.min(goal.order.len())))
     }
 
     /// Another input for aggregates without groups, if that is cheaper than all rows.
@@ -84,7 +89,8 @@ impl Planner<'_> {
             found = Some(match found {
                 Some(earlier) => {
                     let (left, right, operation) = (earlier.node, first.node, SetOperation::Union);
-                    let both = Node::Combine { left, right, operation, all: true };
+                    let both =
+                        Node::Combine { left, right, operation, all: true, order: Vec::new() };
                     self.planned(Arc::new(both), earlier.estimate.followed_by(first.estimate), 0)
                 }
                 None => first,

@@ -1,13 +1,14 @@
 //! Columns in use: scans decode, and projections compute, only what a node above reads.
 //!
-//! Rows keep their width. A column that is not in use holds NULL.
+//! Rows keep their width. A column that is not in use holds NULL. A scan whose index has all
+//! columns in use reads no rows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
-use crate::plan::{Expr, Join, Node, SetOperation};
+use crate::plan::{Covering, Expr, Join, Node, SetOperation};
 
 /// Columns of a node's rows; `None` for all. It may name further ones, which the node lacks.
 type Used = Option<BTreeSet<usize>>;
@@ -47,6 +48,7 @@ pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
     if let Node::Scan(scan) = node {
         let width = scan.table.columns.len();
         scan.columns = below.map(|used| (0..width).map(|column| used.contains(&column)).collect());
+        scan.covering = Covering::of(scan, &scan.access).map(Arc::new);
         return;
     }
     node.inputs_mut().into_iter().for_each(|(input, _)| narrow(input, below.clone()));

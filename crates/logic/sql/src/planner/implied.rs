@@ -2,12 +2,15 @@
 //!
 //! `exists (select from u where u.id = p.author and u.name = 'a')` implies
 //! `p.author in (select id from u where name = 'a')`. A scan of `p` can run that query once and
-//! look up its values, each one once. The condition as it is written still decides.
+//! look up its values, each one once. The condition as it is written still decides. Negations and
+//! comparisons with `true` imply their plain forms in the same way.
 
 use std::sync::Arc;
 
+use sql_types::value::datum::Datum;
+
 use super::Planner;
-use super::lookups::outer_equality;
+use super::lookups::{is_hint, outer_equality};
 use super::rewrites::conjuncts_of;
 use crate::plan::{Comparison, Expr, Node, Quantifier, Subquery, SubqueryKind};
 
@@ -19,6 +22,8 @@ impl Planner<'_> {
     pub(super) fn with_implied(&mut self, mut conditions: Vec<Expr>) -> Vec<Expr> {
         let mut implied = Vec::new();
         for condition in &conditions {
+            let plain = plain_form(condition).filter(is_hint);
+            implied.extend(plain.map(|plain| Expr::Implied(Box::new(plain))));
             let Expr::Subquery(subquery) = condition else { continue };
             let values = match &subquery.kind {
                 SubqueryKind::Exists => &[][..],
@@ -89,4 +94,26 @@ impl Planner<'_> {
         results.retain(|(_, key)| self.is_stable_value(key));
         Some((Arc::new((**input).clone().filtered(Expr::and(own))), results))
     }
+}
+
+/// The same condition as an index can use it, if that is another form.
+fn plain_form(condition: &Expr) -> Option<Expr> {
+    let (value, truth) = match condition {
+        Expr::Compare { comparison: Comparison::Equal, left, right } => (left, &**right),
+        Expr::Not(inner) => match &**inner {
+            Expr::IsDistinct(left, right) => (left, &**right),
+            Expr::Compare { comparison, left, right } if *comparison != Comparison::Equal => {
+                let (comparison, left, right) = (comparison.negated(), left.clone(), right.clone());
+                return Some(Expr::Compare { comparison, left, right });
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let plain = match truth {
+        Expr::Constant(Datum::Bool(true)) => (**value).clone(),
+        Expr::Constant(Datum::Bool(false)) => Expr::Not(value.clone()),
+        _ => return None,
+    };
+    Some(plain_form(&plain).unwrap_or(plain))
 }

@@ -4,8 +4,11 @@
 //! again and again; cross products come last. Pairs keep the order of their left rows, so a start
 //! with the wanted order pays only for the rows that LIMIT takes. For n members that makes 12 n²
 //! steps, which share their plans.
+//!
+//! A join that still looks dear is planned once more, with samples of its tables. That search keeps
+//! several partial orders at each step (a beam), since a cheap step can lead to dear ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -22,6 +25,11 @@ use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Node};
 const LATER_COST: f64 = 5.0;
 /// The written order stays unless another one costs less than this share of it.
 const WORTHWHILE_SHARE: f64 = 0.75;
+
+/// The cost from which a join is planned once more.
+const DEAR_JOIN_COST: f64 = 10_000.0;
+/// Partial orders that its search keeps, if it has no more members than starts are tried.
+const BEAM_WIDTH: usize = 6;
 
 /// One reason why a member belongs to those before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +67,15 @@ struct Chain {
     /// Each with the number of its left rows.
     steps: Vec<(Rc<Edge>, f64)>,
     rows: f64,
+}
+
+/// Some of the members in one order.
+struct Partial {
+    joined: Members,
+    steps: Vec<(Rc<Edge>, f64)>,
+    rows: f64,
+    cost: f64,
+    products: usize,
 }
 
 struct Search<'a> {
@@ -107,13 +124,25 @@ impl Planner<'_> {
             let joined = self.plan_full_join(join)?;
             return Ok(self.filtered(joined, conditions));
         };
-        let mut search = Search { graph: &graph, all: Vec::new(), edges: BTreeMap::new() };
+        let goal = goal.before(&Vec::from_iter(graph.late.iter().map(|one| one.condition.clone())));
+        let mut found = self.search(&graph, &goal)?;
+        let is_dear = self.random().map_or(found.1.cost(&goal) > DEAR_JOIN_COST, |one| one < 0.2);
+        if is_dear && !self.takes_samples {
+            self.takes_samples = true;
+            found = self.search(&graph, &goal)?;
+        }
+        let (search, best) = found;
+        Ok(self.build(&search, best, &goal))
+    }
+
+    /// The cheapest order that is found.
+    fn search<'a>(&mut self, graph: &'a JoinGraph, goal: &Goal) -> Result<(Search<'a>, Chain)> {
+        let mut search = Search { graph, all: Vec::new(), edges: BTreeMap::new() };
         for member in &graph.members {
             search.all.push(self.plan(&member.node, member.conditions.clone(), &Goal::ALL)?);
         }
-        let goal = goal.before(&Vec::from_iter(graph.late.iter().map(|one| one.condition.clone())));
-        let mut best = self.chain(&mut search, None, &goal)?;
-        let mut least = self.judged(WORTHWHILE_SHARE * best.cost(&goal));
+        let mut best = self.chain(&mut search, None, goal)?;
+        let mut least = self.judged(WORTHWHILE_SHARE * best.cost(goal));
         // Effects happen in the order and as often as the statement says.
         let has_effects = graph.members.iter().any(|member| !member.node.is_repeatable());
         let mut starts: Vec<usize> = (0..graph.members.len()).filter(|_| !has_effects).collect();
@@ -121,13 +150,13 @@ impl Planner<'_> {
         let weight = |at: &usize| search.all[*at].estimate.with_work(LATER_COST).total;
         starts.sort_by(|one, other| weight(one).total_cmp(&weight(other)));
         for start in starts.into_iter().take(JOIN_STARTS) {
-            let chain = self.chain(&mut search, Some(start), &goal)?;
-            let cost = self.judged(chain.cost(&goal));
+            let chain = self.chain(&mut search, Some(start), goal)?;
+            let cost = self.judged(chain.cost(goal));
             if cost < least {
                 (best, least) = (chain, cost);
             }
         }
-        Ok(self.build(&search, best, &goal))
+        Ok((search, best))
     }
 
     /// The greedy order from a start, or the written one.
@@ -138,31 +167,16 @@ impl Planner<'_> {
         goal: &Goal,
     ) -> Result<Chain> {
         let (graph, first) = (search.graph, start.unwrap_or(0));
-        let (mut joined, mut rows): (Members, _) = (1 << first, search.all[first].estimate.rows);
-        let mut steps = Vec::new();
-        while steps.len() + 1 < graph.members.len() {
-            let is_next =
-                |at: &usize| joined & 1 << at == 0 && graph.members[*at].needs & !joined == 0;
-            let next = (0..graph.members.len()).filter(is_next);
-            let mut best: Option<((bool, f64), Rc<Edge>)> = None;
-            for member in next.take(if start.is_some() { usize::MAX } else { 1 }) {
-                let ties = ties(graph, joined, member);
-                let is_product = ties.is_empty()
-                    && graph.members[member].needs == 0
-                    && search.all[member].estimate.rows > 1.0;
-                let edge = self.edge(search, member, ties)?;
-                let rank =
-                    (is_product, self.judged(edge.cost(rows) + LATER_COST * edge.rows(rows)));
-                if best.as_ref().is_none_or(|(known, _)| rank < *known) {
-                    best = Some((rank, edge));
-                }
-            }
-            let (_, edge) = best.expect("a member needs only those that are written before it");
-            joined |= 1 << edge.member;
-            let left_rows = rows;
-            rows = edge.rows(rows);
-            steps.push((edge, left_rows));
+        let rows = search.all[first].estimate.rows;
+        let mut beam =
+            vec![Partial { joined: 1 << first, steps: Vec::new(), rows, cost: 0.0, products: 0 }];
+        let is_wide = self.takes_samples && graph.members.len() <= JOIN_STARTS;
+        let choices = if start.is_some() { usize::MAX } else { 1 };
+        for _ in 1..graph.members.len() {
+            beam = self.extended(search, &beam, choices, if is_wide { BEAM_WIDTH } else { 1 })?;
         }
+        let Partial { steps, rows, .. } =
+            beam.pop().expect("a member needs only those that are written before it");
         let mut chain = Chain { start: first, first: search.all[first].clone(), steps, rows };
         let is_own = |key: &&Expr| graph.members_of(key) == 1 << first;
         let mut own =
@@ -173,6 +187,44 @@ impl Planner<'_> {
             chain.first = self.plan(&member.node, member.conditions.clone(), &own)?;
         }
         Ok(chain)
+    }
+
+    /// The best `width` orders that have one more member than these, each with other members. Only
+    /// the first `choices` of the members that may follow are tried.
+    fn extended(
+        &mut self,
+        search: &mut Search<'_>,
+        beam: &[Partial],
+        choices: usize,
+        width: usize,
+    ) -> Result<Vec<Partial>> {
+        let (graph, mut ranked) = (search.graph, Vec::new());
+        for known in beam {
+            let is_next = |at: &usize| {
+                known.joined & 1 << at == 0 && graph.members[*at].needs & !known.joined == 0
+            };
+            for member in (0..graph.members.len()).filter(is_next).take(choices) {
+                let ties = ties(graph, known.joined, member);
+                let is_product = ties.is_empty()
+                    && graph.members[member].needs == 0
+                    && search.all[member].estimate.rows > 1.0;
+                let edge = self.edge(search, member, ties)?;
+                let cost = known.cost + edge.cost(known.rows);
+                let rank = self.judged(cost + LATER_COST * edge.rows(known.rows));
+                ranked.push((known.products + usize::from(is_product), rank, known, edge));
+            }
+        }
+        ranked.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
+        let mut seen = BTreeSet::new();
+        ranked.retain(|(_, _, known, edge)| seen.insert(known.joined | 1 << edge.member));
+        let best = ranked.into_iter().take(width).map(|(products, _, known, edge)| Partial {
+            joined: known.joined | 1 << edge.member,
+            rows: edge.rows(known.rows),
+            cost: known.cost + edge.cost(known.rows),
+            steps: known.steps.iter().cloned().chain([(edge, known.rows)]).collect(),
+            products,
+        });
+        Ok(best.collect())
     }
 
     fn edge(&mut self, search: &mut Search<'_>, member: usize, ties: Vec<Tie>) -> Result<Rc<Edge>> {

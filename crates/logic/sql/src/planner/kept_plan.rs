@@ -4,12 +4,14 @@
 //!   have grown, and values that are more common than the first ones.
 //! - A dear plan that rests on the values of a run is not used again. Planning costs little beside
 //!   it, and the next values may be rare.
+//! - A plan that has left out a branch of a condition serves only runs that rule it out too.
 //! - A transaction that the host repeats keeps its plans, so that its rows come in the same order.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::Planner;
+use super::fixed_conditions::Assumption;
 use crate::context::Context;
 use crate::limits::UNWATCHED_READS;
 use crate::outcome::Result;
@@ -47,6 +49,7 @@ pub(crate) struct ChosenPlan {
     /// Rows and index entries that a run may read.
     reads_max: u64,
     is_outdated: AtomicBool,
+    assumptions: Vec<Assumption>,
 }
 
 impl ChosenPlan {
@@ -61,14 +64,30 @@ impl ChosenPlan {
         let choice = context.settings.plan_choice;
         if choice == PlanChoice::Plain {
             let (kind, is_outdated) = (bound.clone(), AtomicBool::new(false));
-            return Ok(Self { kind, choice, reads_max: u64::MAX, is_outdated });
+            return Ok(Self {
+                kind,
+                choice,
+                reads_max: u64::MAX,
+                is_outdated,
+                assumptions: Vec::new(),
+            });
         }
         let mut planner = Planner::new(context);
         let (kind, estimate) = planner.statement(bound)?;
         let cost = estimate.total + planner.subquery_cost;
         let is_outdated = AtomicBool::new(planner.statistics.has_probed && cost > DEAR_COST);
         let reads_max = UNWATCHED_READS.max((TOLERANCE * cost) as u64);
-        Ok(Self { kind, choice, reads_max, is_outdated })
+        Ok(Self { kind, choice, reads_max, is_outdated, assumptions: planner.assumptions })
+    }
+
+    fn serves(&self, context: &mut Context) -> Result<bool> {
+        for assumption in &self.assumptions {
+            if !assumption.holds(context)? {
+                return Ok(false);
+            }
+        }
+        Ok(self.choice == context.settings.plan_choice
+            && (!self.is_outdated.load(Ordering::Relaxed) || context.is_repeating()))
     }
 }
 
@@ -84,11 +103,10 @@ impl KeptPlan {
         context: &mut Context,
     ) -> Result<Arc<ChosenPlan>> {
         let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let serves = |known: &Arc<ChosenPlan>| {
-            known.choice == context.settings.plan_choice
-                && (!known.is_outdated.load(Ordering::Relaxed) || context.is_repeating())
-        };
-        if let Some(known) = slot().clone().filter(serves) {
+        let known = slot().clone();
+        if let Some(known) = known
+            && known.serves(context)?
+        {
             return Ok(known);
         }
         let chosen = Arc::new(ChosenPlan::new(bound, context)?);

@@ -7,11 +7,12 @@
 //! have to wait is left out.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use rows::Span;
 use sql_types::error::{Error, state};
-use sql_types::value::datum::Datum;
+use sql_types::value::datum::{self, Datum};
 use sql_types::value::key_encoding;
 use transactions::{Check, Direction, Pieces, Row};
 
@@ -42,27 +43,47 @@ pub(super) struct Statistics {
     /// An estimate depends on the values of this run.
     pub(super) has_probed: bool,
     /// By storage.
-    rows: BTreeMap<u32, f64>,
+    sizes: BTreeMap<u32, Size>,
+    pub(super) samples: BTreeMap<u32, Rc<[datum::Row]>>,
     /// By the storage of an index and a number of its keys.
     rows_per_key: BTreeMap<(u32, usize), Option<f64>>,
+}
+
+#[derive(Clone, Copy)]
+struct Size {
+    rows: f64,
+    row_bytes: f64,
 }
 
 impl Planner<'_> {
     /// Rows of a table or entries of an index; at least one.
     pub(super) fn rows_in(&mut self, storage: u32) -> Result<f64> {
+        Ok(self.size_of(storage)?.rows)
+    }
+
+    /// The mean size of its rows or entries, with their keys.
+    pub(super) fn row_bytes_in(&mut self, storage: u32) -> Result<f64> {
+        Ok(self.size_of(storage)?.row_bytes)
+    }
+
+    fn size_of(&mut self, storage: u32) -> Result<Size> {
+        let unknown = Size { rows: UNKNOWN_ROWS, row_bytes: 0.0 };
         if self.statistics.is_blind {
-            return Ok(UNKNOWN_ROWS);
+            return Ok(unknown);
         }
-        if let Some(rows) = self.statistics.rows.get(&storage) {
-            return Ok(*rows);
+        if let Some(size) = self.statistics.sizes.get(&storage) {
+            return Ok(*size);
         }
         let transaction = self.context.transaction()?;
-        let committed = transaction.count(storage).map_or(UNKNOWN_ROWS, |count| count.rows as f64);
+        let committed = transaction.count(storage).map_or(unknown, |count| Size {
+            rows: count.rows as f64,
+            row_bytes: count.bytes as f64 / count.rows.max(1) as f64,
+        });
         let own =
             transaction.count_written(&Span::prefix(&storage_prefix(storage)), COUNTED_WRITES);
-        let rows = (committed + own as f64).max(1.0);
-        self.statistics.rows.insert(storage, rows);
-        Ok(rows)
+        let size = Size { rows: (committed.rows + own as f64).max(1.0), ..committed };
+        self.statistics.sizes.insert(storage, size);
+        Ok(size)
     }
 
     /// Whether a table is large enough for a probe to matter.
@@ -73,12 +94,16 @@ impl Planner<'_> {
 
     /// Whether the planner can compute an expression.
     pub(super) fn is_known(&self, expr: &Expr) -> bool {
-        let parameters = self.context.statement.run.parameters.len();
-        !expr.contains(|expr, _| match expr {
+        !expr.contains(|part, _| self.is_open(part))
+    }
+
+    /// Whether only the run can compute this part of an expression, whatever its operands are.
+    pub(super) fn is_open(&self, part: &Expr) -> bool {
+        match part {
             Expr::Column(_) | Expr::Outer { .. } | Expr::Subquery(_) | Expr::Program(_) => true,
-            Expr::Parameter(position) => *position >= parameters,
-            expr => expr.is_volatile_call() || expr.returns_set(),
-        })
+            Expr::Parameter(position) => *position >= self.context.statement.run.parameters.len(),
+            part => part.is_volatile_call() || part.returns_set(),
+        }
     }
 
     /// Its value in this run, if the planner can compute it.
@@ -164,7 +189,7 @@ impl Planner<'_> {
         Ok(limit as f64 / share.unwrap_or(0.0))
     }
 
-    fn read(
+    pub(super) fn read(
         &mut self,
         span: &Span,
         direction: Direction,
@@ -245,13 +270,19 @@ pub(super) fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
 
 /// The share of the keys from `first` to `end` that lie up to `last`, by their bytes as numbers.
 fn share_between(first: &[u8], last: &[u8], end: &[u8]) -> f64 {
-    let shared = first.iter().zip(end).take_while(|(one, other)| one == other).count();
-    let number = |key: &[u8]| {
-        let bytes = key.iter().skip(shared).copied().chain(std::iter::repeat(0)).take(12);
-        bytes.fold(0_u128, |number, byte| number << 8 | u128::from(byte))
-    };
+    let number = |key| key_number(key, shared_bytes(first, end));
     let distance = |key| number(key).saturating_sub(number(first)) as f64;
     if distance(end) == 0.0 { 1.0 } else { distance(last) / distance(end) }
+}
+
+pub(super) fn shared_bytes(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+}
+
+/// The 16 bytes of a key that follow the shared ones.
+pub(super) fn key_number(key: &[u8], shared: usize) -> u128 {
+    let bytes = key.iter().skip(shared).copied().chain(std::iter::repeat(0)).take(16);
+    bytes.fold(0, |number, byte| number << 8 | u128::from(byte))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use sql_types::value::data_type::{category, is_integer};
 use super::access_paths::{Path, Usable, any_of, compared, paths, usable_indexes, worth};
 use super::costs::{
     EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
-    UNKNOWN_VALUES, selectivity_of_all,
+    UNKNOWN_VALUES,
 };
 use super::orders::Order;
 use super::probes::unless_refused;
@@ -20,13 +20,17 @@ use crate::limits::PROBED_ENTRIES;
 use crate::outcome::Result;
 use crate::partitions::Restriction;
 use crate::plan::{
-    Access, Comparison, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
+    Access, Comparison, Covering, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
 };
 
 /// Entries that a probe counts for each row that a LIMIT wants of an index in its order.
 const PROBED_PER_WANTED: f64 = 4.0;
 /// The share of the rows between two bounds that are not known yet, or with a certain element.
 const NARROW_SHARE: f64 = 0.01;
+/// What an entry costs if its row is not read, and if that row is long and has twice its size.
+const ENTRY_COST: f64 = 1.1;
+const SHORT_ENTRY_COST: f64 = 0.7;
+const LONG_ROW_BYTES: f64 = 128.0;
 
 /// What an access reads.
 #[derive(Clone, Copy, Default)]
@@ -50,22 +54,24 @@ impl Planner<'_> {
         conditions: Vec<Expr>,
         goal: &Goal,
     ) -> Result<Planned> {
-        let mut candidates = self.candidates(&scan.table, &conditions, goal)?;
+        let mut candidates = self.candidates(scan, &conditions, goal)?;
         let fewest = candidates
             .iter()
             .rev()
             .min_by(|one, other| one.reading.entries.total_cmp(&other.reading.entries));
-        let rows = fewest.map_or(1.0, |fewest| {
-            let open =
-                conditions.iter().enumerate().filter(|(at, _)| !fewest.path.used.contains(at));
-            fewest.reading.entries * selectivity_of_all(open.map(|(_, condition)| condition))
-        });
-        let rows = rows.max(1.0);
+        let fewest = fewest.expect("there is a candidate");
+        let open = conditions.iter().enumerate().filter(|(at, _)| !fewest.path.used.contains(at));
+        let share = self.share_of(&scan.table, open.map(|(_, condition)| condition).collect())?;
+        let rows = (fewest.reading.entries * share).max(1.0);
         let estimate =
             |one: &Candidate| Estimate { rows, startup: one.startup, total: one.reading.cost };
         let mut costs = Vec::new();
         for one in &candidates {
-            let extra = if matches!(one.path.access, Access::All) { INDEX_PREFERENCE } else { 0.0 };
+            let extra = if one.order.sorted == 0 && reads_all(&scan.table, &one.path.access) {
+                INDEX_PREFERENCE
+            } else {
+                0.0
+            };
             let total = Estimate { total: one.reading.cost + extra, ..estimate(one) };
             costs.push(self.judged(goal.cost(total, one.order.sorted)));
         }
@@ -85,17 +91,18 @@ impl Planner<'_> {
         };
         let Order { sorted, direction, .. } = best.order;
         let (condition, order) = (conjunction(conditions), goal.order[..sorted].to_vec());
-        let scan = Scan { access, condition, direction, order, ..scan.clone() };
+        let scan = Scan { access, condition, direction, order, columns: None, ..scan.clone() };
         Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
     }
 
     /// At least one has no guards. Of those that cost the same, the better one comes first.
     fn candidates(
         &mut self,
-        table: &Relation,
+        scan: &Scan,
         conditions: &[Expr],
         goal: &Goal,
     ) -> Result<Vec<Candidate>> {
+        let table = &*scan.table;
         let indexes = usable_indexes(table);
         let mut paths = paths(table, &indexes, conditions);
         let parameters = &self.context.statement.run.parameters;
@@ -112,21 +119,52 @@ impl Planner<'_> {
         let mut candidates = Vec::new();
         for path in paths {
             let order = order_of(table, &indexes, &path.access, conditions, goal);
-            if let Access::Index { index, ranges } = &path.access
-                && ranges.iter().all(KeyRange::is_everything)
-                && table.indexes[*index].predicate.is_none()
+            let is_whole_index =
+                matches!(path.access, Access::Index { .. }) && reads_all(table, &path.access);
+            if is_whole_index
                 && order.sorted == 0
+                && !self.may_stand_for_table(scan, &path.access)?
             {
                 continue;
             }
-            candidates.push(self.candidate(table, path, order, conditions, goal)?);
+            candidates.push(self.candidate(scan, path, order, conditions, goal)?);
         }
         Ok(candidates)
     }
 
+    /// Whether a whole index is read instead of a large table. Small ones keep the order of their
+    /// primary key, which queries without ORDER BY then show.
+    fn may_stand_for_table(&mut self, scan: &Scan, access: &Access) -> Result<bool> {
+        Ok(match self.random {
+            Some(_) => Covering::of(scan, access).is_some(),
+            None => {
+                self.rows_in(scan.table.storage)? > INDEX_PREFERENCE
+                    && self.entry_cost(scan, access)? < 1.0
+            }
+        })
+    }
+
+    /// What one entry of an access costs, with its row if that is read.
+    fn entry_cost(&mut self, scan: &Scan, access: &Access) -> Result<f64> {
+        let table = &scan.table;
+        let index = match access {
+            Access::Index { index, .. } | Access::Inverted { index, .. } => &table.indexes[*index],
+            _ => return Ok(1.0),
+        };
+        if index.primary {
+            return Ok(1.0);
+        }
+        if Covering::of(scan, access).is_none() {
+            return Ok(1.0 + GET_COST as f64);
+        }
+        let is_short = self.row_bytes_in(table.storage)? > LONG_ROW_BYTES
+            && 2.0 * self.row_bytes_in(index.storage)? < self.row_bytes_in(table.storage)?;
+        Ok(if is_short { SHORT_ENTRY_COST } else { ENTRY_COST })
+    }
+
     fn candidate(
         &mut self,
-        table: &Relation,
+        scan: &Scan,
         path: Path,
         order: Order,
         conditions: &[Expr],
@@ -136,7 +174,7 @@ impl Planner<'_> {
             Some(rows) => PROBED_ENTRIES.min((rows * PROBED_PER_WANTED) as usize),
             None => PROBED_ENTRIES,
         };
-        let mut reading = self.reading(table, &path.access, probed)?;
+        let mut reading = self.reading(scan, &path.access, probed)?;
         let mut startup = reading.cost.min(SEEK_COST as f64);
         // An implied subquery runs for this access alone.
         for place in &path.used {
@@ -152,21 +190,22 @@ impl Planner<'_> {
             && (1..goal.order.len()).contains(&order.sorted)
         {
             // The rest of the order needs a whole group of equal keys.
-            let group = self.rows_with_key(table, index, order.depth)?;
+            let group = self.rows_with_key(&scan.table, index, order.depth)?;
             startup = startup.max(reading.cost * (group / reading.entries.max(1.0)).min(1.0));
         }
         Ok(Candidate { path, order, reading, startup })
     }
 
-    fn reading(&mut self, table: &Relation, access: &Access, probed: usize) -> Result<Reading> {
-        let (seek, get) = (SEEK_COST as f64, GET_COST as f64);
-        let index = match access {
-            Access::Index { index, .. } | Access::Inverted { index, .. } => &table.indexes[*index],
+    fn reading(&mut self, scan: &Scan, access: &Access, probed: usize) -> Result<Reading> {
+        let (table, seek, get) = (&*scan.table, SEEK_COST as f64, GET_COST as f64);
+        let each = match access {
+            Access::Index { .. } | Access::Inverted { .. } => self.entry_cost(scan, access)?,
             Access::Union(accesses) => {
-                let mut all = Reading::default();
+                // Its rows are read whatever their columns.
+                let (scan, mut all) = (&Scan::of(&scan.table, false), Reading::default());
                 for access in accesses {
                     let Reading { entries, cost } =
-                        self.reading(table, access, probed / accesses.len())?;
+                        self.reading(scan, access, probed / accesses.len())?;
                     all = Reading { entries: all.entries + entries, cost: all.cost + cost };
                 }
                 return Ok(all);
@@ -176,7 +215,6 @@ impl Planner<'_> {
                 return Ok(Reading { entries, cost: seek + entries.max(UNKNOWN_ROWS) });
             }
         };
-        let each = if index.primary { 1.0 } else { 1.0 + get };
         if access.is_one_row(table) {
             return Ok(Reading { entries: 1.0, cost: get + each });
         }
@@ -298,6 +336,16 @@ fn order_of(
     let Access::Index { index, ranges } = access else { return Order::NONE };
     let Some(usable) = &indexes[*index] else { return Order::NONE };
     Order::of(table, &usable.keys, ranges, conditions, &goal.order)
+}
+
+/// Whether an access finds all rows of the table.
+fn reads_all(table: &Relation, access: &Access) -> bool {
+    match access {
+        Access::Index { index, ranges } => {
+            ranges.iter().all(KeyRange::is_everything) && table.indexes[*index].predicate.is_none()
+        }
+        access => matches!(access, Access::All),
+    }
 }
 
 /// The share of the rows that an access keeps, without a look at them.

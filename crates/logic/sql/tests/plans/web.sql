@@ -70,3 +70,23 @@ select u.id, u.email, count(p.id) from users u left join posts p on p.author = u
 select id, (select count(*) from posts p where p.author = u.id) from users u order by lower(email) limit 3;
 -- returns 4, reads at most 150
 select u.id, p.title from users u left join posts p on p.id = (select max(id) from posts where author = u.id) where team = 7;
+-- returns 0, reads at most 0
+select * from posts where 1 = 0 order by score;
+-- returns 0, reads at most 0
+select * from posts order by score limit 0;
+-- returns 1, reads at most 1
+select * from posts where 5 is null or id = 5;
+-- returns 5, reads at most 20
+select * from posts where not (id > 5);
+-- returns 1, reads at most 1
+select * from posts where (id = 5) = true;
+-- returns 10, reads at most 20
+select id from posts union all select id from comments order by 1 desc limit 10;
+-- returns 10, reads at most 130
+select * from (select id, at from posts where author = 5 union select id, at from posts) x order by at limit 10;
+-- returns 20, reads at most 110
+select *, row_number() over (order by id), sum(score) over (order by id) from posts order by id limit 20;
+-- returns 10, reads at most 130
+select id, count(*) over (partition by author) from posts order by author desc limit 10;
+-- returns 10, reads at most 300
+select author, count(*) from posts group by author limit 10;

@@ -148,8 +148,11 @@ impl RowView for View {
     fn count(&self, storage: u32) -> Result<RowCount, Unready> {
         let Span { start, end } = Span::prefix(&storage.to_be_bytes());
         let store = self.store.lock().unwrap();
-        let rows = store.rows.range(start..end).filter_map(|(_, versions)| self.seen(versions));
-        Ok(RowCount { rows: rows.count() as u64, bytes: 0 })
+        let size =
+            |(key, versions): (&Bytes, &Vec<_>)| Some(key.len() + self.seen(versions)?.len());
+        let add =
+            |all: RowCount, bytes| RowCount { rows: all.rows + 1, bytes: all.bytes + bytes as u64 };
+        Ok(store.rows.range(start..end).filter_map(size).fold(RowCount::default(), add))
     }
 }
 

@@ -1,14 +1,14 @@
 //! Key encoding: values as bytes that sort as the values do.
 //!
 //! Invariant: no encoded value is the beginning of another one, so that values can follow each
-//! other. Documents are the exception to the order: see [`sorts_as_value`]. Not here: reading keys;
-//! rows hold all their values.
+//! other. Documents are the exception to the order: see [`sorts_as_value`]. Not here: reading keys
+//! (`key_decoding`).
 
 use super::data_type::{category, oid};
 use super::datum::Datum;
 use super::json::Json;
 
-const VALUE: u8 = 1;
+pub(super) const VALUE: u8 = 1;
 /// Sorts last, as in PostgreSQL.
 const NULL: u8 = 2;
 

@@ -39,6 +39,34 @@ fn a_plan_for_a_common_value_is_not_kept_for_a_rare_one() {
 }
 
 #[test]
+fn optional_conditions_get_a_plan_for_those_that_a_run_has() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(&format!("{TABLES}; {ROWS}"));
+    client.measure(
+        "prepare q (int, int, int) as select count(*) from posts
+         where ($1 is null or id = $1) and ($2 is null or author = $2) and tag = coalesce($3, tag)",
+    );
+    for (values, count) in [("5, null, null", 1), ("null, 7, null", 6), ("null, null, 9", 1)] {
+        let (answer, reads) = client.measure(&format!("execute q ({values})"));
+        assert_eq!(answer, format!("count\n{count}\n"));
+        assert!(reads.rows < 30, "{values}: {reads:?}");
+    }
+    assert_eq!(client.repeat("execute q (null, null, null)"), "count\n6000\n");
+}
+
+#[test]
+fn a_dear_join_samples_its_tables_for_conditions_without_an_index() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(&format!("{TABLES}; {ROWS}; drop index users_team_idx, posts_tag_idx"));
+    client
+        .measure("insert into posts select 6000 + g, 1 + g % 1000 from generate_series(1, 5000) g");
+    let (answer, reads) = client.measure(
+        "select sum(p.tag) from posts p join users u on u.id = p.author where u.team % 400 not between 1 and 398",
+    );
+    assert!(answer.starts_with("sum\n") && reads.rows < 2500, "{answer} {reads:?}");
+}
+
+#[test]
 fn a_lookup_reads_its_table_once_when_the_index_has_cost_as_much() {
     let mut client = MemoryHost::default().connect();
     client.measure(&format!("{TABLES}; {ROWS}"));
@@ -68,12 +96,12 @@ fn lookups_go_on_by_index_if_their_map_does_not_fit() {
 fn a_repeated_transaction_keeps_its_plans() {
     let mut client = MemoryHost::default().connect();
     client.measure(&format!("{TABLES}; {ROWS}"));
-    client.measure("prepare q as select id from posts where tag >= $1");
+    client.measure("prepare q as select id, author from posts where tag >= $1");
     // A rare value has the plan read the index, and a common one shows that it is outdated.
     client.measure("update posts set tag = -1 where id = 6000; execute q (99)");
     let (first, _) = client.measure("execute q (-1)");
-    assert_eq!(client.repeat("execute q (-1)"), first);
-    assert_ne!(client.measure("execute q (-1)").0, first, "the next plan has another order");
+    assert!(client.repeat("execute q (-1)") == first);
+    assert!(client.measure("execute q (-1)").0 != first, "the next plan has another order");
 }
 
 #[test]

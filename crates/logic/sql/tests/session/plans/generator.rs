@@ -284,12 +284,38 @@ impl Generator {
         let values = keys.iter().map(|(key, _)| *key).collect::<Vec<_>>().join(", ");
         let rows = format!("from t{table} where {}", conditions.join(" and "));
         let limit = self.pick(&["1", "1", "2", "3", "all"]);
-        let text = match self.one_in(6) {
-            true => format!("select {values}, count(*) {rows} group by {values}"),
-            false => format!("select {values} {rows}"),
+        let text = match self.below(9) {
+            0 => format!("select {values}, count(*) {rows} group by {values}"),
+            1 => {
+                let (operation, other) =
+                    (self.pick(&["union", "union all"]), self.below(self.tables));
+                format!("select {values} {rows} {operation} select {values} from t{other}")
+            }
+            2 => format!("select {values}, {} {rows}", self.window_call(&keys)),
+            _ => format!("select {values} {rows}"),
         };
         let text = format!("{text} order by {order} limit {limit}");
         Query { text, sorted: keys.len(), writes: false, page: Some((table, keys[0].0)) }
+    }
+
+    /// A function over a window in the order of some keys. Rows with equal keys get equal results.
+    fn window_call(&mut self, keys: &[(&str, &str)]) -> String {
+        let (partition, order) = keys.split_at(self.below(keys.len()));
+        let partition: Vec<&str> = partition.iter().map(|(key, _)| *key).collect();
+        let order: Vec<String> = order.iter().map(|(key, order)| format!("{key}{order}")).collect();
+        let words = if partition.is_empty() { "" } else { "partition by" };
+        let call = self.pick(&["rank()", "dense_rank()", "cume_dist()", "sum(b)", "count(*)"]);
+        let frame = self.pick(&[
+            "",
+            "",
+            "groups between 1 preceding and 1 following",
+            "groups 1 preceding",
+        ]);
+        format!(
+            "{call} over ({words} {} order by {} {frame})",
+            partition.join(", "),
+            order.join(", ")
+        )
     }
 
     /// A value to compare a key of an index with.
@@ -490,6 +516,8 @@ impl Generator {
                 let rest = [
                     "f",
                     "f is not true",
+                    "f = true",
+                    "f is false",
                     "j = '1'",
                     "j > '9'",
                     "g @> '{1}'",
@@ -500,6 +528,7 @@ impl Generator {
                 format!("{name}.{}", self.pick(&rest))
             }
             15 => format!("{name}.b = 1"),
+            16 => self.optional(&format!("{value} {how}"), &value),
             19 | 20 => format!(
                 "{}exists (select from {})",
                 self.pick(&["", "", "not "]),
@@ -519,6 +548,17 @@ impl Generator {
             }
             23 => format!("{} {how} {}", self.integer(scope), self.scalar(scope)),
             _ => format!("{value} {how} {NUMBER}"),
+        }
+    }
+
+    /// A condition that depends on a choice which is the same for all rows.
+    fn optional(&mut self, comparison: &str, value: &str) -> String {
+        match self.below(5) {
+            0 => format!("{NUMBER} < 4"),
+            1 => format!("{comparison} coalesce({}, {value})", self.pick(&["null", "2"])),
+            2 => format!("case when {NUMBER} < 3 then {comparison} {NUMBER} else true end"),
+            3 => format!("({NUMBER} < 3 and {comparison} {NUMBER} or {NUMBER} = null)"),
+            _ => format!("({NUMBER} < 2 or {comparison} {NUMBER})"),
         }
     }
 

@@ -110,3 +110,54 @@ fn a_backward_scan_passes_the_pieces_of_long_rows() {
     let (answer, _) = client.measure("select id, length(body) from t order by id desc limit 2");
     assert_eq!(answer, "id|length\n3|300000\n2|600000\n");
 }
+
+#[test]
+fn an_index_that_has_all_columns_is_read_alone() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(
+        "create type mood as enum ('sad', 'glad');
+         create table t (id int, region varchar(9), at timestamptz, tag uuid, mood mood, gone date,
+                         state varchar(9), price numeric, primary key (region, id));
+         create index on t (at desc, tag, mood) where gone is null and state = 'new';
+         create index on t (price);
+         insert into t values
+           (1, 'north', '2024-01-01 00:00+00', md5('a')::uuid, 'glad', null, 'new', 1.50),
+           (-2, '', 'infinity', null, 'sad', null, 'new', 1.5),
+           (3, 'south', '2024-01-02 00:00+00', null, null, null, 'done', 2)",
+    );
+    let new = "from t where gone is null and state = 'new' and at > '2000-01-01' order by at";
+    for (query, gets) in [
+        (format!("select id, region, at, tag, mood, gone, state {new}"), 0),
+        (format!("select count(*) from (select {new}) as new"), 0),
+        // A key does not tell 1.5 from 1.50.
+        ("select price from t where price < 2 order by id".to_owned(), 2),
+    ] {
+        let (answer, reads) = client.measure(&query);
+        assert_eq!((reads.gets, reads.rows), (gets, 2 + gets), "{query}");
+        let plain = format!("set quorate.plan = plain; {query}; reset quorate.plan");
+        assert_eq!(client.measure(&plain).0, format!("SET\n{answer}RESET\n"));
+    }
+}
+
+#[test]
+fn a_short_index_counts_the_rows_of_a_wide_table() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(
+        "create table t (id int primary key, n int, body text); create index on t (n);
+         insert into t select g, nullif(g % 3, 0), repeat('x', 200) from generate_series(1, 1100) g",
+    );
+    assert_eq!(client.measure("select count(*) from t").0, "count\n1100\n");
+    let (plan, _) = client.measure("explain select count(*) from t");
+    assert!(plan.contains("Index Only Scan using t_n_idx"), "{plan}");
+}
+
+#[test]
+fn the_writes_of_a_with_happen_although_no_row_is_wanted() {
+    let mut client = numbers(&mut MemoryHost::default());
+    for (id, end) in [(1, "limit 0"), (2, "where false")] {
+        client.measure(&format!(
+            "with d as (delete from t where id = {id} returning 1) select from d {end}"
+        ));
+    }
+    assert_eq!(client.measure("select min(id) from t").0, "min\n3\n");
+}
