@@ -1,8 +1,8 @@
 //! Collection: the list of changes, and the removal of versions that no transaction can read.
 //!
 //! Each commit lists the rows that it changed, with the version that it replaced. Once the horizon
-//! has passed a commit, those replaced versions are removed from the engine, a few at a time. So are
-//! the records of deleted rows, which the list marks: no other row has to be read.
+//! has passed a commit, those replaced versions are removed from the engine, a few at a time. So
+//! are the records of deleted rows, which the list marks: no other row has to be read.
 //!
 //! The engine passes deleted records one by one until it merges them away. So each step goes on
 //! where the last one has ended, and what is known to be removed is not looked for again.

@@ -219,7 +219,8 @@ proptest! {
                     let writes = writes(row..row + 1, Some(1));
                     let commit = Commit { writes, ..Commit::default() };
                     let (transaction, decided_in, participants) = (number, GroupId(17), vec![]);
-                    group.enter(&Command::Prepare { transaction, decided_in, participants, commit });
+                    let part = Command::Prepare { transaction, decided_in, participants, commit };
+                    group.enter(&part);
                     prepared = Some((transaction, Some(group.reader().clock())));
                 },
                 Step::Advance(by) => _ = group.enter(&Command::Advance(Timestamp(clock + by))),
@@ -230,7 +231,8 @@ proptest! {
                 Step::KeepReader => readers.push(group.reader()),
                 Step::Scan(Scan { rows, direction, limit, reader, age }) => {
                     let newest = group.reader();
-                    let reader = readers.iter().chain([&newest]).nth_back(reader).unwrap_or(&newest);
+                    let reader = readers.iter().chain([&newest]).nth_back(reader);
+                    let reader = reader.unwrap_or(&newest);
                     let at = Timestamp(reader.clock().0.saturating_sub(age));
                     let span = Span { start: job(rows.start), end: job(rows.end) };
                     let plain = reader.scan(&span, direction, limit, at);

@@ -61,7 +61,8 @@ fn a_dear_join_samples_its_tables_for_conditions_without_an_index() {
     client
         .measure("insert into posts select 6000 + g, 1 + g % 1000 from generate_series(1, 5000) g");
     let (answer, reads) = client.measure(
-        "select sum(p.tag) from posts p join users u on u.id = p.author where u.team % 400 not between 1 and 398",
+        "select sum(p.tag) from posts p join users u on u.id = p.author
+         where u.team % 400 not between 1 and 398",
     );
     assert!(answer.starts_with("sum\n") && reads.rows < 2500, "{answer} {reads:?}");
 }

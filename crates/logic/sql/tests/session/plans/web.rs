@@ -144,7 +144,8 @@ fn a_short_index_counts_the_rows_of_a_wide_table() {
     let mut client = MemoryHost::default().connect();
     client.measure(
         "create table t (id int primary key, n int, body text); create index on t (n);
-         insert into t select g, nullif(g % 3, 0), repeat('x', 200) from generate_series(1, 1100) g",
+         insert into t select g, nullif(g % 3, 0), repeat('x', 200)
+         from generate_series(1, 1100) g",
     );
     assert_eq!(client.measure("select count(*) from t").0, "count\n1100\n");
     let (plan, _) = client.measure("explain select count(*) from t");
