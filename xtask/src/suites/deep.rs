@@ -52,6 +52,7 @@ pub(super) const KAFKA: &[Step] = &[
 
 /// The PostgreSQL face.
 pub(super) const POSTGRES: &[Step] = &[
+    ("plans", simulation_steps::many_queries),
     ("build", build),
     ("psql", postgres_steps::psql),
     ("python-clients", postgres_clients::python),

@@ -1,4 +1,5 @@
 //! Runs the simulator: new seeds for every commit, and the worlds of planted bugs without the bugs.
+//! Generated SQL queries take their seeds from the commit in the same way.
 
 use std::process::Command;
 
@@ -11,6 +12,9 @@ const FRESH_SEEDS: u64 = 15;
 
 /// Seeds per run of the deep suite.
 const MANY_SEEDS: u64 = 200;
+
+/// Generated queries per run of the deep suite.
+const MANY_QUERIES: u64 = 100_000;
 
 /// Seeds whose traces are compared between builds.
 const TRACED_SEEDS: u64 = 3;
@@ -46,6 +50,16 @@ pub(super) fn many_seeds(context: &Context, tally: &mut Tally) {
     let Some(base) = base_seed(context, tally) else { return };
     keep_every_promise(context, tally, base, MANY_SEEDS);
     same_courses(context, tally);
+}
+
+/// Compares the plans of generated queries. A failure names its seed.
+pub(super) fn many_queries(context: &Context, tally: &mut Tally) {
+    let Some(seed) = base_seed(context, tally) else { return };
+    let mut tests = context.cargo(&["test", "--release", "--package", "sql", "--test", "session"]);
+    let (queries, seed) = (format!("queries={MANY_QUERIES}"), format!("seed={seed}"));
+    tests.args(["--", "plans::comparison", &queries, &seed]);
+    let name = format!("every plan gives the same rows ({queries} {seed})");
+    tally.check(&name, || some_pass(&mut tests));
 }
 
 /// Seeds take the same course in this suite's build and in that of the tests.

@@ -1,6 +1,6 @@
 //! Planted bugs: checks that they stay out of the server. The feature that compiles them in is
-//! turned on only by the simulator, for its tests and examples, and by the lab, which is no default
-//! member of the workspace.
+//! turned on only by the simulator, for its tests and examples, by the tests of SQL's plans, and by
+//! the lab, which is no default member of the workspace.
 
 use toml::{Table, Value};
 
@@ -11,15 +11,20 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 3] = [
+const NAMED_BY: [(&str, &str); 4] = [
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/proof/simulator/Cargo.toml", "dev-dependencies"),
+    ("crates/logic/sql/Cargo.toml", "dev-dependencies"),
     ("crates/lab/catalogue/Cargo.toml", "dependencies"),
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 3] =
-    ["crates/core/mutants/", "crates/proof/simulator/", "crates/lab/catalogue/"];
+const PLANTERS: [&str; 4] = [
+    "crates/core/mutants/",
+    "crates/proof/simulator/",
+    "crates/logic/sql/tests/",
+    "crates/lab/catalogue/",
+];
 
 /// Looks for the feature in every manifest, and for the crates that turn it on.
 pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
@@ -44,7 +49,7 @@ fn plants(path: &str, file: &SourceFile) -> Option<Violation> {
         line: line + 1,
         subject: "plant".to_owned(),
         measure: 0,
-        message: "only the simulator and the lab plant bugs".to_owned(),
+        message: "only the simulator, the lab and the tests of SQL plant bugs".to_owned(),
     })
 }
 

@@ -1,13 +1,19 @@
 //! Comparison: generated queries give the same rows under the plain, the cheapest and seeded plans.
 //!
-//! `PLAN_QUERIES=100000 PLAN_SEED=1000 cargo test -p sql --test session generated_queries` makes a
-//! long run. Each seed makes its own tables, so `PLAN_SEED` also repeats a failure.
+//! `cargo xtask deep postgres plans` makes a long run. Each seed makes its own tables, so
+//! `cargo test -p sql --test session -- generated_queries queries=1 seed=7` repeats a failure.
+
+use std::ops::Range;
+
+use mutants::{Assertions, Bug, plant};
 
 use super::generator::{Generator, NUMBER, Query};
 use crate::memory_host::{Client, MemoryHost};
 
 const QUERIES_PER_SEED: usize = 16;
 const SEEDED_PLANS: usize = 5;
+/// A planted bug has to show within so many seeds.
+const SEEDS_PER_BUG: usize = 100;
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -20,16 +26,43 @@ struct Counts {
 
 #[test]
 fn generated_queries_give_the_same_rows_under_every_plan() {
-    let number = |text: Option<&str>, default| text.map_or(default, |text| text.parse().unwrap());
-    let queries: usize = number(option_env!("PLAN_QUERIES"), 176);
-    let first: usize = number(option_env!("PLAN_SEED"), 0);
-    let mut counts = Counts::default();
-    for seed in first..first + queries.div_ceil(QUERIES_PER_SEED) {
-        World::new(seed).check(&mut counts);
-    }
+    let (first, queries) = (argument("seed=").unwrap_or(0), argument("queries=").unwrap_or(176));
+    let counts = compare(first..first + queries.div_ceil(QUERIES_PER_SEED));
+    let counts = counts.unwrap_or_else(|difference| panic!("{difference}"));
     println!("{counts:?}");
     assert!(counts.with_rows * 3 > counts.queries, "most results are empty: {counts:?}");
     assert!(counts.conflicts > 0 && counts.passed_writes > 0, "{counts:?}");
+}
+
+#[test]
+fn the_comparison_catches_each_planted_bug() {
+    for bug in Bug::OF_PLANS {
+        let _planting = plant(Some(bug), Assertions::On);
+        let difference = compare(0..SEEDS_PER_BUG).expect_err(&format!("{bug:?} goes unnoticed"));
+        let symptom = match bug {
+            Bug::LastRowUnchecked => "misses the last write",
+            _ => "has other rows",
+        };
+        assert!(difference.contains(symptom), "{bug:?}: {difference}");
+        println!("{bug:?}: {}", difference.lines().next().unwrap());
+    }
+}
+
+/// A number on the command line. The test harness takes it for a filter that fits no test.
+fn argument(name: &str) -> Option<usize> {
+    std::env::args().find_map(|word| Some(word.strip_prefix(name)?.parse().expect("a number")))
+}
+
+/// Ends with the first difference, and all statements that lead to it.
+fn compare(seeds: Range<usize>) -> Result<Counts, String> {
+    let mut counts = Counts::default();
+    for seed in seeds {
+        let mut world = World::new(seed);
+        world
+            .check(&mut counts)
+            .map_err(|difference| format!("{}\n{difference}", world.story()))?;
+    }
+    Ok(counts)
 }
 
 struct World {
@@ -55,19 +88,20 @@ impl World {
         Self { seed, generator, reader: host.connect(), rival, history }
     }
 
-    fn check(&mut self, counts: &mut Counts) {
+    fn check(&mut self, counts: &mut Counts) -> Result<(), String> {
         for _ in 0..QUERIES_PER_SEED {
             let query = self.generator.query();
             counts.queries += 1;
-            counts.with_rows += usize::from(self.compare_plans(&query));
+            counts.with_rows += usize::from(self.compare_plans(&query)?);
             // A page stops early, so it has the most to miss.
             let checks = if query.page.is_some() { 3 } else { usize::from(!query.writes) };
-            (0..checks).for_each(|_| self.check_conflict(&query, counts));
+            (0..checks).try_for_each(|_| self.check_conflict(&query, counts))?;
         }
+        Ok(())
     }
 
     /// Returns whether the query has rows.
-    fn compare_plans(&mut self, query: &Query) -> bool {
+    fn compare_plans(&mut self, query: &Query) -> Result<bool, String> {
         let mut own = vec!["begin".to_owned()];
         own.extend((0..self.generator.below(4).saturating_sub(1)).map(|_| self.generator.write()));
         let runs = if query.text.contains(NUMBER) && self.generator.one_in(2) {
@@ -94,14 +128,13 @@ impl World {
         let expected = self.answers("plain", &runs, query);
         for choice in choices {
             let got = self.answers(&choice, &runs, query);
-            assert!(
-                got == expected,
-                "{}\n{own:#?}\nplan {choice}: {runs:#?}\n{got:?}\n{expected:?}",
-                self.story()
-            );
+            if got != expected {
+                let run = format!("{own:#?}\n{runs:#?}");
+                return Err(format!("{run}\nplan {choice} has other rows\n{got:?}\n{expected:?}"));
+            }
         }
         self.reader.measure("rollback; deallocate all");
-        expected.iter().any(|rows| !rows.all.is_empty())
+        Ok(expected.iter().any(|rows| !rows.all.is_empty()))
     }
 
     fn answers(&mut self, choice: &str, runs: &[String], query: &Query) -> Vec<Rows> {
@@ -120,7 +153,7 @@ impl World {
     }
 
     /// A serializable reader must not commit after a write that changes its result.
-    fn check_conflict(&mut self, query: &Query, counts: &mut Counts) {
+    fn check_conflict(&mut self, query: &Query, counts: &mut Counts) -> Result<(), String> {
         let text = self.with_literals(query);
         let choice = match self.generator.one_in(2) {
             true => "cheapest".to_owned(),
@@ -136,11 +169,9 @@ impl World {
         let is_changed = before != Rows::of(&self.rival.measure(&text).0, query);
         self.reader.measure("insert into commits values (1)");
         let is_refused = self.reader.query("commit", "").contains("40001");
-        assert!(
-            is_refused || !is_changed,
-            "{}\nplan {choice} misses the last write: {text}",
-            self.story()
-        );
+        if is_changed && !is_refused {
+            return Err(format!("plan {choice} misses the last write: {text}"));
+        }
         counts.conflicts += usize::from(is_changed);
         counts.passed_writes += usize::from(!is_refused);
         // Deletions would empty the tables.
@@ -149,6 +180,7 @@ impl World {
             self.rival.measure(&refill);
             self.history.push(refill);
         }
+        Ok(())
     }
 
     fn with_literals(&mut self, query: &Query) -> String {
