@@ -117,6 +117,14 @@ impl RowView for View {
         5
     }
 
+    fn shared_since(&self) -> Option<Timestamp> {
+        let store = self.store.lock().unwrap();
+        let shared = store.rows.iter().take_while(|(key, _)| !is_of_table(key));
+        let shared = shared.filter(|(key, _)| rows::is_shared(key));
+        let changes = shared.flat_map(|(_, versions)| versions).map(|(written, _)| *written);
+        changes.filter(|written| *written <= self.at).max()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.wait(key, &[])?;
         let mut store = self.store.lock().unwrap();
@@ -204,14 +212,16 @@ impl Locks for SharedLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
         let exclusive = strength == Strength::Exclusive;
         match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
-            transactions::Attempt::Taken => {
-                let store = self.store.lock().unwrap();
-                let last = store.rows.get(key).and_then(|versions| versions.last());
-                Attempt::Taken { written: last.map_or(Timestamp(0), |(written, _)| *written) }
-            }
+            transactions::Attempt::Taken => Attempt::Taken,
             transactions::Attempt::Held => Attempt::Held,
             transactions::Attempt::Deadlock => Attempt::Deadlock,
         }
+    }
+
+    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
+        let store = self.store.lock().unwrap();
+        let last = store.rows.get(key).and_then(|versions| versions.last());
+        last.is_some_and(|(written, _)| *written > seen)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {
