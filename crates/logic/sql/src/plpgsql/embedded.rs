@@ -75,7 +75,8 @@ impl Frame {
             None => Ok(None),
         };
         let bound = match value {
-            Ok(Some(value)) => Bound::Value(Arc::new(value)),
+            // A subquery needs the planner, as any statement does.
+            Ok(Some(value)) if !value.expr.has_subquery() => Bound::Value(Arc::new(value)),
             Err(Fail::Error(error)) if !needs_query(&error) => return Err(Fail::Error(error)),
             Err(pause @ Fail::Pause(_)) => return Err(pause),
             _ => {

@@ -48,3 +48,26 @@ fn a_postponed_lock_waits_for_its_holder() {
     assert_eq!(client.resume(), "INSERT 0 100\n");
     assert_eq!(client.query("select count(*) from sold", ""), "count\n100\n");
 }
+
+#[test]
+fn subqueries_in_the_expressions_of_a_function_use_indexes() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(
+        "create table t (id int primary key, n int);
+         insert into t select g, g from generate_series(1, 300) g;
+         create function look(key int) returns int language plpgsql as $$ begin
+           if exists (select from t where id = key) then
+             return (select n from t where id = key);
+           end if;
+           return 0;
+         end $$;
+         create function find(key int) returns int return (select n from t where id = key)",
+    );
+    for (statement, expected) in
+        [("select look(7), look(0)", "look|look\n7|0\n"), ("select find(7)", "find\n7\n")]
+    {
+        let (answer, reads) = client.measure(statement);
+        assert_eq!(answer, expected);
+        assert!(reads.rows < 10, "{statement}: {reads:?}");
+    }
+}
