@@ -1,14 +1,17 @@
 //! Columns in use: scans decode, and projections compute, only what a node above reads.
 //!
 //! Rows keep their width. A column that is not in use holds NULL. A scan whose index has all
-//! columns in use reads no rows.
+//! columns in use reads no rows, and a left join by a unique key reads nothing if it has none.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
-use crate::plan::{Covering, Expr, Join, Node, SetOperation};
+use super::join_graph::{kind_of, origin};
+use super::rewrites::split;
+use crate::catalog::IndexKey;
+use crate::plan::{Comparison, Covering, Expr, Join, JoinKind, Node, SetOperation};
 
 /// Columns of a node's rows; `None` for all. It may name further ones, which the node lacks.
 type Used = Option<BTreeSet<usize>>;
@@ -55,6 +58,11 @@ pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
 }
 
 fn narrow_join(join: &mut Join, used: Used) {
+    let is_left = |column: &usize| *column < join.left_width;
+    if used.as_ref().is_some_and(|used| used.iter().all(is_left)) && keeps_left_rows(join) {
+        let nulls = vec![Expr::Constant(Datum::Null); join.right_width];
+        (join.right, join.condition) = (Arc::new(Node::Values(vec![nulls])), Expr::TRUE);
+    }
     let used = with(used, [&join.condition]);
     let right: Used = used
         .as_ref()
@@ -67,6 +75,29 @@ fn narrow_join(join: &mut Join, used: Used) {
     narrow(&mut join.left, left);
     join.lookup.by_index.iter_mut().for_each(|by_index| narrow(by_index, right.clone()));
     narrow(&mut join.right, with(right, &join.lookup.keys));
+}
+
+/// Whether a bound join returns each left row once, since it names a unique key of a table.
+fn keeps_left_rows(join: &Join) -> bool {
+    let is_bound = join.lookup.values.is_empty() && !join.lateral;
+    let Node::Scan(scan) = &*join.right else { return false };
+    if join.kind != JoinKind::Left || !is_bound || has_effects(&join.condition) {
+        return false;
+    }
+    let named = |condition: &Expr| {
+        let Expr::Compare { comparison: Comparison::Equal, left, right } = condition else {
+            return None;
+        };
+        let (&Expr::Column(one), &Expr::Column(other)) = (&**left, &**right) else { return None };
+        let key = one.max(other).checked_sub(join.left_width)?;
+        let value = Some(one.min(other)).filter(|value| *value < join.left_width)?;
+        let value = origin(&join.left, value)?;
+        (kind_of(&scan.table, key)? == kind_of(value.table, value.column)?).then_some(key)
+    };
+    let named: Vec<usize> = split(&join.condition).into_iter().filter_map(named).collect();
+    let is_named = |key: &IndexKey| key.column.is_some_and(|column| named.contains(&column));
+    let mut unique = scan.table.indexes.iter().filter(|index| index.unique && index.is_plain());
+    unique.any(|index| index.keys.iter().all(is_named))
 }
 
 fn with<'a>(mut used: Used, exprs: impl IntoIterator<Item = &'a Expr>) -> Used {

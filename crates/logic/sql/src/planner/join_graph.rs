@@ -258,7 +258,7 @@ impl JoinGraph {
         }
     }
 
-    /// Only of one kind of type: a float may equal two different integers.
+    /// Only of one [kind](kind_of).
     fn equal_columns(&self, condition: &Expr) -> Option<[usize; 2]> {
         let Expr::Compare { comparison: Comparison::Equal, left, right } = condition else {
             return None;
@@ -266,12 +266,7 @@ impl JoinGraph {
         let (&Expr::Column(left), &Expr::Column(right)) = (&**left, &**right) else { return None };
         let kind = |column: usize| {
             let Origin { table, column: own, .. } = self.origin(column)?;
-            let kind = match table.columns.get(own)?.data_type.oid {
-                oid::VARCHAR => oid::TEXT,
-                kind if is_integer(kind) => oid::INT8,
-                kind => kind,
-            };
-            (!self.members[self.member_of(column)].is_optional).then_some(kind)
+            kind_of(table, own).filter(|_| !self.members[self.member_of(column)].is_optional)
         };
         (left != right && kind(left)? == kind(right)?).then_some([left, right])
     }
@@ -336,7 +331,17 @@ fn shifted(condition: &Expr, offset: usize) -> Vec<Expr> {
     conditions
 }
 
-fn origin(node: &Node, column: usize) -> Option<Origin<'_>> {
+/// The type of a column, or one for all that compare alike. Equality is transitive only within a
+/// kind: a float may equal two different integers.
+pub(super) fn kind_of(table: &Relation, column: usize) -> Option<u32> {
+    Some(match table.columns.get(column)?.data_type.oid {
+        oid::VARCHAR => oid::TEXT,
+        kind if is_integer(kind) => oid::INT8,
+        kind => kind,
+    })
+}
+
+pub(super) fn origin(node: &Node, column: usize) -> Option<Origin<'_>> {
     let source = |values: &[Expr]| match values.get(column) {
         Some(Expr::Column(source)) => Some(*source),
         _ => None,

@@ -90,3 +90,7 @@ select *, row_number() over (order by id), sum(score) over (order by id) from po
 select id, count(*) over (partition by author) from posts order by author desc limit 10;
 -- returns 10, reads at most 300
 select author, count(*) from posts group by author limit 10;
+-- returns 20, reads at most 20
+select p.id from posts p left join users u on u.id = p.author order by p.id limit 20;
+-- returns 5, reads at most 30
+select u.id from users u left join posts p on p.author = u.id where u.id = 42;
