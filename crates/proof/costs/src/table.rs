@@ -4,7 +4,7 @@ use crate::meter::{Costs, Counter, REQUESTS};
 use std::fmt::Write;
 use std::path::Path;
 
-/// Has tables written instead of compared, as for golden scripts.
+/// Has tables written instead of compared.
 const REWRITE: &str = "UPDATE_GOLDENFILES";
 /// Optimised builds leave out some allocations. All other counts are exact.
 const ALLOCATIONS_TOLERANCE_PERCENT: u64 = 4;
