@@ -115,15 +115,9 @@ fn what_needs_too_much_memory_is_refused() {
     let each = 200 << 20;
     let columns: Vec<String> =
         (0..=most / each).map(|at| format!("repeat('x', {each}) as c{at}")).collect();
-<<<<<<< HEAD
-    // The planner drops columns that nothing uses.
-    let lengths: Vec<String> = (0..columns.len()).map(|at| format!("length(c{at})")).collect();
-    let (lengths, columns) = (lengths.join(", "), columns.join(", "));
-=======
     // A column that nothing reads is not computed.
     let lengths: Vec<String> = (0..columns.len()).map(|at| format!("length(c{at})")).collect();
     let (lengths, columns) = (lengths.join(" + "), columns.join(", "));
->>>>>>> origin/h-planner
     let wide = format!("select {lengths} from (select {columns} offset 0) as wide");
     assert_eq!(client.query(&wide), ["error 53200"]);
     let many = most / (200 * 30);
