@@ -100,6 +100,8 @@ struct State {
     /// Whether a request is lost when its sender ends before it arrives.
     loses_orphans: bool,
     written: Vec<(GroupId, Proposal)>,
+    /// How many jobs tasks have begun.
+    jobs: usize,
     random: u128,
     spawned: Vec<Pending<()>>,
 }
@@ -297,6 +299,7 @@ impl Host for MemberHost {
     fn work(&self, job: Job) -> Pending<()> {
         let (mut state, (filler, slot)) = (lock(&self.state), slot());
         let at = state.now.after(JOB);
+        state.jobs += 1;
         state.at(at, Event::Work(job, filler));
         Box::pin(slot)
     }
@@ -416,6 +419,7 @@ impl Cluster {
             fates: Box::new(|_, _| Fate::Answered),
             loses_orphans: false,
             written: Vec::new(),
+            jobs: 0,
             random: 0,
             spawned: Vec::new(),
         };
@@ -531,6 +535,11 @@ impl Cluster {
     /// How many snapshots keep deleted data of a member on its disk.
     pub(crate) fn open_snapshots(&self, member: usize) -> usize {
         self.state().members[member].engine.open_snapshots()
+    }
+
+    /// How often tasks have needed another thread.
+    pub(crate) fn jobs(&self) -> usize {
+        self.state().jobs
     }
 
     /// How many entries the group has.

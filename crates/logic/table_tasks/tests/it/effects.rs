@@ -6,7 +6,7 @@ use crate::slot::Slot;
 use bytes::Bytes;
 use clocks::GroupId;
 use cluster::{Command, TopicCommand};
-use outbox::Effect;
+use outbox::{Effect, Lane};
 use replica::Ask;
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
@@ -126,6 +126,26 @@ fn lead_for(cluster: &mut Cluster, events: usize) {
             Poll::<()>::Pending
         }),
     );
+}
+
+#[test]
+fn relays_let_other_commits_pass_and_still_deliver_soon() {
+    let mut cluster = with_topic();
+    let client = Client::of(&cluster, 2);
+    begin_leading(&mut cluster, 0);
+    cluster.pass(SECOND);
+    for number in 0..4 {
+        let (jobs, until) = (cluster.jobs(), cluster.now().after(SECOND / 5));
+        while cluster.now() < until {
+            cluster.run(client.add(&[row(20, 1)]));
+        }
+        let jobs = cluster.jobs() - jobs;
+        assert!(jobs <= Lane::ALL.len(), "each relay looks twice a second: {jobs} jobs");
+        cluster.run(commit(&client, number, false));
+        cluster.pass(SECOND / 40);
+        assert_eq!(puts(&mut cluster).iter().sum::<i64>(), number as i64 + 1);
+        assert_eq!(records(&mut cluster).concat().len() as u64, number + 1);
+    }
 }
 
 #[test]
