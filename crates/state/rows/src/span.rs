@@ -20,6 +20,14 @@ impl Span {
         Self { start: key.clone(), end: end.into() }
     }
 
+    /// The same, with both bounds in the key's buffer.
+    #[must_use]
+    pub fn of_key(mut key: Vec<u8>) -> Self {
+        key.push(0);
+        let end = Bytes::from(key);
+        Self { start: end.slice(..end.len() - 1), end }
+    }
+
     /// Whether this is the span of a single key.
     #[must_use]
     pub fn is_key(&self) -> bool {
@@ -46,6 +54,16 @@ impl Span {
     #[must_use]
     pub fn meets(&self, other: &Span) -> bool {
         (&self.start).max(&other.start) < (&self.end).min(&other.end)
+    }
+
+    /// Its keys that are smaller than this one.
+    pub(crate) fn below(&self, key: &Bytes) -> Span {
+        Span { start: self.start.clone(), end: key.min(&self.end).clone() }
+    }
+
+    /// Its keys from this one on.
+    pub(crate) fn at_least(&self, key: &Bytes) -> Span {
+        Span { start: key.max(&self.start).clone(), end: self.end.clone() }
     }
 
     /// The same rows, with bounds that the engine can take: no row has a longer key.
