@@ -111,6 +111,18 @@ fn a_row_that_a_prepared_transaction_writes_into_a_run_is_found() {
 }
 
 #[test]
+fn a_row_whose_list_of_changes_is_gone_is_found() {
+    let mut queue = Queue::new(Direction::Ascending);
+    queue.group.commit(vec![], writes(0..200, Some(1)));
+    queue.claim(200);
+    queue.head(&queue.group.reader(), 1);
+    queue.group.commit(vec![], writes(100..101, Some(2)));
+    queue.group.enter(&Command::MoveHorizon(Timestamp(u64::MAX)));
+    queue.group.collect();
+    assert_eq!(queue.head(&queue.group.reader(), 1).0, [job(100)]);
+}
+
+#[test]
 fn a_move_ends_the_runs() {
     let mut queue = Queue::new(Direction::Ascending);
     queue.group.commit(vec![], writes(0..1_001, Some(1)));
