@@ -1,5 +1,6 @@
 //! Sessions over rows in memory.
 
+mod advisory_locks;
 mod concurrency;
 mod databases;
 mod effects;
