@@ -23,6 +23,9 @@ pub(crate) const REMOVAL_FEATURE_LEVEL: u32 = 5;
 /// To look for the records of a deleted structure takes as long as to remove so many.
 pub(crate) const SCAN_RECORDS: usize = 4;
 
+/// Names up to this length are put together on the stack.
+pub(crate) const STACK_NAME_BYTES: usize = 128;
+
 /// Fuel of a decision, which all other writes wait for, and of a read. A unit is a byte that is
 /// read.
 pub const DECISION_FUEL: usize = 64 << 20;

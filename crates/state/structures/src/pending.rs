@@ -2,6 +2,7 @@
 
 use crate::command::Change;
 use bytes::Bytes;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
@@ -34,19 +35,29 @@ impl Pending {
 
     /// Adds what a decision has changed.
     pub fn add(&mut self, number: u64, changes: &[Change]) {
-        for (name, value) in changes {
-            self.records.insert(name.clone(), (number, value.clone()));
+        let records = changes.iter().map(|(name, value)| (name.clone(), (number, value.clone())));
+        if self.records.is_empty() {
+            // Changes are sorted, so this builds the map without a search for each.
+            self.records = records.collect();
+        } else {
+            self.records.extend(records);
         }
         self.decisions.push_back((number, changes.iter().map(|(name, _)| name.clone()).collect()));
     }
 
     /// Everything up to this decision is applied.
     pub fn applied(&mut self, number: u64) {
+        if self.decisions.back().is_some_and(|(last, _)| *last <= number) {
+            self.records.clear();
+            self.decisions.clear();
+        }
         while self.decisions.front().is_some_and(|(decision, _)| *decision <= number) {
             let Some((decision, names)) = self.decisions.pop_front() else { return };
             for name in names {
-                if self.records.get(&name).is_some_and(|(changed, _)| *changed == decision) {
-                    self.records.remove(&name);
+                if let Entry::Occupied(record) = self.records.entry(name)
+                    && record.get().0 == decision
+                {
+                    record.remove();
                 }
             }
         }

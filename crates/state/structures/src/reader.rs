@@ -1,6 +1,7 @@
 //! Reads the records of a group, on any thread. Each one counts in the thread's frame.
 
 use crate::frame;
+use crate::joined_name::with_joined;
 use crate::progress::Progress;
 use bytes::{Buf, Bytes};
 use clocks::{GroupId, LogIndex};
@@ -13,6 +14,8 @@ use store::{Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, 
 pub struct Reader {
     state: StateView,
     progress: Progress,
+    /// What the engine's keys have before the names of records.
+    prefix: [u8; PREFIX_LENGTH - 1],
     /// Whether a record burns fuel. If not, only its time and memory count.
     burns: bool,
 }
@@ -33,7 +36,9 @@ impl Reader {
     pub fn of(state: &StateView) -> Result<Reader, StoreFailure> {
         let progress = Progress::decode(state.own_record().clone());
         let progress = progress.map_err(|_| state.corrupt("the progress of its decisions"))?;
-        Ok(Reader { state: state.clone(), progress, burns: true })
+        let mut prefix = [0; PREFIX_LENGTH - 1];
+        prefix.copy_from_slice(&state.layout().prefix(0, 0)[..PREFIX_LENGTH - 1]);
+        Ok(Reader { state: state.clone(), progress, prefix, burns: true })
     }
 
     /// For a caller that lays changes over these records, and burns fuel for what comes of that.
@@ -71,9 +76,10 @@ impl Reader {
     /// # Errors
     /// If the engine fails, or the frame ends the request.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let key = self.key(name);
-        let found =
-            if key.len() > KEY_BYTES_MAX { None } else { self.state.snapshot().get(&key)? };
+        let found = with_joined(&self.prefix, name, |key| match key.len() {
+            ..=KEY_BYTES_MAX => self.state.snapshot().get(key),
+            _ => Ok(None),
+        })?;
         self.count(found.as_ref().map_or(0, Bytes::len))?;
         Ok(found)
     }
