@@ -29,29 +29,41 @@ pub struct CallTotals {
 #[derive(Debug)]
 pub struct CallMeters {
     protocol: &'static str,
-    by_name: BTreeMap<&'static str, Cost>,
+    /// Invariant: the last one is that of [`OTHER`].
+    costs: Vec<Cost>,
+    /// The place of each name's cost.
+    numbers: BTreeMap<&'static str, usize>,
 }
 
 impl CallMeters {
+    /// The names are numbered in their order, from zero.
     #[must_use]
     pub fn new(
         protocol: &'static str,
         names: impl IntoIterator<Item = &'static str>,
     ) -> CallMeters {
-        let names = names.into_iter().chain([OTHER]);
-        CallMeters { protocol, by_name: names.map(|name| (name, Cost::default())).collect() }
+        let names: Vec<_> = names.into_iter().chain([OTHER]).collect();
+        let costs = names.iter().map(|_| Cost::default()).collect();
+        CallMeters { protocol, costs, numbers: names.into_iter().zip(0..).collect() }
     }
 
     pub fn add(&self, name: &str, took: Duration, has_failed: bool) {
-        let cost = self.by_name.get(name).unwrap_or_else(|| &self.by_name[OTHER]);
+        self.add_numbered(self.numbers.get(name).map_or(usize::MAX, |at| *at), took, has_failed);
+    }
+
+    /// As [`CallMeters::add`], without a search for the name.
+    pub fn add_numbered(&self, number: usize, took: Duration, has_failed: bool) {
+        let cost = &self.costs[number.min(self.costs.len() - 1)];
         cost.took.record(took);
-        cost.failed.add(has_failed.into());
+        if has_failed {
+            cost.failed.increment();
+        }
     }
 
     /// The name under which a call is counted.
     #[must_use]
     pub fn name_of(&self, name: &str) -> &'static str {
-        self.by_name.get_key_value(name).map_or(OTHER, |(name, _)| name)
+        self.numbers.get_key_value(name).map_or(OTHER, |(name, _)| name)
     }
 
     /// The calls that were made, by name.
@@ -61,14 +73,18 @@ impl CallMeters {
             let calls = durations.iter().map(|(_, calls)| calls).sum();
             CallTotals { calls, took: cost.took.total(), failed: cost.failed.get(), durations }
         };
-        let all = self.by_name.iter().map(move |(name, cost)| (*name, totals(cost)));
+        let all = self.by_name().map(move |(name, cost)| (name, totals(cost)));
         all.filter(|(_, totals)| totals.calls > 0)
+    }
+
+    fn by_name(&self) -> impl Iterator<Item = (&'static str, &Cost)> {
+        self.numbers.iter().map(|(name, number)| (*name, &self.costs[*number]))
     }
 
     /// Those that were called, with their labels.
     fn used(&self) -> impl Iterator<Item = (String, &Cost)> {
         let protocol = self.protocol;
-        let used = self.by_name.iter().filter(|(_, cost)| cost.took.count() > 0);
+        let used = self.by_name().filter(|(_, cost)| cost.took.count() > 0);
         used.map(move |(name, cost)| (format!("protocol=\"{protocol}\",call=\"{name}\","), cost))
     }
 }
@@ -113,6 +129,7 @@ mod tests {
         protocols.add(&calls);
         protocols.add(&calls);
         calls.add("get", Duration::from_millis(1), false);
+        calls.add_numbered(0, Duration::from_millis(1), false);
         calls.add("no such command", Duration::from_millis(1), true);
         let mut text = String::new();
         protocols.render(&mut text);
@@ -122,6 +139,6 @@ mod tests {
             "quorate_call_errors_total{protocol=\"redis\",call=\"other\"} 1",
         ];
         assert_eq!(errors.collect::<Vec<_>>(), expected);
-        assert!(text.contains("_count{protocol=\"redis\",call=\"get\"} 1"));
+        assert!(text.contains("_count{protocol=\"redis\",call=\"get\"} 2"));
     }
 }
