@@ -198,7 +198,7 @@ fn decide(merger: &mut Merger, call: &Call, date: WallTime, budget: &mut Budget)
     check_available(command, &call.arguments, call.index()).map_err(Failure::Refused)?;
     let time_ms = merger.time_ms();
     let (known, pending) = (AvailableRecords::new(merger.keys()), Pending::default());
-    let records = Records::new(&known, &pending);
+    let records = Records::for_writes(&known, &pending);
     let mut state = State::new(records, (time_ms, date.0), 0);
     state.is_available = true;
     let answered = || -> Result<Answer> {

@@ -1,8 +1,8 @@
 //! Command: all that is known of one command, as one row beside its function.
 //!
 //! A row must say whether the command writes, and what it does in an available database. All other
-//! properties have the cautious default: its answer shows what a key held, it may take long, and a
-//! quorum view refuses it.
+//! properties have the cautious default: its answer shows what a key held, it may take long, it
+//! shares no program with other clients, and a quorum view refuses it.
 
 use crate::answer::Answer;
 use crate::awaited::Waiting;
@@ -65,6 +65,8 @@ pub struct Command {
     pub access: Access,
     pub merging: Merging,
     pub docs: Docs,
+    /// Its place in [`crate::all`]; `usize::MAX` if it is not listed there.
+    pub number: usize,
     pub(crate) run: Run,
     pub(crate) keys: Keys,
     pub(crate) waiting: Option<Waiting>,
@@ -73,6 +75,7 @@ pub struct Command {
     pub(crate) is_linearizable: Condition,
     pub(crate) is_divisible: bool,
     is_quick: bool,
+    is_plain: bool,
     is_scripting: bool,
     tells: Condition,
     reads_only: Condition,
@@ -84,6 +87,12 @@ impl Command {
     #[must_use]
     pub fn is_quick(&self) -> bool {
         self.is_quick
+    }
+
+    /// Whether it may share a program with the writes of other clients.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.is_plain
     }
 
     /// Whether the answer to a call can show what its keys hold.
@@ -141,6 +150,7 @@ pub(crate) const fn command(
         merging,
         run,
         docs: Docs { group: "", since: "", summary: "" },
+        number: usize::MAX,
         keys: Keys::FIRST,
         waiting: None,
         events: Events::NONE,
@@ -148,6 +158,7 @@ pub(crate) const fn command(
         is_linearizable: never,
         is_divisible: false,
         is_quick: false,
+        is_plain: false,
         is_scripting: false,
         tells: |_| true,
         reads_only: never,
@@ -170,6 +181,13 @@ impl Command {
     /// It only looks at the keys or elements that it names.
     pub(crate) const fn quick(mut self) -> Command {
         self.is_quick = true;
+        self
+    }
+
+    /// It may share a program with the writes of other clients: its work is as small as its
+    /// arguments, and its result does not depend on the fuel that the others leave.
+    pub(crate) const fn plain(mut self) -> Command {
+        self.is_plain = true;
         self
     }
 

@@ -42,30 +42,57 @@ const MODULES: &[&[Command]] = &[
     strings::throttle::COMMANDS,
 ];
 
+/// Slots of the hash table of names. Most are empty, so a search ends after one or two.
+const SLOTS: usize = 1024;
+
 /// Sorted by name.
 static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
     let mut commands = MODULES.concat();
     commands.sort_by_key(|command| command.name);
+    commands.iter_mut().zip(0..).for_each(|(command, number)| command.number = number);
     commands
 });
 
-/// Finds a command by its name, in any case.
+/// A command lies in the first free slot from that of its name on (linear probing).
+static BY_NAME: LazyLock<[Option<&Command>; SLOTS]> = LazyLock::new(|| {
+    assert!(COMMANDS.len() < SLOTS / 2, "every search meets a free slot");
+    let mut slots = [None; SLOTS];
+    for command in COMMANDS.iter().chain([&TRACK]) {
+        let mut slot = slot_of(command.name.as_bytes());
+        while slots[slot].is_some() {
+            slot = (slot + 1) % SLOTS;
+        }
+        slots[slot] = Some(command);
+    }
+    slots
+});
+
+/// The same for both cases of a letter.
+fn slot_of(name: &[u8]) -> usize {
+    const HASHED_BYTES: usize = 24;
+    let step = |hash: usize, byte: &u8| hash.wrapping_mul(31) ^ usize::from(byte | 0x20);
+    name.iter().take(HASHED_BYTES).fold(0, step) % SLOTS
+}
+
+/// The command of this name, in any case.
+#[must_use]
+pub fn named(name: &[u8]) -> Option<&'static Command> {
+    let (slots, mut slot) = (&*BY_NAME, slot_of(name));
+    loop {
+        let command = slots[slot]?;
+        if command.name.as_bytes().eq_ignore_ascii_case(name) {
+            return Some(command);
+        }
+        slot = (slot + 1) % SLOTS;
+    }
+}
+
+/// As [`named`].
 ///
 /// # Errors
 /// The text for the client.
 pub fn find(name: &[u8]) -> Result<&'static Command, String> {
-    const LONGEST: usize = 24;
-    let mut lower = [0; LONGEST];
-    let found = lower.get_mut(..name.len()).and_then(|lower| {
-        lower.copy_from_slice(name);
-        lower.make_ascii_lowercase();
-        let place = COMMANDS.binary_search_by(|command| command.name.as_bytes().cmp(lower));
-        match place {
-            Ok(place) => Some(&COMMANDS[place]),
-            Err(_) => (*lower == *TRACK.name.as_bytes()).then_some(&TRACK),
-        }
-    });
-    found.ok_or_else(|| {
+    named(name).ok_or_else(|| {
         let name = String::from_utf8_lossy(&name[..name.len().min(128)]).replace(['\r', '\n'], " ");
         format!("ERR unknown command '{name}'")
     })
@@ -86,7 +113,8 @@ mod tests {
         assert!(all().is_sorted_by(|one, next| one.name < next.name));
         for command in all() {
             let found = find(command.name.to_uppercase().as_bytes()).expect("it is there");
-            assert_eq!(found.name, command.name);
+            assert_eq!([found.name, all()[found.number].name], [command.name; 2]);
+            assert!(!(command.is_plain() && command.is_scripting()), "{}", command.name);
             assert!(!command.docs.summary.is_empty(), "{}", command.name);
         }
         assert!(find(b"").is_err() && find(&[b'x'; 9999]).is_err());

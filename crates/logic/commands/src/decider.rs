@@ -12,6 +12,7 @@ use crate::notifications::changed_keys::{self, ChangedKeys};
 use crate::notifications::events::{self, Notices};
 use crate::program::{Call, Ending, Program, Watched};
 use crate::records::Records;
+use crate::records::key_reader::KeyReader;
 use crate::scripts::{Clock, ScriptRunner};
 use crate::settings;
 use crate::state::State;
@@ -134,7 +135,7 @@ impl Decider for Sequencer {
         let is_unread = planted(Bug::PendingUnread);
         let pending = if is_unread { &nothing } else { self.decisions.pending() };
         let beneath = reader.beneath_changes();
-        let records = Records::new(&beneath, pending);
+        let records = Records::for_writes(&beneath, pending);
         let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
         state.notices = round.notices;
         state.changed = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
@@ -216,8 +217,11 @@ pub(crate) fn read_all(
     beside: &Surroundings<'_>,
 ) -> Checked<Ending> {
     let most = if beside.is_transaction { TRANSACTION_BYTES } else { READ_TOGETHER_BYTES };
-    let has_left = beside.stop.map_or_else(Arc::default, Arc::clone);
-    let ran = Budget::of_read(None, None).until(has_left).run(|| run_all(state, calls, most));
+    let mut budget = Budget::of_read(None, None);
+    if let Some(has_left) = beside.stop {
+        budget = budget.until(Arc::clone(has_left));
+    }
+    let ran = budget.run(|| run_all(state, calls, most));
     ran.unwrap_or_else(|why| Ok(stopped(why, calls.len())))
 }
 
@@ -282,12 +286,25 @@ pub(crate) fn call_in(state: &mut State<'_>, call: &Call) -> Result<Answer> {
 /// # Panics
 /// If a call may change something, see [`Call::only_reads`].
 pub fn read(reader: &Reader, calls: &[Call], beside: &Surroundings<'_>) -> Checked<Ending> {
-    assert!(calls.iter().all(Call::only_reads), "others run at the leader");
-    let (reader, pending) = (reader.beneath_changes(), Pending::default());
-    let mut state = reading(&reader, &pending, beside);
-    let ending = read_all(&mut state, calls, beside)?;
-    assert!(state.records.into_changes().is_empty(), "a command that only reads changes nothing");
-    Ok(ending)
+    KeyReader::new(reader).read(calls, beside)
+}
+
+impl KeyReader {
+    /// See [`read`].
+    ///
+    /// # Errors
+    /// The node must stop.
+    ///
+    /// # Panics
+    /// If a call may change something.
+    pub fn read(&self, calls: &[Call], beside: &Surroundings<'_>) -> Checked<Ending> {
+        assert!(calls.iter().all(Call::only_reads), "others run at the leader");
+        let pending = Pending::default();
+        let mut state = reading(self, &pending, beside);
+        let ending = read_all(&mut state, calls, beside)?;
+        assert!(!state.records.has_changes(), "a command that only reads changes nothing");
+        Ok(ending)
+    }
 }
 
 /// How many clients have a reason to try again what they wait for, by a call of [`Call::looks`].
@@ -302,7 +319,7 @@ pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
             _ => 0,
         });
     }
-    let (reader, pending) = (reader.beneath_changes(), Pending::default());
+    let (reader, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&reader, &pending, &Surroundings::default());
     let counted = Budget::of_read(None, None).run(|| {
         state.select(look.index())?;
@@ -316,8 +333,12 @@ pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
     }
 }
 
-fn reading<'a>(reader: &'a Reader, pending: &'a Pending, beside: &Surroundings<'a>) -> State<'a> {
-    let progress = reader.progress();
+fn reading<'a>(
+    reader: &'a KeyReader,
+    pending: &'a Pending,
+    beside: &Surroundings<'a>,
+) -> State<'a> {
+    let progress = reader.state().progress();
     let records = Records::new(reader, pending);
     State::new(records, (progress.time_ms, beside.wall_ms), progress.number).beside(beside)
 }
@@ -350,8 +371,8 @@ pub fn keyspaces(reader: &Reader) -> Checked<Vec<Keyspace>> {
 /// # Errors
 /// The node must stop.
 pub fn stamps(reader: &Reader, database: u8, keys: &[Bytes]) -> Checked<Vec<Watched>> {
-    let (reader, pending) = (reader.beneath_changes(), Pending::default());
-    let mut state = reading(&reader, &pending, &Surroundings::default());
+    let (keys_at, pending) = (KeyReader::new(reader), Pending::default());
+    let mut state = reading(&keys_at, &pending, &Surroundings::default());
     let seen = reader.progress().number;
     let watched = keys.iter().map(|key| {
         let stamp = match state.select(database).and_then(|()| watched_keys::stamp_of(&state, key))

@@ -20,6 +20,7 @@ use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("geoadd", -5, Write, Writes, add)
+        .plain()
         .ordered_by(condition_before_scores)
         .event("zadd")
         .docs("geo", "3.2.0", "Adds places to a sorted set"),

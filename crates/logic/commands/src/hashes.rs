@@ -18,11 +18,12 @@ use store::after_prefix;
 use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
-    command("hdel", -3, Free, Writes, delete).tells_nothing().event("hdel").takes_elements().docs(
-        "hash",
-        "2.0.0",
-        "Deletes fields",
-    ),
+    command("hdel", -3, Free, Writes, delete)
+        .plain()
+        .tells_nothing()
+        .event("hdel")
+        .takes_elements()
+        .docs("hash", "2.0.0", "Deletes fields"),
     command("hexists", 3, Read, Reads, exists).quick().docs(
         "hash",
         "2.0.0",
@@ -38,12 +39,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.0.0",
         "Tells all fields and values",
     ),
-    command("hincrby", 4, Write, Writes, increment).event("hincrby").docs(
+    command("hincrby", 4, Write, Writes, increment).plain().event("hincrby").docs(
         "hash",
         "2.0.0",
         "Adds to the number in a field",
     ),
-    command("hincrbyfloat", 4, Write, Refused, increment_float).event("hincrbyfloat").docs(
+    command("hincrbyfloat", 4, Write, Refused, increment_float).plain().event("hincrbyfloat").docs(
         "hash",
         "2.6.0",
         "Adds a fraction to the number in a field",
@@ -55,7 +56,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.0.0",
         "Tells the values of several fields",
     ),
-    command("hmset", -4, Write, Writes, set_several).tells_nothing().event("hset").docs(
+    command("hmset", -4, Write, Writes, set_several).plain().tells_nothing().event("hset").docs(
         "hash",
         "2.0.0",
         "Sets several fields",
@@ -65,12 +66,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.8.0",
         "Walks through the fields",
     ),
-    command("hset", -4, Write, Writes, set).tells_nothing().event("hset").docs(
+    command("hset", -4, Write, Writes, set).plain().tells_nothing().event("hset").docs(
         "hash",
         "2.0.0",
         "Sets fields",
     ),
-    command("hsetnx", 4, Write, Refused, set_new).event("hset").docs(
+    command("hsetnx", 4, Write, Refused, set_new).plain().event("hset").docs(
         "hash",
         "2.0.0",
         "Sets a field unless it exists",

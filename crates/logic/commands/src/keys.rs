@@ -38,6 +38,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Counts the keys of the database",
     ),
     command("del", -2, Free, Writes, delete)
+        .plain()
         .keys(Keys::ALL)
         .tells_nothing()
         .linearizable_if(|_| true)
@@ -103,6 +104,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Tells what kind of value a key has",
     ),
     command("unlink", -2, Free, Writes, delete)
+        .plain()
         .keys(Keys::ALL)
         .tells_nothing()
         .linearizable_if(|_| true)

@@ -52,7 +52,7 @@ pub use available::events::messages_of;
 pub use available::quorum_view::{ViewProgram, Viewed, check_view};
 pub use available::{AvailableProgram, check_available, needs_one_order, read_available};
 pub use command::{Access, Command, Docs, Merging};
-pub use command_table::{all, find};
+pub use command_table::{all, find, named};
 pub use decider::{
     BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, read, stamps,
 };
@@ -63,7 +63,8 @@ pub use notifications::changed_keys::TRACK;
 pub use notifications::events::Notices;
 pub use notifications::messages::{Kind as MessageKind, Message, messages_from, next_message};
 pub use numbers::float_text;
-pub use program::{Call, Ending, Program, Watched};
+pub use program::{Call, Ending, Program, ProgramWriter, Watched};
+pub use records::key_reader::KeyReader;
 pub use scripts::Clock;
 pub use settings::notices_now;
 pub use surroundings::Surroundings;

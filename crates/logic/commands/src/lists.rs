@@ -29,11 +29,12 @@ pub(crate) const COMMANDS: &[Command] = &[
     ),
     command("llen", 2, Read, Refused, length).quick().docs("list", "1.0.0", "Counts the elements"),
     command("lmove", 5, Write, Refused, move_element)
+        .plain()
         .keys(Keys::FIRST_TWO)
         .event_by(move_event)
         .moves_elements()
         .docs("list", "6.2.0", "Moves an element between lists"),
-    command("lpop", -2, Free, Refused, pop_left).event("lpop").takes_elements().docs(
+    command("lpop", -2, Free, Refused, pop_left).plain().event("lpop").takes_elements().docs(
         "list",
         "1.0.0",
         "Takes the first elements",
@@ -43,12 +44,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "6.0.6",
         "Finds the places of an element",
     ),
-    command("lpush", -3, Write, Refused, push_left).tells_nothing().event("lpush").docs(
+    command("lpush", -3, Write, Refused, push_left).plain().tells_nothing().event("lpush").docs(
         "list",
         "1.0.0",
         "Adds elements to the start",
     ),
-    command("lpushx", -3, Write, Refused, push_left_existing).event("lpush").docs(
+    command("lpushx", -3, Write, Refused, push_left_existing).plain().event("lpush").docs(
         "list",
         "2.2.0",
         "Adds elements to the start of an existing list",
@@ -59,7 +60,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "1.0.0",
         "Removes equal elements",
     ),
-    command("lset", 4, Write, Refused, set).tells_nothing().event("lset").docs(
+    command("lset", 4, Write, Refused, set).plain().tells_nothing().event("lset").docs(
         "list",
         "1.0.0",
         "Replaces an element",
@@ -69,22 +70,23 @@ pub(crate) const COMMANDS: &[Command] = &[
         "1.0.0",
         "Keeps a range of elements",
     ),
-    command("rpop", -2, Free, Refused, pop_right).event("rpop").takes_elements().docs(
+    command("rpop", -2, Free, Refused, pop_right).plain().event("rpop").takes_elements().docs(
         "list",
         "1.0.0",
         "Takes the last elements",
     ),
     command("rpoplpush", 3, Write, Refused, pop_push)
+        .plain()
         .keys(Keys::FIRST_TWO)
         .event_by(pop_push_event)
         .moves_elements()
         .docs("list", "1.2.0", "Moves the last element of a list to another"),
-    command("rpush", -3, Write, Refused, push_right).tells_nothing().event("rpush").docs(
+    command("rpush", -3, Write, Refused, push_right).plain().tells_nothing().event("rpush").docs(
         "list",
         "1.0.0",
         "Adds elements to the end",
     ),
-    command("rpushx", -3, Write, Refused, push_right_existing).event("rpush").docs(
+    command("rpushx", -3, Write, Refused, push_right_existing).plain().event("rpush").docs(
         "list",
         "2.2.0",
         "Adds elements to the end of an existing list",

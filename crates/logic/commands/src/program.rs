@@ -1,7 +1,7 @@
-//! Program: calls of one client that run together, as a member sends them to the leader.
+//! Program: calls that run together, as a member sends them to the leader.
 
 use crate::answer::Answer;
-use crate::command_table::find;
+use crate::command_table::named;
 use bytes::{BufMut, Bytes, BytesMut};
 use store::DecodeError;
 use store::codec::{get_bytes, get_u8, get_u32, get_u64, put_bytes, put_count};
@@ -42,24 +42,9 @@ impl Program {
     /// Encodes the program with these fields.
     #[must_use]
     pub fn encode(wall_ms: u64, watched: &[Watched], calls: &[Call]) -> Bytes {
-        let of_watched = watched.iter().map(|watched| 21 + watched.key.len());
-        let weight = of_watched.chain(calls.iter().map(Call::weight)).sum::<usize>();
-        let mut out = BytesMut::with_capacity(17 + weight);
-        out.put_u8(VERSION);
-        out.put_u64(wall_ms);
-        put_count(&mut out, watched.len());
-        for Watched { database, key, stamp, seen } in watched {
-            out.put_u8(*database);
-            put_bytes(&mut out, key);
-            out.put_u64(*stamp);
-            out.put_u64(*seen);
-        }
+        let mut out = head(wall_ms, watched, calls.iter().map(Call::weight).sum());
         put_count(&mut out, calls.len());
-        for Call { database, arguments } in calls {
-            out.put_u8(*database);
-            put_count(&mut out, arguments.len());
-            arguments.iter().for_each(|argument| put_bytes(&mut out, argument));
-        }
+        calls.iter().for_each(|call| call.encode(&mut out));
         out.freeze()
     }
 
@@ -88,6 +73,51 @@ impl Program {
     }
 }
 
+/// Encodes a program without watched keys, while its calls arrive.
+#[derive(Debug, Default)]
+pub struct ProgramWriter {
+    encoded: BytesMut,
+    calls: usize,
+}
+
+impl ProgramWriter {
+    pub fn add(&mut self, calls: &[Call]) {
+        calls.iter().for_each(|call| call.encode(&mut self.encoded));
+        self.calls += calls.len();
+    }
+
+    /// The sum of [`Call::weight`].
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        self.encoded.len()
+    }
+
+    /// What [`Program::encode`] makes of all calls.
+    #[must_use]
+    pub fn finish(self, wall_ms: u64) -> Bytes {
+        let mut out = head(wall_ms, &[], self.encoded.len());
+        put_count(&mut out, self.calls);
+        out.put_slice(&self.encoded);
+        out.freeze()
+    }
+}
+
+/// What a program has before its calls, with room for so many bytes of these.
+fn head(wall_ms: u64, watched: &[Watched], call_bytes: usize) -> BytesMut {
+    let watched_bytes = watched.iter().map(|watched| 21 + watched.key.len()).sum::<usize>();
+    let mut out = BytesMut::with_capacity(17 + watched_bytes + call_bytes);
+    out.put_u8(VERSION);
+    out.put_u64(wall_ms);
+    put_count(&mut out, watched.len());
+    for Watched { database, key, stamp, seen } in watched {
+        out.put_u8(*database);
+        put_bytes(&mut out, key);
+        out.put_u64(*stamp);
+        out.put_u64(*seen);
+    }
+    out
+}
+
 impl Call {
     /// Added to the database.
     pub const CONFINED: u8 = 1 << 7;
@@ -101,7 +131,7 @@ impl Call {
     /// Whether it changes nothing, so that it can run on any member.
     #[must_use]
     pub fn only_reads(&self) -> bool {
-        let found = self.arguments.first().and_then(|name| find(name).ok());
+        let found = self.arguments.first().and_then(|name| named(name));
         found.is_some_and(|command| command.only_reads(&self.arguments))
     }
 
@@ -109,7 +139,7 @@ impl Call {
     #[must_use]
     pub fn halves(&self) -> Option<[Call; 2]> {
         let (name, keys) = self.arguments.split_first()?;
-        let is_divisible = find(name).ok()?.is_divisible;
+        let is_divisible = named(name)?.is_divisible;
         let half = |keys: &[Bytes]| {
             let arguments = std::iter::once(name).chain(keys).cloned().collect();
             Call { database: self.database, arguments }
@@ -122,6 +152,12 @@ impl Call {
     #[must_use]
     pub fn weight(&self) -> usize {
         5 + self.arguments.iter().map(|argument| 4 + argument.len()).sum::<usize>()
+    }
+
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_u8(self.database);
+        put_count(out, self.arguments.len());
+        self.arguments.iter().for_each(|argument| put_bytes(out, argument));
     }
 }
 
@@ -200,6 +236,9 @@ mod tests {
             for length in 0..bytes.len() {
                 prop_assert!(Program::decode(bytes.slice(..length)).is_err());
             }
+            let mut writer = ProgramWriter::default();
+            program.calls.chunks(3).for_each(|calls| writer.add(calls));
+            prop_assert_eq!(writer.finish(9), Program::encode(9, &[], &program.calls));
             prop_assert_eq!(Program::decode(bytes), Ok(program));
             drop(Ending::decode([&[DONE][..], &noise].concat().into()));
         }

@@ -1,19 +1,22 @@
 //! Records: what a program reads and changes. It sees the applied state, what was decided since,
 //! and its own changes. Each record that it reads burns fuel of its frame.
 
+pub(crate) mod key_reader;
+
 use crate::failure::{Failure, Result};
 use crate::glob::fits_within;
 use crate::heads::Heads;
 use crate::limits::{
     MOVED_BYTES_MAX, NAME_BYTES_MAX, RECORD_BYTES, SMALL_RECORD_BYTES, STEPS_PER_BYTE,
 };
+use crate::value::{DatabaseRecord, is_key_name, key_name, key_prefix, place};
 use bytes::Bytes;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use store::{EngineError, Pair, StoreFailure, overlaid};
-use structures::{Change, Pending, Reader, frame};
+use structures::{Change, Pending, Reader, frame, with_joined};
 
 /// Bytes that a record's name has beside a key or member, at most.
 const PREFIX_BYTES: usize = 64;
@@ -76,12 +79,33 @@ pub(crate) struct Records<'a> {
     changed_bytes: usize,
     /// Where the last scan in each direction found its first record.
     heads: RefCell<Heads>,
+    /// The database that was used last, by its index. Invariant: it is what `get` finds.
+    last_database: Cell<Option<(u8, DatabaseRecord)>>,
+    /// The name and the record of the key that was looked up last, with the same invariant.
+    last_key: RefCell<Option<Change>>,
+    /// Commands that write look their key up again when they change it. Those that read do not.
+    remembers_keys: bool,
 }
 
 impl<'a> Records<'a> {
     pub(crate) fn new(reader: &'a dyn Source, pending: &'a Pending) -> Records<'a> {
         let (changes, undo, heads) = (BTreeMap::new(), Vec::new(), RefCell::default());
-        Records { reader, pending, changes, undo, changed_bytes: 0, heads }
+        Records {
+            reader,
+            pending,
+            changes,
+            undo,
+            changed_bytes: 0,
+            heads,
+            last_database: Cell::default(),
+            last_key: RefCell::default(),
+            remembers_keys: false,
+        }
+    }
+
+    /// For a program that may change something.
+    pub(crate) fn for_writes(reader: &'a dyn Source, pending: &'a Pending) -> Records<'a> {
+        Records { remembers_keys: true, ..Records::new(reader, pending) }
     }
 
     /// Whether so many bytes may still be read.
@@ -116,6 +140,45 @@ impl<'a> Records<'a> {
         };
         frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
         Ok(found)
+    }
+
+    /// The record of a key in the database with this number.
+    pub(crate) fn key(&self, database: u32, key: &[u8]) -> Result<Option<Bytes>> {
+        if !self.remembers_keys {
+            return with_joined(&key_prefix(database, place(key)), key, |name| self.get(name));
+        }
+        let mut last = self.last_key.borrow_mut();
+        if let Some((_, found)) = last.as_ref().filter(|last| is_key_name(&last.0, database, key)) {
+            frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
+            return Ok(found.clone());
+        }
+        let name = key_name(database, key);
+        let found = self.get(&name)?;
+        *last = Some((name, found.clone()));
+        Ok(found)
+    }
+
+    /// The name of a key's record, for a change of it.
+    pub(crate) fn key_name(&self, database: u32, key: &[u8]) -> Bytes {
+        let last = self.last_key.take().filter(|last| is_key_name(&last.0, database, key));
+        last.map_or_else(|| key_name(database, key), |(name, _)| name)
+    }
+
+    /// The record of the database that clients choose by this index.
+    pub(crate) fn database(&self, index: u8) -> Result<DatabaseRecord> {
+        if let Some((_, known)) = self.last_database.get().filter(|(last, _)| *last == index) {
+            frame::burn_record(0)?;
+            return Ok(known);
+        }
+        let found = DatabaseRecord::decode(index, self.get(&DatabaseRecord::name(index))?);
+        let found = found.map_err(|_| self.reader.corrupt("a database"))?;
+        self.last_database.set(Some((index, found)));
+        Ok(found)
+    }
+
+    pub(crate) fn put_database(&mut self, index: u8, database: DatabaseRecord) {
+        self.put(Bytes::copy_from_slice(&DatabaseRecord::name(index)), database.encode());
+        self.last_database.set(Some((index, database)));
     }
 
     /// The records from one name up to another, which is not included.
@@ -187,6 +250,8 @@ impl<'a> Records<'a> {
         if value.is_some() {
             self.heads.get_mut().on_put(&name);
         }
+        self.last_key.get_mut().take_if(|(last, _)| *last == name);
+        self.last_database.get_mut().take_if(|(last, _)| DatabaseRecord::name(*last) == *name);
         // If this ends the program, its next read fails.
         let _ = frame::burn(0);
         let replaced = self.changes.insert(name.clone(), value);
@@ -208,6 +273,7 @@ impl<'a> Records<'a> {
 
     /// Takes back what this call has changed since then.
     pub(crate) fn take_back(&mut self, step: usize) {
+        (*self.last_key.get_mut(), *self.last_database.get_mut()) = (None, None);
         for (name, replaced) in self.undo.drain(step..).rev() {
             self.heads.get_mut().on_put(&name);
             match replaced {
@@ -220,6 +286,10 @@ impl<'a> Records<'a> {
     /// Bytes of all changes so far, also of those that were changed again.
     pub(crate) fn changed_bytes(&self) -> usize {
         self.changed_bytes
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
     }
 
     pub(crate) fn into_changes(self) -> Vec<Change> {

@@ -18,7 +18,7 @@ use store::after_prefix;
 use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
-    command("sadd", -3, Write, Writes, add).tells_nothing().event("sadd").docs(
+    command("sadd", -3, Write, Writes, add).plain().tells_nothing().event("sadd").docs(
         "set",
         "1.0.0",
         "Adds members",
@@ -59,6 +59,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Tells which things are members",
     ),
     command("smove", 4, Write, Refused, move_member)
+        .plain()
         .keys(Keys::FIRST_TWO)
         .event_by(|_, end| end.choose("srem", "sadd"))
         .takes_elements()
@@ -69,11 +70,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Draws members and removes them",
     ),
     command("srandmember", -2, Read, Reads, random).docs("set", "1.0.0", "Draws members"),
-    command("srem", -3, Free, Writes, remove).tells_nothing().event("srem").takes_elements().docs(
-        "set",
-        "1.0.0",
-        "Removes members",
-    ),
+    command("srem", -3, Free, Writes, remove)
+        .plain()
+        .tells_nothing()
+        .event("srem")
+        .takes_elements()
+        .docs("set", "1.0.0", "Removes members"),
     command("sscan", -3, Read, Reads, scan).quick().docs(
         "set",
         "2.8.0",

@@ -265,7 +265,7 @@ fn declare(
         return Ok(Err("the database has keys, so its kind cannot change"));
     }
     let record = DatabaseRecord { number: DatabaseRecord::ELSEWHERE, keys: 0, expiring: 0 };
-    state.records.put(DatabaseRecord::name(index), record.encode());
+    state.records.put_database(index, record);
     Ok(Ok(()))
 }
 

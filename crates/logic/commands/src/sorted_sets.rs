@@ -24,6 +24,7 @@ use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("zadd", -4, Write, Writes, add)
+        .plain()
         .ordered_by(condition_before_scores)
         .event_by(add_event)
         .docs("sorted_set", "1.2.0", "Gives members scores"),
@@ -32,7 +33,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "1.2.0",
         "Counts the members",
     ),
-    command("zincrby", 4, Write, Writes, increment).event("zincr").docs(
+    command("zincrby", 4, Write, Writes, increment).plain().event("zincr").docs(
         "sorted_set",
         "1.2.0",
         "Adds to a score",
@@ -57,11 +58,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.0.0",
         "Tells the place of a member",
     ),
-    command("zrem", -3, Free, Writes, remove).tells_nothing().event("zrem").takes_elements().docs(
-        "sorted_set",
-        "1.2.0",
-        "Removes members",
-    ),
+    command("zrem", -3, Free, Writes, remove)
+        .plain()
+        .tells_nothing()
+        .event("zrem")
+        .takes_elements()
+        .docs("sorted_set", "1.2.0", "Removes members"),
     command("zrevrank", -3, Read, Reads, rank_back).docs(
         "sorted_set",
         "2.0.0",

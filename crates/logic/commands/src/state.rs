@@ -14,7 +14,7 @@ use crate::scripts::ScriptRunner;
 use crate::streams::groups::forget_groups;
 use crate::surroundings::Surroundings;
 use crate::value::{
-    DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash, key_name,
+    DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use store::StoreFailure;
@@ -101,15 +101,13 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn database_at(&self, index: u8) -> Result<DatabaseRecord> {
-        let record = self.records.get(&DatabaseRecord::name(index))?;
-        let record = DatabaseRecord::decode(index, record);
-        Ok(record.map_err(|_| self.corrupt("a database"))?)
+        self.records.database(index)
     }
 
     /// Gives the current database another record.
     pub(crate) fn put_database(&mut self, database: DatabaseRecord) {
         self.database = database;
-        self.records.put(DatabaseRecord::name(self.index), database.encode());
+        self.records.put_database(self.index, database);
     }
 
     pub(crate) fn corrupt(&self, record: &'static str) -> StoreFailure {
@@ -150,7 +148,7 @@ impl<'a> State<'a> {
 
     /// The record of a key, also if the key has expired.
     fn stored(&self, key: &[u8]) -> Result<Option<KeyRecord>> {
-        let record = self.records.get(&key_name(self.database.number, key))?;
+        let record = self.records.key(self.database.number, key)?;
         let record = record.map(KeyRecord::decode).transpose();
         Ok(record.map_err(|_| self.corrupt("a key"))?)
     }
@@ -224,7 +222,7 @@ impl<'a> State<'a> {
         let kept = if let Value::Structure(kept) = &value { Some(kept.number) } else { None };
         self.delete_structure_of(old, kept)?;
         let record = KeyRecord { deadline_ms, stamp: self.stamp, value };
-        self.records.put(key_name(self.database.number, key), record.encode());
+        self.records.put(self.records.key_name(self.database.number, key), record.encode());
         Ok(())
     }
 
@@ -251,7 +249,7 @@ impl<'a> State<'a> {
         database.count_deadline(old.deadline_ms, None);
         self.put_database(database);
         self.move_deadline(key, old.deadline_ms, None);
-        self.records.delete(key_name(self.database.number, key));
+        self.records.delete(self.records.key_name(self.database.number, key));
         let kept = match &old.value {
             Value::Structure(structure) if keeps && !is_over => Some(structure.number),
             _ => None,

@@ -22,28 +22,29 @@ use crate::value::Value;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[
-    command("append", 3, Write, Refused, append).event("append").docs(
+    command("append", 3, Write, Refused, append).plain().event("append").docs(
         "string",
         "2.0.0",
         "Adds text to the end of a string",
     ),
-    command("decr", 2, Write, Writes, decrement).event("incrby").docs(
+    command("decr", 2, Write, Writes, decrement).plain().event("incrby").docs(
         "string",
         "1.0.0",
         "Subtracts one from a number",
     ),
-    command("decrby", 3, Write, Writes, decrement_by).event("incrby").docs(
+    command("decrby", 3, Write, Writes, decrement_by).plain().event("incrby").docs(
         "string",
         "1.0.0",
         "Subtracts from a number",
     ),
     command("get", 2, Read, Reads, get).quick().docs("string", "1.0.0", "Tells a string"),
-    command("getdel", 2, Free, Refused, get_delete).docs(
+    command("getdel", 2, Free, Refused, get_delete).plain().docs(
         "string",
         "6.2.0",
         "Tells a string and deletes it",
     ),
     command("getex", -2, Free, Touches, get_expire)
+        .plain()
         .quick()
         .reads_only_if(|call| call.len() == 2)
         .event_by(get_expire_event)
@@ -53,22 +54,22 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.4.0",
         "Tells a part of a string",
     ),
-    command("getset", 3, Write, Refused, get_set).event("set").docs(
+    command("getset", 3, Write, Refused, get_set).plain().event("set").docs(
         "string",
         "1.0.0",
         "Gives a key another text, and tells the old one",
     ),
-    command("incr", 2, Write, Writes, increment).event("incrby").docs(
+    command("incr", 2, Write, Writes, increment).plain().event("incrby").docs(
         "string",
         "1.0.0",
         "Adds one to a number",
     ),
-    command("incrby", 3, Write, Writes, increment_by).event("incrby").docs(
+    command("incrby", 3, Write, Writes, increment_by).plain().event("incrby").docs(
         "string",
         "1.0.0",
         "Adds to a number",
     ),
-    command("incrbyfloat", 3, Write, Refused, increment_float).event("incrbyfloat").docs(
+    command("incrbyfloat", 3, Write, Refused, increment_float).plain().event("incrbyfloat").docs(
         "string",
         "2.6.0",
         "Adds a fraction to a number",
@@ -79,21 +80,25 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Tells several strings",
     ),
     command("mset", -3, Write, Writes, set_several)
+        .plain()
         .keys(Keys::at(1, -1, 2))
         .tells_nothing()
         .linearizable_if(|_| true)
         .event("set")
         .docs("string", "1.0.1", "Sets several strings"),
     command("msetnx", -3, Write, Refused, set_several_new)
+        .plain()
         .keys(Keys::at(1, -1, 2))
         .event("set")
         .docs("string", "1.0.1", "Sets several strings unless one of the keys exists"),
     command("psetex", 4, Write, Writes, set_expiring_ms)
+        .plain()
         .tells_nothing()
         .event("set")
         .sets_deadline_if(|_| true)
         .docs("string", "2.6.0", "Sets a string that expires after milliseconds"),
     command("set", -3, Write, Writes, set)
+        .plain()
         .tells_only_if(|call| has_word(call, 3, &["GET"]))
         .ordered_by(|call| find_word(call, 3, &["NX", "XX", "GET"]))
         .linearizable_if(|call| call.len() <= 3)
@@ -101,11 +106,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         .sets_deadline_if(|call| has_word(call, 3, &["EX", "PX", "EXAT", "PXAT"]))
         .docs("string", "1.0.0", "Gives a key a text"),
     command("setex", 4, Write, Writes, set_expiring)
+        .plain()
         .tells_nothing()
         .event("set")
         .sets_deadline_if(|_| true)
         .docs("string", "2.0.0", "Sets a string that expires after seconds"),
-    command("setnx", 3, Write, Refused, set_new).event("set").docs(
+    command("setnx", 3, Write, Refused, set_new).plain().event("set").docs(
         "string",
         "1.0.0",
         "Sets a string unless the key exists",

@@ -106,13 +106,13 @@ impl DatabaseRecord {
     pub(crate) const ELSEWHERE: u32 = u32::MAX - 1;
 
     /// `index` is what clients choose.
-    pub(crate) fn name(index: u8) -> Bytes {
-        Bytes::copy_from_slice(&[Space::Counters as u8, index])
+    pub(crate) fn name(index: u8) -> [u8; 2] {
+        [Space::Counters as u8, index]
     }
 
     pub(crate) fn encode(self) -> Bytes {
-        let counts = [self.keys, self.expiring].map(u64::to_be_bytes).concat();
-        [&self.number.to_be_bytes()[..], &counts].concat().into()
+        let (keys, expiring) = (self.keys.to_be_bytes(), self.expiring.to_be_bytes());
+        [&self.number.to_be_bytes()[..], &keys, &expiring].concat().into()
     }
 
     /// A key has another deadline now.
@@ -161,17 +161,24 @@ pub(crate) fn place(key: &[u8]) -> u64 {
 
 /// The name of the first record at a place of a database.
 pub(crate) fn key_place(database: u32, place: u64) -> BytesMut {
-    let mut name = BytesMut::with_capacity(11);
-    name.put_u8(Space::Keys as u8);
-    name.put_u32(database);
-    name.put_slice(&place.to_be_bytes()[2..]);
-    name
+    BytesMut::from(&key_prefix(database, place)[..])
+}
+
+/// What the name of a key's record has before the key.
+pub(crate) fn key_prefix(database: u32, place: u64) -> [u8; KEY_PREFIX] {
+    let mut prefix = [Space::Keys as u8; KEY_PREFIX];
+    prefix[1..5].copy_from_slice(&database.to_be_bytes());
+    prefix[5..].copy_from_slice(&place.to_be_bytes()[2..]);
+    prefix
 }
 
 pub(crate) fn key_name(database: u32, key: &[u8]) -> Bytes {
-    let mut name = key_place(database, place(key));
-    name.extend_from_slice(key);
-    name.freeze()
+    [&key_prefix(database, place(key))[..], key].concat().into()
+}
+
+/// Whether [`key_name`] gives this name, which is that of some key.
+pub(crate) fn is_key_name(name: &[u8], database: u32, key: &[u8]) -> bool {
+    name[KEY_PREFIX..] == *key && name[1..5] == database.to_be_bytes()
 }
 
 /// Length of a key's name before the key.

@@ -22,11 +22,13 @@ use structures::{Reader, frame};
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("expire", -3, Free, Touches, expire)
+        .plain()
         .tells_nothing()
         .ordered_by(|call| find_word(call, 3, CONDITIONS))
         .event("expire")
         .docs("generic", "1.0.0", "Lets a key expire after seconds"),
     command("expireat", -3, Free, Touches, expire_at)
+        .plain()
         .tells_nothing()
         .ordered_by(|call| find_word(call, 3, CONDITIONS))
         .event("expire")
@@ -36,17 +38,19 @@ pub(crate) const COMMANDS: &[Command] = &[
         "7.0.0",
         "Tells the date at which a key expires",
     ),
-    command("persist", 2, Free, Touches, persist).event("persist").docs(
+    command("persist", 2, Free, Touches, persist).plain().event("persist").docs(
         "generic",
         "2.2.0",
         "Lets a key stay",
     ),
     command("pexpire", -3, Free, Touches, expire_ms)
+        .plain()
         .tells_nothing()
         .ordered_by(|call| find_word(call, 3, CONDITIONS))
         .event("expire")
         .docs("generic", "2.6.0", "Lets a key expire after milliseconds"),
     command("pexpireat", -3, Free, Touches, expire_at_ms)
+        .plain()
         .tells_nothing()
         .ordered_by(|call| find_word(call, 3, CONDITIONS))
         .event("expire")

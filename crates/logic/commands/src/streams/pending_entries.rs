@@ -18,7 +18,7 @@ use crate::streams::{Entry, Id, bound, entry_answer, stream};
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[
-    command("xack", -4, Free, Refused, acknowledge).docs(
+    command("xack", -4, Free, Refused, acknowledge).plain().docs(
         "stream",
         "5.0.0",
         "Marks entries as processed",

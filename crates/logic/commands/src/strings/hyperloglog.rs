@@ -17,7 +17,7 @@ use crate::strings::change_text;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[
-    command("pfadd", -2, Write, Refused, add).event("pfadd").docs(
+    command("pfadd", -2, Write, Refused, add).plain().event("pfadd").docs(
         "hyperloglog",
         "2.8.9",
         "Adds elements to an estimate of how many there were",

@@ -15,6 +15,7 @@ use crate::value::Value;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[command("cl.throttle", -5, Write, Refused, throttle)
+    .plain()
     .event("set")
     .docs("string", "7.0.0", "Limits how often something may happen")];
 

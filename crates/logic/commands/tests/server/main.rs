@@ -3,6 +3,7 @@
 mod available;
 mod deleted_records;
 mod large_structures;
+mod programs;
 mod scripting;
 mod scripts;
 mod sets;
