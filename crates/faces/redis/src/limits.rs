@@ -9,6 +9,9 @@ pub(crate) const ARGUMENTS_MAX: usize = 1 << 20;
 /// Largest request, and most arguments, before the client has logged in.
 pub(crate) const STRANGER_BYTES_MAX: usize = 16 << 10;
 pub(crate) const STRANGER_ARGUMENTS_MAX: usize = 10;
+/// A short request has at most so many arguments, whose lengths have at most so many digits.
+pub(crate) const SHORT_ARGUMENTS: usize = 16;
+pub(crate) const SHORT_LENGTH_DIGITS: usize = 4;
 /// Longest line: a length, or a request typed by hand.
 pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 /// Requests that are answered together, if a client sends them without waiting …

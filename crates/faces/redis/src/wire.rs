@@ -2,3 +2,4 @@
 
 pub(crate) mod reply_writer;
 pub(crate) mod request_reader;
+mod short_request;

@@ -2,7 +2,6 @@
 
 use bytes::{BufMut, BytesMut};
 use commands::{Answer, float_text};
-use std::fmt::Write;
 
 /// The version that a client has chosen by HELLO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,7 +22,9 @@ pub(crate) fn put(out: &mut BytesMut, answer: &Answer, protocol: Protocol) {
             out.put_u8(b'-');
             put_line(out, text.as_bytes());
         }
-        Answer::Integer(number) => put_head(out, ':', *number),
+        Answer::Integer(number) => {
+            put_number(out, if *number < 0 { b":-" } else { b":" }, number.unsigned_abs());
+        }
         Answer::Text(text) => put_text(out, text),
         Answer::Double(number) if is_new => {
             out.put_u8(b',');
@@ -39,51 +40,70 @@ pub(crate) fn put(out: &mut BytesMut, answer: &Answer, protocol: Protocol) {
         Answer::Null | Answer::NullList if is_new => out.put_slice(b"_\r\n"),
         Answer::Null => out.put_slice(b"$-1\r\n"),
         Answer::NullList => out.put_slice(b"*-1\r\n"),
-        Answer::List(items) => put_list(out, ('*', items.len()), items, protocol),
-        Answer::Map(items) if is_new => put_list(out, ('%', items.len() / 2), items, protocol),
-        Answer::Set(items) if is_new => put_list(out, ('~', items.len()), items, protocol),
+        Answer::List(items) => put_list(out, (b'*', items.len()), items, protocol),
+        Answer::Map(items) if is_new => put_list(out, (b'%', items.len() / 2), items, protocol),
+        Answer::Set(items) if is_new => put_list(out, (b'~', items.len()), items, protocol),
         Answer::Table(items) if is_new => {
-            put_list(out, ('%', items.len() / 2), items, protocol);
+            put_list(out, (b'%', items.len() / 2), items, protocol);
         }
         Answer::Pairs(items) if is_new => put_pairs(out, items, protocol),
         Answer::Table(items) => put_pairs(out, items, protocol),
         Answer::Map(items) | Answer::Set(items) | Answer::Pairs(items) => {
-            put_list(out, ('*', items.len()), items, protocol);
+            put_list(out, (b'*', items.len()), items, protocol);
         }
     }
 }
 
 fn put_pairs(out: &mut BytesMut, items: &[Answer], protocol: Protocol) {
-    put_head(out, '*', items.len() / 2);
+    put_head(out, b'*', items.len() / 2);
     for pair in items.chunks_exact(2) {
-        put_list(out, ('*', 2), pair, protocol);
+        put_list(out, (b'*', 2), pair, protocol);
     }
 }
 
 /// Writes what no request has asked for.
 pub(crate) fn put_push(out: &mut BytesMut, items: &[Answer], protocol: Protocol) {
-    let kind = if protocol == Protocol::Three { '>' } else { '*' };
+    let kind = if protocol == Protocol::Three { b'>' } else { b'*' };
     put_list(out, (kind, items.len()), items, protocol);
 }
 
-fn put_list(out: &mut BytesMut, (kind, length): (char, usize), items: &[Answer], to: Protocol) {
+fn put_list(out: &mut BytesMut, (kind, length): (u8, usize), items: &[Answer], to: Protocol) {
     put_head(out, kind, length);
     items.iter().for_each(|item| put(out, item, to));
 }
 
-fn put_head(out: &mut BytesMut, kind: char, number: impl std::fmt::Display) {
-    write!(out, "{kind}{number}\r\n").expect("the buffer grows");
+fn put_head(out: &mut BytesMut, kind: u8, length: usize) {
+    put_number(out, &[kind], length as u64);
+}
+
+/// Most answers have a number, and `write!` takes longer than all the rest of them.
+fn put_number(out: &mut BytesMut, before: &[u8], mut number: u64) {
+    // Room for the type, a sign, 20 digits and the end of the line.
+    let mut line = *b"                      \r\n";
+    let mut first = line.len() - 2;
+    loop {
+        first -= 1;
+        line[first] = b'0' + (number % 10) as u8;
+        number /= 10;
+        if number == 0 {
+            break;
+        }
+    }
+    line[first - before.len()..first].copy_from_slice(before);
+    out.extend_from_slice(&line[first - before.len()..]);
 }
 
 fn put_text(out: &mut BytesMut, text: &[u8]) {
-    put_head(out, '$', text.len());
+    put_head(out, b'$', text.len());
     out.put_slice(text);
     end_line(out);
 }
 
 /// An end of line within would end the answer.
 fn put_line(out: &mut BytesMut, text: &[u8]) {
-    out.extend(text.iter().map(|&byte| if byte < b' ' { b' ' } else { byte }));
+    let first = out.len();
+    out.extend_from_slice(text);
+    out[first..].iter_mut().for_each(|byte| *byte = (*byte).max(b' '));
     end_line(out);
 }
 
@@ -119,5 +139,12 @@ mod tests {
         let new = "*7\r\n%1\r\n$1\r\na\r\n:1\r\n~1\r\n$1\r\nb\r\n*1\r\n*2\r\n$1\r\nc\r\n,1.5\r\n\
                    _\r\n_\r\n-ERR a  b\r\n+c  :1\r\n";
         assert_eq!(written(&answer, Protocol::Three), new);
+    }
+
+    #[test]
+    fn numbers_of_every_length_are_written() {
+        for number in [i64::MIN, -10, -1, 0, 9, 10, i64::MAX] {
+            assert_eq!(written(&Answer::Integer(number), Protocol::Two), format!(":{number}\r\n"));
+        }
     }
 }

@@ -10,6 +10,7 @@ use crate::limits::{
     SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
     STRANGER_BYTES_MAX, budget_units,
 };
+use crate::wire::short_request;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io;
@@ -209,6 +210,12 @@ impl RequestReader {
 
     /// The next request, if it has arrived whole.
     pub(crate) fn ready(&mut self) -> Result<Option<Received>, ReadError> {
+        if self.partial.is_none()
+            && !self.is_stranger
+            && let Some(arguments) = short_request::take(&mut self.received)
+        {
+            return Ok(Some(self.whole(arguments)));
+        }
         loop {
             if self.partial.is_none() {
                 match self.received.first() {
@@ -440,6 +447,22 @@ mod tests {
             let (bytes, mut reader) = (pieces.concat().into_bytes(), reader());
             reader.received.extend_from_slice(&bytes);
             while let Ok(Some(_)) = reader.ready() {}
+        }
+
+        /// Byte by byte, no request takes the short way.
+        #[test]
+        fn requests_that_arrive_whole_are_read_like_those_in_parts(
+            sent in prop::collection::vec(prop::collection::vec("[*$0-9\r\n]{0,12}", 1..20), 1..4),
+        ) {
+            let argument = |text: &String| format!("${}\r\n{text}\r\n", text.len());
+            let request = |all: &Vec<String>| {
+                format!("*{}\r\n{}", all.len(), all.iter().map(argument).collect::<String>())
+            };
+            let (bytes, mut in_parts) = (sent.iter().map(request).collect::<String>(), reader());
+            let parts = bytes.bytes().flat_map(|byte| read(&mut in_parts, &[byte]));
+            let parts: Vec<_> = parts.collect();
+            prop_assert_eq!(&parts, &sent);
+            prop_assert_eq!(read(&mut reader(), bytes.as_bytes()), parts);
         }
     }
 }
