@@ -13,9 +13,13 @@ use std::time::Duration;
 
 const MIXED_VIEW: &str = "ERR a transaction in a quorum view can use no other database";
 
-/// What the strong databases answer for one that has its keys elsewhere.
-fn is_elsewhere(answer: &Answer, database: u8) -> bool {
-    matches!(answer, Answer::Error(why) if *why == needs_one_order("this", database))
+/// Whether the strong databases have refused all calls, since theirs has its keys elsewhere.
+pub(crate) fn has_moved(ending: &Result<Ending, Failed>, database: u8) -> bool {
+    let is_elsewhere = |answer: &Answer| match answer {
+        Answer::Error(why) => *why == needs_one_order("this", database),
+        _ => false,
+    };
+    matches!(ending, Ok(Ending::Done(answers)) if answers.iter().all(is_elsewhere))
 }
 
 impl Connection {
@@ -83,18 +87,15 @@ impl Connection {
         }
     }
 
-    /// Runs calls again that the strong databases have refused, if this node only heard now that
-    /// their database is available. `None`: they were not refused for that.
+    /// Runs calls again that the strong databases have refused ([`has_moved`]), once this node has
+    /// heard that their database is available. `None`: it does not hear so soon.
     pub(crate) async fn run_after_news(
         &mut self,
         only_reads: bool,
         calls: &[Call],
-        ending: &Result<Ending, Failed>,
     ) -> Option<Result<Ending, Failed>> {
-        let (Ok(Ending::Done(answers)), Some(call)) = (ending, calls.first()) else { return None };
-        let database = call.index();
-        let is_refused = answers.iter().all(|answer| is_elsewhere(answer, database));
-        if !is_refused || !self.shared.available.hears_of(&self.node, database).await {
+        let database = calls.first()?.index();
+        if !self.shared.available.hears_of(&self.node, database).await {
             return None;
         }
         for call in calls {

@@ -1,6 +1,6 @@
 //! What traces say of Redis' commands: their names, never their arguments.
 
-use commands::{Answer, Ending};
+use commands::{Answer, Command, Ending};
 use node::CallSummary;
 
 /// Of one command with its answer.
@@ -9,10 +9,14 @@ pub(crate) fn of_command(name: &str, database: u8, answer: &Answer) -> CallSumma
 }
 
 /// Of commands that ran together. The first error among them is the span's.
-pub(crate) fn of_run(names: &[&str], database: u8, ending: &Result<Ending, String>) -> CallSummary {
-    let summary = match names {
-        [name] => named(name, database),
-        _ => named("pipeline", database).number("db.operation.batch.size", names.len() as u64),
+pub(crate) fn of_run(
+    commands: &[&Command],
+    database: u8,
+    ending: &Result<Ending, String>,
+) -> CallSummary {
+    let summary = match commands {
+        [command] => named(command.name, database),
+        _ => named("pipeline", database).number("db.operation.batch.size", commands.len() as u64),
     };
     summary.failure(match ending {
         Ok(Ending::Done(answers)) => answers.iter().find_map(failure),

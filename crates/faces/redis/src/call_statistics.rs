@@ -4,7 +4,7 @@
 //! leaves the metrics alone, because those must only grow.
 
 use crate::limits::ERROR_CODES_MAX;
-use commands::Answer;
+use commands::{Answer, Command};
 use node::{CallMeters, CallTotals};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,6 +39,10 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn has_failed(answer: Option<&Answer>) -> bool {
+    matches!(answer, None | Some(Answer::Error(_)))
+}
+
 impl CallStatistics {
     pub(crate) fn new(protocol: &'static str, names: &[&'static str]) -> CallStatistics {
         CallStatistics {
@@ -50,7 +54,12 @@ impl CallStatistics {
     }
 
     pub(crate) fn add(&self, name: &str, took: Duration, answer: Option<&Answer>) {
-        self.meters.add(name, took, matches!(answer, None | Some(Answer::Error(_))));
+        self.meters.add(name, took, has_failed(answer));
+    }
+
+    /// As `add`, for a command on keys.
+    pub(crate) fn add_command(&self, command: &Command, took: Duration, answer: Option<&Answer>) {
+        self.meters.add_numbered(command.number, took, has_failed(answer));
     }
 
     pub(crate) fn reject(&self, name: &str) {

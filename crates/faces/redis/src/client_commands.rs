@@ -99,6 +99,10 @@ impl Connection {
 
     /// Lets others see what the client does now.
     pub(crate) fn show(&self, command: &'static str) {
+        self.show_at(command, std::time::Instant::now());
+    }
+
+    pub(crate) fn show_at(&self, command: &'static str, now: std::time::Instant) {
         let session = &self.session;
         let subscribed = self.listener.as_ref().map_or([0; 3], |listener| listener.counts());
         let mut shown = self.entry.client.shown();
@@ -117,7 +121,7 @@ impl Connection {
         shown.watched = session.transaction.watched.len();
         shown.subscribed = subscribed;
         shown.command = command;
-        shown.at = Some(std::time::Instant::now());
+        shown.at = Some(now);
     }
 
     /// Other clients' names and addresses are for those who may use everything.

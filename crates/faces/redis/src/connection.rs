@@ -4,35 +4,40 @@
 //! read barrier, and consecutive calls that write travel to the leader as one request.
 
 use crate::available::Written;
+use crate::available_group::has_moved;
 use crate::call_spans;
 use crate::client_commands::Replies;
 use crate::clients::Entry;
 use crate::front_end::Shared;
 use crate::limits::{
-    LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_BYTES, PIPELINED_MAX,
+    LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_BYTES, PIPELINED_KEPT, PIPELINED_MAX,
     READ_AHEAD_DELAY, SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT,
     UNSHARED_ANSWER_BYTES, UNSHARED_ANSWER_TIME,
 };
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::own_commands::unknown_command;
 use crate::sentinel::is_for_sentinel;
-use crate::structure_group::{share_for, wall_ms};
+use crate::structure_group::{may_share, share_for, wall_ms};
 use crate::subscribing::is_for_subscribers;
 use crate::subscriptions::{Heard, Listener, Topic};
+use crate::thread_share::ThreadShare;
 use crate::tracking::{Together, Tracking};
 use crate::transaction::Transaction;
 use crate::waiting_pops::left;
+use crate::when_woken::WhenWoken;
 use crate::wire::reply_writer::{self, Protocol};
 use crate::wire::request_reader::{ReadError, Received, RequestReader};
-use bytes::{Bytes, BytesMut};
-use commands::{Access, Answer, Call, Command, Ending, Merging, Program, find};
+use bytes::{Buf, Bytes, BytesMut};
+use commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use memory::Share;
-use node::{NodeHandle, SecureStream};
+use node::{Access as _, NodeHandle, SecureStream};
 use std::io;
-use std::pin::pin;
+use std::ops::Range;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -49,6 +54,7 @@ impl From<io::Error> for Ended {
 pub(crate) struct Connection {
     pub(crate) node: NodeHandle,
     pub(crate) shared: Arc<Shared>,
+    pub(crate) thread: Arc<ThreadShare>,
     pub(crate) stream: SecureStream,
     reader: RequestReader,
     pub(crate) out: BytesMut,
@@ -103,15 +109,28 @@ impl Session {
 #[derive(Default)]
 struct Run {
     calls: Vec<Call>,
-    names: Vec<&'static str>,
+    /// Those of the calls.
+    commands: Vec<&'static Command>,
     only_reads: bool,
-    takes_space: bool,
+}
+
+impl Run {
+    fn has(&self, is_so: impl Fn(&Command) -> bool) -> bool {
+        self.commands.iter().any(|command| is_so(command))
+    }
+}
+
+/// Empties a list for the next requests.
+fn clear<T>(list: &mut Vec<T>) {
+    list.clear();
+    list.shrink_to(PIPELINED_KEPT);
 }
 
 impl Connection {
     pub(crate) fn new(
         node: NodeHandle,
         shared: Arc<Shared>,
+        thread: Arc<ThreadShare>,
         stream: SecureStream,
         certified: Option<String>,
     ) -> Connection {
@@ -124,6 +143,7 @@ impl Connection {
         let connection = Connection {
             node,
             shared,
+            thread,
             stream,
             reader,
             out,
@@ -140,17 +160,28 @@ impl Connection {
     /// Serves the client until it leaves.
     pub(crate) async fn serve(&mut self) -> Result<(), Ended> {
         let (node, client) = (self.node.clone(), Arc::clone(&self.entry.client));
+        let ended = WhenWoken::new(async {
+            tokio::select! {
+                () = grace(&node) => Ok(()),
+                () = client.killed.notified() => Err(Ended("another client ended it".to_owned())),
+            }
+        });
         tokio::select! {
+            biased;
+            ended = ended => ended,
             served = self.requests() => served,
-            () = grace(&node) => Ok(()),
-            () = client.killed.notified() => Err(Ended("another client ended it".to_owned())),
         }
     }
 
     async fn requests(&mut self) -> Result<(), Ended> {
         let node = self.node.clone();
+        let mut stopping = WhenWoken::new(node.stopping());
+        let (mut requests, mut run) = (Vec::new(), Run::default());
         while !self.session.is_leaving {
             self.reader.is_stranger = self.session.login.is_stranger(&self.node);
+            // No timer is made unless it is needed.
+            let login_by = self.login_by;
+            let login_ends = async { sleep_until(login_by).await };
             let first = tokio::select! {
                 biased;
                 first = self.reader.next(&mut self.stream) => first,
@@ -160,17 +191,18 @@ impl Connection {
                     self.flush().await?;
                     continue;
                 }
-                () = node.stopping() => return Ok(()),
-                () = sleep_until(self.login_by), if self.reader.is_stranger => {
+                () = &mut stopping => return Ok(()),
+                () = login_ends, if self.reader.is_stranger => {
                     return Err(Ended("the client did not log in".to_owned()));
                 }
             };
-            let (requests, wrong) = match first {
+            let wrong = match first {
                 Ok(None) => return Ok(()),
-                Ok(Some(first)) => self.with_pipelined(first),
-                Err(error) => (Vec::new(), Some(error)),
+                Ok(Some(first)) => self.add_pipelined(first, &mut requests),
+                Err(error) => Some(error),
             };
-            self.answer(requests).await?;
+            self.answer(&mut requests, &mut run).await?;
+            clear(&mut requests);
             match wrong {
                 None => self.flush().await?,
                 Some(ReadError::Lost(error)) => return Err(error.into()),
@@ -186,9 +218,14 @@ impl Connection {
 
     /// Adds the requests that have arrived behind the first one, up to a malformed one. What comes
     /// behind a login is read after it.
-    fn with_pipelined(&mut self, first: Received) -> (Vec<Received>, Option<ReadError>) {
+    fn add_pipelined(
+        &mut self,
+        first: Received,
+        requests: &mut Vec<Received>,
+    ) -> Option<ReadError> {
         let weight = |received: &Received| received.arguments.iter().map(Bytes::len).sum::<usize>();
-        let (mut bytes, mut requests) = (weight(&first), vec![first]);
+        let mut bytes = weight(&first);
+        requests.push(first);
         while !self.reader.is_stranger && requests.len() < PIPELINED_MAX && bytes < PIPELINED_BYTES
         {
             match self.reader.ready() {
@@ -197,27 +234,27 @@ impl Connection {
                     requests.push(next);
                 }
                 Ok(None) => break,
-                Err(error) => return (requests, Some(error)),
+                Err(error) => return Some(error),
             }
         }
-        (requests, None)
+        None
     }
 
-    async fn answer(&mut self, requests: Vec<Received>) -> Result<(), Ended> {
-        let (mut run, mut shares) = (Run::default(), Vec::new());
-        for Received { arguments, memory } in requests {
+    async fn answer(&mut self, requests: &mut Vec<Received>, run: &mut Run) -> Result<(), Ended> {
+        let mut shares = Vec::new();
+        for Received { arguments, memory } in requests.drain(..) {
             // Kept until all are answered.
             shares.extend(memory);
             if arguments.is_empty() {
                 continue;
             }
             if [Replies::Skip, Replies::SkipNext].contains(&self.session.replies) {
-                self.finish(&mut run).await?;
+                self.finish(run).await?;
                 let is_next = self.session.replies == Replies::SkipNext;
                 self.session.replies = if is_next { Replies::Skip } else { Replies::All };
             }
             if self.only_listens() && !is_for_subscribers(&arguments[0]) {
-                self.finish(&mut run).await?;
+                self.finish(run).await?;
                 let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
                 self.put(&Answer::Error(format!(
                     "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / \
@@ -227,7 +264,7 @@ impl Connection {
             }
             if self.shared.sentinel.is_some() {
                 let answer = match is_for_sentinel(&arguments[0]) {
-                    true => self.own(arguments).await,
+                    true => Box::pin(self.own(arguments)).await,
                     false => Some(Answer::Error(unknown_command(&arguments))),
                 };
                 answer.iter().for_each(|answer| self.put(answer));
@@ -236,39 +273,39 @@ impl Connection {
                 }
                 continue;
             }
-            let answer = match find(&arguments[0]) {
-                Ok(command) if !self.session.transaction.is_open() => {
+            let answer = match named(&arguments[0]) {
+                Some(command) if !self.session.transaction.is_open() => {
                     match self.admit(self.session.database, command, &arguments) {
                         Ok(()) if command.is_waiting(&arguments) => {
-                            self.finish(&mut run).await?;
+                            self.finish(run).await?;
                             self.flush().await?;
                             // The client may wait for hours, and others need the room.
                             shares.clear();
-                            self.wait_traced(command, arguments).await?
+                            Box::pin(self.wait_traced(command, arguments)).await?
                         }
                         Ok(()) => {
-                            self.add(&mut run, command, arguments).await?;
+                            self.add(run, command, arguments).await?;
                             continue;
                         }
                         Err(why) => Answer::Error(why),
                     }
                 }
-                Ok(command) => self.queue(command, arguments),
-                Err(_) => {
-                    self.finish(&mut run).await?;
-                    match self.own(arguments).await {
+                Some(command) => self.queue(command, arguments),
+                None => {
+                    self.finish(run).await?;
+                    match Box::pin(self.own(arguments)).await {
                         Some(answer) => answer,
                         None => continue,
                     }
                 }
             };
-            self.finish(&mut run).await?;
+            self.finish(run).await?;
             self.put_and_send(answer).await?;
             if self.session.is_leaving {
                 return Ok(());
             }
         }
-        self.finish(&mut run).await
+        self.finish(run).await
     }
 
     /// Answers a command that waits for keys.
@@ -300,11 +337,15 @@ impl Connection {
         command: &Command,
         arguments: &[Bytes],
     ) -> Result<(), String> {
-        if self.session.login.is_stranger(&self.node) {
+        let is_guarded = self.node.is_guarded();
+        if is_guarded && self.session.login.is_stranger(&self.node) {
             return Err(NOT_LOGGED_IN.to_owned());
         }
         command.check(arguments)?;
         self.check_available(database, command, arguments)?;
+        if !is_guarded {
+            return Ok(());
+        }
         let database = Some(database).filter(|_| !command.spans_databases(arguments));
         let writes = !command.only_reads(arguments);
         let reads = command.tells_contents(arguments);
@@ -359,49 +400,57 @@ impl Connection {
         let only_reads = command.only_reads(&arguments);
         let call = self.call(self.session.database, command, arguments);
         let is_other = run.calls.last().is_some_and(|last| last.index() != call.index());
-        if run.only_reads != only_reads || is_other {
+        if !run.calls.is_empty() && (run.only_reads != only_reads || is_other) {
             self.finish(run).await?;
         }
         run.only_reads = only_reads;
-        run.takes_space |= command.access == Access::Write;
         run.calls.push(call);
-        run.names.push(command.name);
+        run.commands.push(command);
         Ok(())
     }
 
     /// Runs what was gathered. If the results are too large together, the calls run one by one.
     async fn finish(&mut self, run: &mut Run) -> Result<(), Ended> {
-        let run = std::mem::take(run);
         if run.calls.is_empty() {
             return Ok(());
         }
         self.note_reads(&run.calls, Together::No);
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
-        let mut ending = trace.follow(pin!(self.run(&run))).await;
-        trace.end(|| call_spans::of_run(&run.names, run.calls[0].index(), &ending));
+        let mut ending = trace.follow(pin!(self.run(run))).await;
+        trace.end(|| call_spans::of_run(&run.commands, run.calls[0].index(), &ending));
         // A client may be slow to take its answers.
         if run.only_reads {
             self.share = share_for(&self.node, &mut ending);
         }
-        self.count(&run, begun.elapsed(), &ending);
-        if let Ok(Ending::Done(answers)) = &mut ending {
+        self.count(run, begun..Instant::now(), &ending);
+        if let Ok(Ending::Done(answers)) = &mut ending
+            && !run.only_reads
+            && run.has(|command| !command.is_plain())
+        {
             self.count_receivers(&run.calls, answers).await;
-            self.declare_databases(&run.calls, answers).await;
+            Box::pin(self.declare_databases(&run.calls, answers)).await;
         }
         match ending {
-            Ok(Ending::TooLarge) if run.calls.len() > 1 => {
-                for call in run.calls {
-                    let alone = Run { calls: vec![call], names: Vec::new(), ..run };
-                    let mut ending = self.run(&alone).await;
-                    if run.only_reads {
-                        self.share = share_for(&self.node, &mut ending);
-                    }
-                    self.put_ending(ending, 1).await?;
-                }
-                Ok(())
-            }
-            ending => self.put_ending(ending, run.calls.len()).await,
+            Ok(Ending::TooLarge) if run.calls.len() > 1 => Box::pin(self.run_each(run)).await?,
+            ending => self.put_ending(ending, run.calls.len()),
         }
+        clear(&mut run.calls);
+        clear(&mut run.commands);
+        self.send_if_much().await
+    }
+
+    async fn run_each(&mut self, run: &mut Run) -> Result<(), Ended> {
+        let only_reads = run.only_reads;
+        for (call, command) in run.calls.drain(..).zip(&run.commands) {
+            let alone = Run { calls: vec![call], commands: vec![command], only_reads };
+            let mut ending = self.run(&alone).await;
+            if only_reads {
+                self.share = share_for(&self.node, &mut ending);
+            }
+            self.put_ending(ending, 1);
+            self.send_if_much().await?;
+        }
+        Ok(())
     }
 
     /// PUBLISH tells how many subscribers of this node hear the message.
@@ -422,42 +471,44 @@ impl Connection {
         }
     }
 
-    /// Counts calls with their names and answers, those of a transaction among them.
+    /// Counts calls with their commands and answers, those of a transaction among them.
     pub(crate) fn count_calls(
         &self,
         calls: &[Call],
-        names: &[&'static str],
-        took: Duration,
+        commands: &[&Command],
+        time: Range<Instant>,
         answers: &[Answer],
     ) {
-        for (at, name) in names.iter().enumerate() {
-            self.shared.calls.add(name, took, answers.get(at));
+        let took = time.end - time.start;
+        for (at, command) in commands.iter().enumerate() {
+            self.shared.calls.add_command(command, took, answers.get(at));
         }
-        self.shared.statistics.count(names.len());
+        self.shared.statistics.count(commands.len(), time.end.into_std());
         let resets = |call: &Call| {
             let is = |at: usize, word: &str| {
                 call.arguments.get(at).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()))
             };
             is(0, "config") && is(1, "resetstat")
         };
-        if names.contains(&"config") && calls.iter().any(resets) {
+        if commands.iter().any(|command| command.name == "config") && calls.iter().any(resets) {
             self.shared.calls.reset();
             self.shared.statistics.reset();
         }
     }
 
     /// Calls that run together take as long as all of them.
-    fn count(&self, run: &Run, took: Duration, ending: &Result<Ending, String>) {
+    fn count(&self, run: &Run, time: Range<Instant>, ending: &Result<Ending, String>) {
         let answers = match ending {
             Ok(Ending::Done(answers)) => &answers[..],
             _ => &[],
         };
-        self.count_calls(&run.calls, &run.names, took, answers);
+        let (took, now) = (time.end - time.start, time.end.into_std());
+        self.count_calls(&run.calls, &run.commands, time, answers);
         if run.only_reads {
             self.shared.statistics.count_reads(answers);
         }
-        self.show(run.names.last().copied().unwrap_or_default());
-        self.node.tell_if_slow(took, || format!("Redis {:?}", run.names.first().unwrap_or(&"?")));
+        self.show_at(run.commands.last().map_or("", |command| command.name), now);
+        self.node.tell_if_slow(took, || format!("Redis {:?}", run.commands[0].name));
         if took >= SLOW_REQUEST {
             let client = self.entry.client.peer.map_or_else(String::new, |peer| peer.to_string());
             let name = &self.session.name;
@@ -466,21 +517,41 @@ impl Connection {
     }
 
     async fn run(&mut self, run: &Run) -> Result<Ending, String> {
-        let Run { calls, only_reads, .. } = run;
-        if self.shared.available.is_available(calls[0].index()) {
-            return self.run_available(*only_reads, calls).await;
+        let (Run { calls, only_reads, .. }, database) = (run, run.calls[0].index());
+        if self.shared.available.is_available(database) {
+            return Box::pin(self.run_available(*only_reads, calls)).await;
         }
-        let group = &self.shared.group;
-        let ending = if *only_reads {
-            self.unless_left(group.read(&self.node, calls)).await
-        } else {
-            let program = Program::encode(wall_ms(), &[], calls);
-            match (group.run(&self.node, run.takes_space, program).await, &calls[..]) {
-                (Ok(Ending::TooLarge), [call]) => group.run_divided(&self.node, call).await,
-                (ending, _) => ending,
+        let ending = match only_reads {
+            true => {
+                self.unless_left(pin!(self.shared.group.read(&self.node, &self.thread, calls)))
+                    .await
+            }
+            false => self.write(run).await,
+        };
+        if !has_moved(&ending, database) {
+            return ending;
+        }
+        Box::pin(self.run_after_news(*only_reads, calls)).await.unwrap_or(ending)
+    }
+
+    async fn write(&self, run: &Run) -> Result<Ending, String> {
+        let (group, calls) = (&self.shared.group, &run.calls[..]);
+        let takes_space = run.has(|command| command.access == Access::Write);
+        let shared = match may_share(&self.node) && !run.has(|command| !command.is_plain()) {
+            true => self.thread.writes.run(takes_space, calls).await,
+            false => None,
+        };
+        let ending = match shared {
+            Some(ending) => ending,
+            None => {
+                let program = Program::encode(wall_ms(), &[], calls);
+                Box::pin(group.run(&self.node, takes_space, program)).await
             }
         };
-        self.run_after_news(*only_reads, calls, &ending).await.unwrap_or(ending)
+        match (ending, calls) {
+            (Ok(Ending::TooLarge), [call]) => Box::pin(group.run_divided(&self.node, call)).await,
+            (ending, _) => ending,
+        }
     }
 
     /// Gives a read up a moment after its client has left.
@@ -495,23 +566,17 @@ impl Connection {
         }
     }
 
-    async fn put_ending(
-        &mut self,
-        ending: Result<Ending, String>,
-        calls: usize,
-    ) -> Result<(), Ended> {
+    fn put_ending(&mut self, ending: Result<Ending, String>, calls: usize) {
         let why = match ending {
             Ok(Ending::Done(answers)) => {
                 // They are one buffer then, which the share stands for.
                 self.out.reserve(answers.iter().map(Answer::weight).sum());
-                answers.into_iter().for_each(|answer| self.put(&answer));
-                return self.send_if_much().await;
+                return answers.into_iter().for_each(|answer| self.put(&answer));
             }
             Ok(Ending::Changed | Ending::Unsure | Ending::TooLarge) => TOO_LARGE.to_owned(),
             Err(why) => why,
         };
         (0..calls).for_each(|_| self.put(&Answer::Error(why.clone())));
-        Ok(())
     }
 
     /// Adds an answer, and sends what has gathered if that is much.
@@ -538,9 +603,40 @@ impl Connection {
         reply_writer::put(&mut self.out, answer, self.session.protocol);
     }
 
-    /// Sends the answers. Many clients take none before they have sent all their requests, so those
-    /// are read meanwhile.
+    /// Sends the answers. The socket mostly takes them at once, and then no timer is needed.
     pub(crate) async fn flush(&mut self) -> Result<(), Ended> {
+        let is_small = self.out.len() <= OUTPUT_KEPT_BYTES && self.share.is_none();
+        let tried = std::future::poll_fn(|context| {
+            Poll::Ready(if is_small { self.poll_send(context) } else { Poll::Pending })
+        });
+        match tried.await {
+            Poll::Ready(sent) => sent?,
+            Poll::Pending => Box::pin(self.send_slowly()).await?,
+        }
+        self.out.clear();
+        self.share = None;
+        if self.out.capacity() > OUTPUT_KEPT_BYTES {
+            self.out = BytesMut::new();
+        }
+        Ok(())
+    }
+
+    /// If it is pending, `out` keeps what the socket has not taken.
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.out.is_empty() {
+            let sent = ready!(Pin::new(&mut self.stream).poll_write(context, &self.out))?;
+            if sent < self.out.len() {
+                self.out.advance(sent);
+                return Poll::Pending;
+            }
+            self.out.clear();
+        }
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    /// Many clients take no answers before they have sent all their requests, so those are read
+    /// meanwhile.
+    async fn send_slowly(&mut self) -> Result<(), Ended> {
         if self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none() {
             self.share = self.node.memory().reserve(self.out.len()).ok();
         }
@@ -568,7 +664,7 @@ impl Connection {
             };
             tokio::select! {
                 biased;
-                sent = &mut sending => break sent?,
+                sent = &mut sending => return Ok(sent?),
                 () = taken.notified() => {}
                 read = read, if reads_ahead => reads_ahead = read?,
                 () = sleep_until(give_up) => {
@@ -579,12 +675,6 @@ impl Connection {
                 give_up = Instant::now() + patience;
             }
         }
-        self.out.clear();
-        self.share = None;
-        if self.out.capacity() > OUTPUT_KEPT_BYTES {
-            self.out = BytesMut::new();
-        }
-        Ok(())
     }
 }
 

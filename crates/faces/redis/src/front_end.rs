@@ -12,6 +12,7 @@ use crate::slow_log::SlowLog;
 use crate::statistics::Statistics;
 use crate::structure_group::StructureGroup;
 use crate::subscriptions::Subscriptions;
+use crate::thread_share::ThreadShare;
 use crate::waiting_line::WaitingLine;
 use crate::wire::request_reader::RequestBudget;
 use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Serving};
@@ -67,6 +68,7 @@ impl Shared {
 impl RedisFace {
     pub(crate) fn new(available: Arc<Available>, sentinel: Option<Names>) -> RedisFace {
         let budget = RequestBudget::new(budget_units());
+        // Commands on keys come first, so that they are counted by their numbers.
         let names = commands::all().iter().map(|command| command.name);
         let names: Vec<_> = names.chain(OWN.iter().map(|own| own.name)).collect();
         let calls = match sentinel {
@@ -121,10 +123,11 @@ pub(crate) async fn serve_port(
     shared.clients_max.store(port.limit.most(), Ordering::Relaxed);
     let (node, delivering) = node.with_mailbox();
     let delivering = tokio::spawn(delivering);
-    let handle = node.clone();
+    let (handle, thread) = (node.clone(), Arc::<ThreadShare>::default());
+    let _tasks = thread.start(&node, &shared);
     let served = port.serve(&node, async move |client: ClientConnection| {
         let ClientConnection { stream, from, user } = client;
-        let served = Connection::new(handle, shared, stream, user).serve().await;
+        let served = Connection::new(handle, shared, thread, stream, user).serve().await;
         if let Err(Ended(why)) = served {
             tracing::debug!(%from, "a client's connection ended: {why}");
         }

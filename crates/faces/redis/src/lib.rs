@@ -34,11 +34,13 @@ mod statistics;
 mod structure_group;
 mod subscribing;
 mod subscriptions;
+mod thread_share;
 mod trackers;
 mod tracking;
 mod transaction;
 mod waiting_line;
 mod waiting_pops;
+mod when_woken;
 mod wire;
 
 pub use service::{PROTOCOLS, service};

@@ -18,6 +18,16 @@ pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 pub(crate) const PIPELINED_MAX: usize = 1000;
 /// … and about how many bytes of them.
 pub(crate) const PIPELINED_BYTES: usize = 1 << 20;
+/// A connection keeps room for so many requests while it is idle.
+pub(crate) const PIPELINED_KEPT: usize = 64;
+/// Writes of a connection up to this size share a program with those of others …
+pub(crate) const SHARED_CALLS_BYTES: usize = 16 << 10;
+/// … which has at most this size.
+pub(crate) const SHARED_PROGRAM_BYTES: usize = 128 << 10;
+/// How long such a program, or a shared read barrier, waits for the one before it.
+pub(crate) const GATHERING_TIME: Duration = Duration::from_millis(4);
+/// How long a front end keeps a reader that no entry has ended.
+pub(crate) const READER_KEPT: Duration = Duration::from_millis(50);
 /// Most requests and bytes between MULTI and EXEC.
 pub(crate) const QUEUED_MAX: usize = 100_000;
 pub(crate) const QUEUED_BYTES_MAX: usize = REQUEST_BYTES_MAX;
@@ -127,6 +137,7 @@ pub(crate) const ERROR_CODES_MAX: usize = 128;
 /// How long requests under way may go on once the node stops.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
+const _: () = assert!(SHARED_CALLS_BYTES <= SHARED_PROGRAM_BYTES);
 const _: () = assert!(LONG_READS < node::BLOCKING_THREADS);
 const _: () = assert!(REQUEST_BYTES_MAX < replica::COMMAND_BYTES);
 const _: () = assert!(commands::limits::STRING_BYTES_MAX < REQUEST_BYTES_MAX);

@@ -16,7 +16,9 @@ use crate::tracking::Together;
 use crate::transaction::Queued;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
-use commands::{Answer, Call, Ending, Program, Watched, find, limits::DATABASES, needs_one_order};
+use commands::{
+    Answer, Call, Ending, Program, Watched, find, limits::DATABASES, named, needs_one_order,
+};
 use memory::Share;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -54,7 +56,7 @@ impl Connection {
         let counted_as = known.map_or("other", |known| known.name);
         trace.end(|| crate::call_spans::of_command(counted_as, self.session.database, &answer));
         self.show(known.map_or("", |known| known.name));
-        self.shared.statistics.count(1);
+        self.shared.statistics.count(1, Instant::now().into_std());
         match known {
             Some(known) if is_right => {
                 self.shared.calls.add(known.name, begun.elapsed(), Some(&answer));
@@ -215,9 +217,9 @@ impl Connection {
         }
         let answers = match ending {
             Ok(Ending::Done(mut answers)) => {
-                let names = queued.calls.iter().filter_map(|call| find(&call.arguments[0]).ok());
-                let names: Vec<_> = names.map(|command| command.name).collect();
-                self.count_calls(&queued.calls, &names, begun.elapsed(), &answers);
+                let commands = queued.calls.iter().filter_map(|call| named(&call.arguments[0]));
+                let commands: Vec<_> = commands.collect();
+                self.count_calls(&queued.calls, &commands, begun..Instant::now(), &answers);
                 self.count_receivers(&queued.calls, &mut answers).await;
                 self.declare_databases(&queued.calls, &mut answers).await;
                 answers
@@ -279,7 +281,9 @@ impl Connection {
         }
         let group = &self.shared.group;
         if watched.is_empty() && queued.calls.iter().all(Call::only_reads) {
-            return self.unless_left(group.read_transaction(&self.node, &queued.calls)).await;
+            return self
+                .unless_left(group.read_transaction(&self.node, &self.thread, &queued.calls))
+                .await;
         }
         let program = Program::encode(wall_ms(), watched, &queued.calls);
         group.run(&self.node, queued.takes_space, program).await

@@ -37,9 +37,9 @@ impl Default for Statistics {
 }
 
 impl Statistics {
-    pub(crate) fn count(&self, commands: usize) {
+    pub(crate) fn count(&self, commands: usize, now: Instant) {
         self.commands.fetch_add(commands as u64, Ordering::Relaxed);
-        self.turn();
+        self.turn(now);
         self.rate.count.fetch_add(commands as u64, Ordering::Relaxed);
     }
 
@@ -50,17 +50,20 @@ impl Statistics {
     }
 
     /// Begins another second if one is over.
-    fn turn(&self) {
-        let (second, rate) = (self.since.elapsed().as_secs(), &self.rate);
-        let known = rate.second.swap(second, Ordering::Relaxed);
-        if known != second {
+    fn turn(&self, now: Instant) {
+        let (second, rate) = (now.saturating_duration_since(self.since).as_secs(), &self.rate);
+        if rate.second.load(Ordering::Relaxed) >= second {
+            return;
+        }
+        let known = rate.second.fetch_max(second, Ordering::Relaxed);
+        if known < second {
             let count = rate.count.swap(0, Ordering::Relaxed);
             rate.last.store(if known + 1 == second { count } else { 0 }, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn commands_per_second(&self) -> u64 {
-        self.turn();
+        self.turn(Instant::now());
         self.rate.last.load(Ordering::Relaxed)
     }
 
@@ -68,7 +71,10 @@ impl Statistics {
     pub(crate) fn count_reads(&self, answers: &[Answer]) {
         let is_missing = |answer: &&Answer| matches!(answer, Answer::Null | Answer::NullList);
         let misses = answers.iter().filter(is_missing).count();
-        self.misses.fetch_add(misses as u64, Ordering::Relaxed);
-        self.hits.fetch_add((answers.len() - misses) as u64, Ordering::Relaxed);
+        for (counter, count) in [(&self.misses, misses), (&self.hits, answers.len() - misses)] {
+            if count > 0 {
+                counter.fetch_add(count as u64, Ordering::Relaxed);
+            }
+        }
     }
 }

@@ -3,10 +3,11 @@
 use crate::available::Available;
 use crate::group_clock::GroupClock;
 use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, WATCHED_AT_ONCE};
+use crate::thread_share::ThreadShare;
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::{
-    Access, Answer, BROKEN, Call, Command, Ending, Keyspace, Program, Surroundings, Watched, find,
+    Access, Answer, BROKEN, Call, Ending, Keyspace, Program, Surroundings, Watched, named,
 };
 use memory::{Share, Shortage};
 use node::{DecidedGroup, NodeHandle};
@@ -125,45 +126,71 @@ impl StructureGroup {
 
     /// Runs calls that only read. They see everything that was acknowledged before. If the future
     /// is dropped, the reading ends soon.
-    pub(crate) async fn read(&self, node: &NodeHandle, calls: &[Call]) -> Result<Ending, Failed> {
-        self.read_as(node, calls, false).await
+    pub(crate) fn read(
+        &self,
+        node: &NodeHandle,
+        thread: &ThreadShare,
+        calls: &[Call],
+    ) -> impl Future<Output = Result<Ending, Failed>> {
+        self.read_as(node, thread, calls, false)
     }
 
     /// As `read`, for calls between MULTI and EXEC.
     pub(crate) async fn read_transaction(
         &self,
         node: &NodeHandle,
+        thread: &ThreadShare,
         calls: &[Call],
     ) -> Result<Ending, Failed> {
-        self.read_as(node, calls, true).await
+        self.read_as(node, thread, calls, true).await
     }
 
     async fn read_as(
         &self,
         node: &NodeHandle,
+        thread: &ThreadShare,
         calls: &[Call],
         is_transaction: bool,
     ) -> Result<Ending, Failed> {
-        let group = self.caught_up(node).await?;
-        let is_here = node.engine().holds(group);
-        let is_any = |is_so: fn(&Command) -> bool| {
-            calls.iter().any(|call| find(&call.arguments[0]).is_ok_and(is_so))
+        let follows = self.known(node).is_some_and(|group| node.led_term(group).is_none());
+        let group = match follows && may_share(node) {
+            true => thread.barriers.pass().await?,
+            false => self.caught_up(node).await?,
         };
-        if !is_here && is_any(|command| command.access == Access::Ask) {
-            let program = Program::encode(wall_ms(), &[], calls);
-            return self.run(node, false, program).await;
+        let (mut is_quick, mut asks) = (true, false);
+        for command in calls.iter().filter_map(|call| named(&call.arguments[0])) {
+            is_quick &= command.is_quick();
+            asks |= command.access == Access::Ask;
         }
-        let is_long = !is_here || is_any(|command| !command.is_quick());
+        let is_here = node.engine().holds(group);
+        let quickly = || {
+            let open = || Reader::open(node.engine(), group);
+            let reader = thread.readers.at(node.applied(group), open)?;
+            let mut beside = surroundings(is_transaction);
+            if asks {
+                beside.since_applied_ms = self.clock.since_applied_ms(node, group, reader.state());
+            }
+            reader.read(calls, &beside).map(Ok)
+        };
+        if is_here
+            && is_quick
+            && let Some(ending) = at_once(node, quickly)
+        {
+            return ending;
+        }
+        if !is_here && asks {
+            let program = Program::encode(wall_ms(), &[], calls);
+            return Box::pin(self.run(node, false, program)).await;
+        }
         let (calls, clock) = (calls.to_vec(), Arc::clone(&self.clock));
         let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
             let reader = Reader::open(node.engine(), group)?;
-            let since_applied_ms = clock.since_applied_ms(node, group, &reader);
-            let (wall_ms, seed) = (wall_ms(), RandomState::new().build_hasher().finish());
-            let stop = Some(stop);
-            let beside = Surroundings { since_applied_ms, wall_ms, seed, is_transaction, stop };
+            let (since_applied_ms, stop) =
+                (clock.since_applied_ms(node, group, &reader), Some(stop));
+            let beside = Surroundings { since_applied_ms, stop, ..surroundings(is_transaction) };
             commands::read(&reader, &calls, &beside).map(Ok)
         };
-        self.answers(node, is_long, read).await
+        Box::pin(self.answers(node, true, read)).await
     }
 
     /// What INFO tells of the keys. Without a majority, it is what this node knows.
@@ -215,13 +242,8 @@ impl StructureGroup {
         is_long: bool,
         read: impl Fn(&NodeHandle, &Arc<AtomicBool>) -> Read + Send + 'static,
     ) -> Result<Ending, Failed> {
-        if !is_long {
-            let mut budget = node.read_budget().with_fuel(QUICK_READ_FUEL);
-            match budget.run(|| read(node, &Arc::default())) {
-                Ok(Ok(Ok(Ending::TooLarge))) | Err(Stopped::Fuel) => {}
-                Ok(read) => return read.unwrap_or_else(|error| Err(format!("ERR {error}"))),
-                Err(why) => return Err(stopped(why)),
-            }
+        if !is_long && let Some(ending) = at_once(node, || read(node, &Arc::default())) {
+            return ending;
         }
         let node = node.clone();
         let framed = move |stop: &Arc<AtomicBool>| {
@@ -284,6 +306,27 @@ impl StructureGroup {
             error => failed(&error),
         })
     }
+}
+
+/// Whether a call may share its request to the cluster with other calls. A trace records only the
+/// requests that its own call makes.
+pub(crate) fn may_share(node: &NodeHandle) -> bool {
+    !node.exports_traces()
+}
+
+/// Reads on this thread. `None`: that takes too long here.
+fn at_once(node: &NodeHandle, read: impl FnOnce() -> Read) -> Option<Result<Ending, Failed>> {
+    match node.read_budget().with_fuel(QUICK_READ_FUEL).run(read) {
+        Ok(Ok(Ok(Ending::TooLarge))) | Err(Stopped::Fuel) => None,
+        Ok(read) => Some(read.unwrap_or_else(|error| Err(format!("ERR {error}")))),
+        Err(why) => Some(Err(stopped(why))),
+    }
+}
+
+/// Of a read that cannot be stopped, and does not tell how long keys live.
+fn surroundings(is_transaction: bool) -> Surroundings<'static> {
+    let seed = RandomState::new().build_hasher().finish();
+    Surroundings { wall_ms: wall_ms(), seed, is_transaction, ..Surroundings::default() }
 }
 
 /// The date in milliseconds.

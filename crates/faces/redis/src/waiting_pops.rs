@@ -10,7 +10,6 @@ use bytes::Bytes;
 use commands::{Access, Answer, Call, Ending, Program, find};
 use node::SecureStream;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 fn begin_waiting(shown: &mut Shown) {
@@ -49,7 +48,7 @@ impl Connection {
             Err(why) => return Ok(Answer::Error(why)),
         };
         for (place, find) in call.moving_ids() {
-            let last = self.shared.group.read(&self.node, &[find]).await;
+            let last = self.shared.group.read(&self.node, &self.thread, &[find]).await;
             let id = match &last {
                 Ok(Ending::Done(answers)) => answers.first().and_then(Answer::first_id),
                 Ok(_) => return Ok(Answer::Error(TOO_LARGE.to_owned())),
@@ -106,7 +105,7 @@ impl Connection {
             if let Some(ended) = ended {
                 if let Ok(answer) = &ended {
                     // Waiting is no work.
-                    self.count_attempt(call, Duration::ZERO, answer);
+                    self.count_attempt(call, Instant::now(), answer);
                 }
                 drop(place);
                 // It may have been called just now. Then it is the next one's turn.
@@ -133,7 +132,7 @@ impl Connection {
             return self.take(call).await;
         }
         let nothing = |answer: &Answer| answer.found() == 0 && !matches!(answer, Answer::Error(_));
-        match self.unless_left(self.shared.group.read(&self.node, &looks)).await {
+        match self.unless_left(self.shared.group.read(&self.node, &self.thread, &looks)).await {
             Ok(Ending::Done(found)) if !looks.is_empty() && found.iter().all(nothing) => None,
             Err(why) => Some(Answer::Error(why)),
             // It may also be wrong, and then its answer says so.
@@ -147,10 +146,10 @@ impl Connection {
     }
 
     /// Counts the call with its last attempt, which ended it.
-    fn count_attempt(&self, call: &Call, took: Duration, answer: &Answer) {
+    fn count_attempt(&self, call: &Call, begun: Instant, answer: &Answer) {
         if let Ok(command) = find(&call.arguments[0]) {
             let (calls, answers) = (std::slice::from_ref(call), std::slice::from_ref(answer));
-            self.count_calls(calls, &[command.name], took, answers);
+            self.count_calls(calls, &[command], begun..Instant::now(), answers);
         }
     }
 
@@ -158,7 +157,7 @@ impl Connection {
         let begun = Instant::now();
         let taken = self.try_to_take(call).await;
         if let Some(answer) = &taken {
-            self.count_attempt(call, begun.elapsed(), answer);
+            self.count_attempt(call, begun, answer);
         }
         taken
     }
@@ -173,7 +172,7 @@ impl Connection {
         }
         let (group, calls) = (&self.shared.group, std::slice::from_ref(call));
         let ending = match call.only_reads() {
-            true => group.read(&self.node, calls).await,
+            true => group.read(&self.node, &self.thread, calls).await,
             false => {
                 // What only takes is also for clients of a node that is short of space.
                 let takes_space =

@@ -7,6 +7,7 @@ mod logins;
 mod management;
 mod notices;
 mod reads;
+mod sharing;
 mod structures;
 mod transactions;
 mod waiting;
