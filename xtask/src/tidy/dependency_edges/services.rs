@@ -7,7 +7,7 @@ pub(super) const ROWS: &[Row] = &[
         name: "commands",
         ours: &["clocks", "leaderless", "merging", "mutants", "store", "structures"],
         external: &["bytes", "mlua", "ring"],
-        development: &["proptest"],
+        development: &["costs", "proptest"],
     },
     Row {
         name: "available",
