@@ -8,7 +8,15 @@ use crate::suites::client_cluster::ClientCluster;
 
 /// Keeps the ports (9879, 19879, 29879) apart from those of other steps and of a developer's own
 /// cluster.
-pub(super) const OFFSET: &str = "3500";
+pub(super) const OFFSET: u16 = 3_500;
+/// It keeps the ports of three nodes below 65,536.
+const OFFSET_MAX: u16 = 9_000;
+
+/// Takes `--offset N` out of `words`. `None` if that is no offset.
+pub(super) fn take_offset(words: &mut Vec<&str>) -> Option<u16> {
+    let given = crate::take_option(words, "--offset");
+    given.map_or(Some(OFFSET), |given| given.parse().ok().filter(|given| *given <= OFFSET_MAX))
+}
 
 /// Quota for everything that a run writes; four times etcd's default.
 const ETCD_QUOTA_BYTES: &str = "8589934592";
@@ -138,7 +146,8 @@ impl Servers {
     fn cluster(&self, programs: &Programs) -> Result<ClientCluster, String> {
         // It stops its members in order, and theirs is what is measured, not its own time.
         let mut command = super::bound_to_us("INT", &programs.quorate);
-        command.args(["dev", "--json", "--offset", OFFSET, "--nodes", &self.nodes.to_string()]);
+        command.args(["dev", "--json", "--offset", &OFFSET.to_string()]);
+        command.args(["--nodes", &self.nodes.to_string()]);
         command.arg("--data-dir").arg(&self.data);
         if self.contestant == Contestant::Etcd {
             command.arg("--etcd-binary").arg(&programs.etcd);

@@ -39,7 +39,7 @@ pub(super) fn measure(
     let mut command = super::bound_to_us("TERM", Path::new("timeout"));
     command.args(["--kill-after=5", TIMEOUT_SECONDS]).arg(&programs.quorate);
     command.args(["failover", "--json", "--every", EVERY, "--seconds", SECONDS]).args(strikes.kind);
-    command.args(["--strikes", &strikes.count.to_string(), "--offset", OFFSET]);
+    command.args(["--strikes", &strikes.count.to_string(), "--offset", &OFFSET.to_string()]);
     command.arg("--data-dir").arg(data);
     if side == Side::Peer {
         command.arg("--etcd-binary").arg(&programs.etcd);

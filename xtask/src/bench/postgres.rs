@@ -1,81 +1,120 @@
 //! `cargo xtask bench postgres`: tables of Quorate and of PostgreSQL 15 in turns on this machine,
 //! under pgbench.
 //!
-//! PostgreSQL runs as installed, which syncs every commit as Quorate does. It has one server, so
-//! Quorate is measured with one node and with three.
+//! PostgreSQL runs as installed, which syncs every commit as Quorate does. One node stands beside a
+//! single server. Three nodes stand beside a primary with two standbys, whose commits wait until
+//! one standby has synced them: a majority, as in Quorate.
 
 use std::path::Path;
-use std::process::{Child, Command};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
-use super::processor_time;
-use super::turns::{self, Cell, Cells, Turns, fresh_directory};
-use crate::suites::client_cluster::ClientCluster;
+use super::other_server::{self, OtherServer, wait_until};
+use super::quorate_cluster::{AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, at_one_port};
+use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
 use crate::suites::shell::{ensure_installed, output};
 
-const SCALE: &str = "10";
 const CLIENTS: &str = "16";
-const SECONDS: u32 = 15;
+const LOAD_TIME: Duration = Duration::from_secs(15);
+const QUICK_LOAD_TIME: Duration = Duration::from_secs(1);
 /// pgbench's own scripts.
-const LOADS: [&str; 3] = ["select-only", "simple-update", "tpcb-like"];
+const LOADS: [&str; 3] = ["select-only", LONG_LOAD, "tpcb-like"];
+const LONG_LOAD: &str = "simple-update";
 
 const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
-/// Away from other servers.
-const PORT: &str = "9891";
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Of the primary, without the offset. The standbys have the next ones.
+const PORT: u16 = 6_394;
 
-const ONE_NODE: &str = "Quorate, one node";
-const THREE_NODES: &str = "Quorate, three nodes";
 const POSTGRES: &str = "PostgreSQL";
+const REPLICATED: &str = "PostgreSQL, two standbys";
 
-pub(super) const TURNS: Turns =
-    Turns { name: "postgres", servers: &[ONE_NODE, THREE_NODES, POSTGRES], measure };
+pub(super) const TURNS: Turns = Turns {
+    name: "postgres",
+    servers: &[ONE_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    has_long_run: true,
+    measure,
+};
 
-fn measure(name: &'static str, binary: &Path, is_quick: bool) -> Result<Cells, String> {
+fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     ensure_installed("pgbench", "postgresql-contrib")?;
     ensure_installed(&format!("{PROGRAMS}/initdb"), "postgresql-15")?;
-    let server = Server::start(name, binary)?;
-    output(server.pgbench().args(["-q", "-i", "-s", SCALE]))?;
-    let seconds = if is_quick { 5 } else { SECONDS };
-    let cells = LOADS.map(|load| server.measure(load, seconds).map(|cell| (load, cell)));
-    let cells = cells.into_iter().collect();
+    let server = Server::start(name, options)?;
+    server.fill(if options.is_quick { "1" } else { "10" })?;
+    let cells = if let Some(long) = options.long_run() {
+        server.measure(LONG_LOAD, long.warm_up)?;
+        vec![(LONG_LOAD, server.measure(LONG_LOAD, long.measured)?)]
+    } else {
+        let time = if options.is_quick { QUICK_LOAD_TIME } else { LOAD_TIME };
+        let cells = LOADS.iter().map(|load| server.measure(load, time).map(|cell| (*load, cell)));
+        cells.collect::<Result<_, _>>()?
+    };
     server.stop()?;
-    cells
+    Ok(cells)
+}
+
+/// A program of PostgreSQL's, as a client of this port.
+pub(super) fn client(program: &str, port: &str) -> Command {
+    let mut command = Command::new(program);
+    command.env("PGHOST", "127.0.0.1").env("PGPORT", port);
+    command.env("PGUSER", "postgres").env("PGDATABASE", "postgres");
+    command
 }
 
 enum Server {
-    Quorate(ClientCluster),
-    Postgres(Postgres),
+    Quorate(QuorateCluster),
+    /// The primary's port, and all servers.
+    Postgres(String, Vec<OtherServer>),
 }
 
 impl Server {
     /// Starts it without data, and waits until it serves.
-    fn start(name: &str, binary: &Path) -> Result<Server, String> {
-        let nodes = match name {
-            ONE_NODE => "1",
-            THREE_NODES => "3",
-            _ => return Postgres::start().map(Server::Postgres),
-        };
+    fn start(name: &'static str, options: &Options) -> Result<Server, String> {
         let directory = fresh_directory("postgres")?;
-        turns::start_quorate(binary, nodes, &directory).map(Server::Quorate)
+        if QuorateCluster::is_called(name) {
+            return QuorateCluster::start(name, "tables", options, &directory).map(Server::Quorate);
+        }
+        // PostgreSQL refuses to run as root.
+        output(Command::new("chown").arg("postgres").arg(&directory))?;
+        let (port, data) = (PORT + options.offset, directory.join("primary"));
+        output(as_postgres("initdb").args(["-A", "trust", "-D"]).arg(&data))?;
+        let mut servers = vec![start_postgres(&data, port)?];
+        if name == REPLICATED {
+            add_standbys(&directory, port, &mut servers)?;
+        }
+        Ok(Server::Postgres(port.to_string(), servers))
     }
 
-    fn pgbench(&self) -> Command {
+    fn fill(&self, scale: &str) -> Result<(), String> {
         let port = match self {
-            Server::Quorate(cluster) => turns::port_of(cluster.members[0].postgres.as_deref()),
-            Server::Postgres(_) => PORT,
+            Server::Quorate(quorate) => {
+                turns::port_of(quorate.cluster.members[0].postgres.as_deref())
+            }
+            Server::Postgres(port, _) => port,
         };
-        let mut command = Command::new("pgbench");
-        command.env("PGHOST", "127.0.0.1").env("PGPORT", port);
-        command.env("PGUSER", "postgres").env("PGDATABASE", "postgres");
-        command
+        output(client("pgbench", port).args(["-q", "-i", "-s", scale]))?;
+        match self {
+            Server::Quorate(quorate) => quorate.move_into_tables(),
+            Server::Postgres(..) => query(port, "checkpoint").map(drop),
+        }
     }
 
-    fn measure(&self, load: &str, seconds: u32) -> Result<Cell, String> {
-        let before = self.processor_seconds()?;
-        let mut run = self.pgbench();
-        run.args(["-n", "-M", "prepared", "-c", CLIENTS, "-b", load, "-T", &seconds.to_string()]);
+    fn port(&self) -> Result<String, String> {
+        match self {
+            Server::Quorate(quorate) => {
+                Ok(turns::port_of(quorate.member()?.postgres.as_deref()).to_owned())
+            }
+            Server::Postgres(port, _) => Ok(port.clone()),
+        }
+    }
+
+    fn measure(&self, load: &str, time: Duration) -> Result<Cell, String> {
+        at_one_port(|| self.port(), |port| self.measure_at(port, load, time))
+    }
+
+    fn measure_at(&self, port: &str, load: &str, time: Duration) -> Result<Cell, String> {
+        let (before, seconds) = (self.processor_seconds()?, time.as_secs().to_string());
+        let mut run = client("pgbench", port);
+        run.args(["-n", "-M", "prepared", "-c", CLIENTS, "-b", load, "-T", &seconds]);
         let said = output(&mut run)?;
         let number = |name: &str| {
             let value = said.lines().find_map(|line| line.strip_prefix(name));
@@ -94,60 +133,54 @@ impl Server {
 
     fn processor_seconds(&self) -> Result<f64, String> {
         match self {
-            Server::Quorate(cluster) => turns::quorate_seconds(cluster),
-            Server::Postgres(server) => {
-                processor_time::with_children(&server.process.id().to_string())
-            }
+            Server::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
+            Server::Postgres(_, servers) => other_server::processor_seconds(servers),
         }
     }
 
     fn stop(self) -> Result<(), String> {
         match self {
-            Server::Quorate(cluster) => cluster.stop(),
-            Server::Postgres(_server) => Ok(()),
+            Server::Quorate(quorate) => quorate.cluster.stop(),
+            Server::Postgres(..) => Ok(()),
         }
     }
 }
 
-/// A server of PostgreSQL with its own data. It is stopped when this is dropped.
-struct Postgres {
-    process: Child,
+/// Copies the primary twice, and has its commits wait for one of the copies.
+fn add_standbys(directory: &Path, port: u16, servers: &mut Vec<OtherServer>) -> Result<(), String> {
+    let primary = port.to_string();
+    for number in 1..=2 {
+        let data = directory.join(format!("standby-{number}"));
+        let mut copy = as_postgres("pg_basebackup");
+        copy.args(["-h", "127.0.0.1", "-p", &primary, "-U", "postgres", "-c", "fast", "-R", "-D"]);
+        output(copy.arg(&data))?;
+        servers.push(start_postgres(&data, port + number)?);
+    }
+    query(&primary, "alter system set synchronous_standby_names = 'any 1 (*)'")?;
+    query(&primary, "select pg_reload_conf()")?;
+    let voters = "select count(*) from pg_stat_replication where sync_state = 'quorum'";
+    wait_until("both standbys count", || query(&primary, voters).is_ok_and(|said| said == "2\n"))
 }
 
-impl Postgres {
-    fn start() -> Result<Postgres, String> {
-        let directory = fresh_directory("postgres")?;
-        let data = directory.join("data");
-        // PostgreSQL refuses to run as root.
-        output(Command::new("chown").arg("postgres").arg(&directory))?;
-        let mut make = Command::new("runuser");
-        make.args(["-u", "postgres", "--"]).arg(format!("{PROGRAMS}/initdb"));
-        output(make.args(["-A", "trust", "-D"]).arg(&data))?;
-        let mut command = Command::new("setpriv");
-        command.args(["--reuid", "postgres", "--regid", "postgres", "--init-groups"]);
-        command.args(["--pdeathsig", "INT", "--"]).arg(format!("{PROGRAMS}/postgres"));
-        command.args(["-p", PORT, "-k", "", "-D"]).arg(&data);
-        let log = std::fs::File::create(directory.join("log"));
-        let process = command.stderr(log.map_err(|error| error.to_string())?).spawn();
-        let process = process.map_err(|error| format!("cannot start PostgreSQL: {error}"))?;
-        let server = Postgres { process };
-        let end = Instant::now() + START_TIMEOUT;
-        let mut ready = Command::new(format!("{PROGRAMS}/pg_isready"));
-        ready.args(["-q", "-h", "127.0.0.1", "-p", PORT]);
-        while !ready.status().is_ok_and(|status| status.success()) {
-            if Instant::now() > end {
-                return Err("PostgreSQL does not serve".to_owned());
-            }
-            sleep(Duration::from_millis(100));
-        }
-        Ok(server)
-    }
+fn start_postgres(data: &Path, port: u16) -> Result<OtherServer, String> {
+    let (port, log) = (port.to_string(), std::fs::File::create(data.with_extension("log")));
+    let mut command = as_postgres("postgres");
+    command.args(["-p", &port, "-k", "", "-D"]).arg(data);
+    // A fast shutdown. Killed, it would leave its children behind.
+    let server = OtherServer::start(command.stderr(log.map_err(|why| why.to_string())?), "-INT")?;
+    wait_until("PostgreSQL serves", || query(&port, "select").is_ok())?;
+    Ok(server)
 }
 
-impl Drop for Postgres {
-    fn drop(&mut self) {
-        // A fast shutdown. Killed, it would leave its children behind.
-        drop(crate::suites::client_cluster::signal(&self.process.id().to_string(), "-INT"));
-        drop(self.process.wait());
-    }
+/// A program of the server's. It is stopped when we are gone.
+fn as_postgres(program: &str) -> Command {
+    let mut command = Command::new("setpriv");
+    command.args(["--reuid", "postgres", "--regid", "postgres", "--init-groups"]);
+    command.args(["--pdeathsig", "INT", "--"]).arg(format!("{PROGRAMS}/{program}"));
+    command.current_dir("/");
+    command
+}
+
+fn query(port: &str, statement: &str) -> Result<String, String> {
+    output(client(&format!("{PROGRAMS}/psql"), port).args(["-XAtc", statement]))
 }

@@ -1,44 +1,56 @@
 //! `cargo xtask bench redis`: keys of Quorate and of Debian's Redis in turns on this machine, under
 //! redis-benchmark. Reads from the clients' own caches are those of Go's `rueidis`.
 //!
-//! Redis syncs each write before it answers (`appendfsync always`), as Quorate does. It has one
-//! server, so Quorate is measured with one node and with three.
+//! Redis syncs each write before it answers (`appendfsync always`), as Quorate does. One node
+//! stands beside a single server, and three nodes beside a primary with two replicas. Redis answers
+//! before a replica has a write, so there each write is followed by WAIT for one of them: a
+//! majority, as in Quorate. redis-benchmark cannot send that, so those loads have their own client.
+//!
+//! All keys exist before the first load, and lie in the tables of Quorate's engine.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::processor_time;
-use super::turns::{self, Cell, Cells, Turns, fresh_directory};
-use crate::suites::client_cluster::ClientCluster;
+use super::other_server::{self, OtherServer, wait_until};
+use super::quorate_cluster::{AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, at_one_port};
+use super::redis_client::RedisClient;
+use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
 use crate::suites::shell::{ensure_installed, output};
 
-/// Away from other servers.
-const PORT: &str = "9892";
-const CLIENTS: &str = "50";
-const KEYS: &str = "100000";
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// Of the primary, without the offset. The replicas have the next ones.
+const PORT: u16 = 6_397;
+const CLIENTS: u32 = 50;
+const KEYS: u32 = 100_000;
+/// `--quick` has so many times fewer keys and requests.
+const QUICK_PART: u32 = 50;
+/// It is available in Quorate.
+const AVAILABLE_DATABASE: &str = "8";
 
-const ONE_NODE: &str = "Quorate, one node";
-const THREE_NODES: &str = "Quorate, three nodes";
 const REDIS: &str = "Redis, always synced";
+const REPLICATED: &str = "Redis, two synced replicas";
 
-pub(super) const TURNS: Turns =
-    Turns { name: "redis", servers: &[ONE_NODE, THREE_NODES, REDIS], measure };
+pub(super) const TURNS: Turns = Turns {
+    name: "redis",
+    servers: &[ONE_NODE, REDIS, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    has_long_run: true,
+    measure,
+};
 
 struct Load {
     name: &'static str,
     command: Sent,
     requests: u32,
     pipeline: &'static str,
+    /// Without WAIT, it says nothing of Redis with replicas.
+    writes: bool,
 }
 
 /// What redis-benchmark sends.
 enum Sent {
     /// One of its own tests.
     Test(&'static str),
-    /// The same in database 8, which is available in Quorate.
+    /// The same in the available database.
     Available(&'static str),
     /// A decision of a limiter: at most 15 and then 30 a minute for each key.
     Limiter,
@@ -50,147 +62,227 @@ const SCRIPT: &str = "local n = redis.call('incr', KEYS[1]) \
     return n <= 30";
 const LIMITED: &str = "limited:__rand_int__";
 
-const fn load(name: &'static str, test: &'static str, requests: u32) -> Load {
-    Load { name, command: Sent::Test(test), requests, pipeline: "1" }
+const fn read(name: &'static str, test: &'static str, requests: u32) -> Load {
+    Load { name, command: Sent::Test(test), requests, pipeline: "1", writes: false }
 }
 
+const fn write(name: &'static str, test: &'static str, requests: u32) -> Load {
+    Load { writes: true, ..read(name, test, requests) }
+}
+
+/// Reads come first, before writes bring the keys back into the engine's buffer.
 const LOADS: [Load; 10] = [
-    load("PING", "ping_mbulk", 300_000),
-    load("SET", "set", 100_000),
-    load("GET", "get", 300_000),
-    load("INCR", "incr", 100_000),
-    load("LPUSH", "lpush", 100_000),
-    Load { command: Sent::Available("get"), ..load("GET, available", "", 300_000) },
-    Load { command: Sent::Available("incr"), ..load("INCR, available", "", 100_000) },
-    Load { command: Sent::Limiter, ..load("limiter", "", 100_000) },
-    Load { pipeline: "16", ..load("SET, 16 at once", "set", 400_000) },
-    Load { pipeline: "16", ..load("GET, 16 at once", "get", 2_000_000) },
+    read("PING", "ping_mbulk", 300_000),
+    read("GET", "get", 300_000),
+    Load { pipeline: "16", ..read("GET, 16 at once", "get", 2_000_000) },
+    Load { command: Sent::Available("get"), ..read("GET, available", "", 300_000) },
+    write("SET", "set", 100_000),
+    Load { pipeline: "16", ..write("SET, 16 at once", "set", 400_000) },
+    write("INCR", "incr", 100_000),
+    write("LPUSH", "lpush", 100_000),
+    Load { command: Sent::Available("incr"), ..write("INCR, available", "", 100_000) },
+    Load { command: Sent::Limiter, ..write("limiter", "", 100_000) },
 ];
+
+/// SETs that a majority has synced, with how many of them a client sends at once.
+const MAJORITY_LOADS: [(&str, u32); 2] = [("majority SET", 1), ("majority SET, 16 at once", 16)];
+const MAJORITY_TIME: Duration = Duration::from_secs(5);
 
 /// Reads of clients that keep copies, while 100 of 1,000 keys change each second.
 const FROM_COPIES: &str = "GET from copies";
 const READS_FROM_COPIES: u32 = 8_000_000;
 
-fn measure(name: &'static str, binary: &Path, is_quick: bool) -> Result<Cells, String> {
+fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     ensure_installed("redis-benchmark", "redis-tools")?;
     ensure_installed("redis-server", "redis-server")?;
-    let server = Server::start(name, binary)?;
-    let part = if is_quick { 20 } else { 1 };
-    let cells = LOADS.iter().map(|load| server.measure(load, part).map(|cell| (load.name, cell)));
-    let mut cells: Cells = cells.collect::<Result<_, String>>()?;
-    cells.push((FROM_COPIES, server.measure_copies(READS_FROM_COPIES / part)?));
-    server.stop()?;
+    let part = if options.is_quick { QUICK_PART } else { 1 };
+    let server = Server { processes: Processes::start(name, options)?, name, part };
+    server.fill()?;
+    let mut cells = Cells::new();
+    if let Some(long) = options.long_run() {
+        let (load, at_once) = MAJORITY_LOADS[0];
+        server.measure(|port| server.set_on_majority(port, at_once, long.warm_up))?;
+        cells.push((
+            load,
+            server.measure(|port| server.set_on_majority(port, at_once, long.measured))?,
+        ));
+    } else {
+        for load in LOADS.iter().filter(|load| name != REPLICATED || !load.writes) {
+            cells.push((load.name, server.measure(|port| server.benchmark(port, load))?));
+        }
+        for (load, at_once) in MAJORITY_LOADS {
+            let time = MAJORITY_TIME / part;
+            cells.push((load, server.measure(|port| server.set_on_majority(port, at_once, time))?));
+        }
+        let program = turns::go_load("redis/near_cache", ".")?;
+        cells.push((FROM_COPIES, server.measure(|port| server.read_copies(port, &program))?));
+    }
+    server.processes.stop()?;
     Ok(cells)
 }
 
-enum Server {
-    Quorate(ClientCluster),
-    Redis(Redis),
+struct Server {
+    processes: Processes,
+    name: &'static str,
+    /// Keys and requests are divided by it.
+    part: u32,
+}
+
+/// What a load has sent.
+struct Served {
+    requests: u32,
+    per_second: f64,
 }
 
 impl Server {
-    /// Starts it without data, and waits until it serves.
-    fn start(name: &str, binary: &Path) -> Result<Server, String> {
-        let nodes = match name {
-            ONE_NODE => "1",
-            THREE_NODES => "3",
-            _ => return Redis::start().map(Server::Redis),
-        };
-        let directory = fresh_directory("redis")?;
-        let server = Server::Quorate(turns::start_quorate(binary, nodes, &directory)?);
-        // The first write founds the group that keeps the keys.
-        output(Command::new("redis-cli").args(["-p", server.port(), "set", "first", "1"]))?;
-        let declares = ["config", "set", "database-8", "available w=1"];
-        output(Command::new("redis-cli").args(["-p", server.port()]).args(declares))?;
-        Ok(server)
-    }
-
-    fn port(&self) -> &str {
-        match self {
-            Server::Quorate(cluster) => turns::port_of(cluster.members[0].redis.as_deref()),
-            Server::Redis(_) => PORT,
+    fn fill(&self) -> Result<(), String> {
+        let mut client = RedisClient::connect(&self.processes.port()?)?;
+        for database in ["0", AVAILABLE_DATABASE] {
+            client.queue(&["select", database]);
+            client.fill(0..KEYS / self.part)?;
+        }
+        match &self.processes {
+            Processes::Quorate(quorate) => quorate.move_into_tables(),
+            Processes::Redis(..) => Ok(()),
         }
     }
 
-    fn measure(&self, load: &Load, part: u32) -> Result<Cell, String> {
-        let requests = load.requests / part;
-        let before = self.processor_seconds()?;
+    /// Runs a load, which gets the port.
+    fn measure(&self, load: impl FnOnce(&str) -> Result<Served, String>) -> Result<Cell, String> {
+        let timed = |port: &str| {
+            let before = self.processes.processor_seconds()?;
+            let Served { requests, per_second } = load(port)?;
+            let spent = self.processes.processor_seconds()? - before;
+            Ok(Cell { per_second, per_server_second: f64::from(requests) / spent, p99_ms: None })
+        };
+        at_one_port(|| self.processes.port(), timed)
+    }
+
+    fn benchmark(&self, port: &str, load: &Load) -> Result<Served, String> {
+        let (requests, keys) = (load.requests / self.part, KEYS / self.part);
         let mut run = Command::new("redis-benchmark");
-        run.args(["-p", self.port(), "-c", CLIENTS, "-r", KEYS, "-P", load.pipeline]);
-        run.args(["--csv", "-n", &requests.to_string()]);
-        match (&load.command, self) {
+        run.args(["-p", port, "-c", &CLIENTS.to_string(), "-r", &keys.to_string()]);
+        run.args(["-P", load.pipeline, "--csv", "-n", &requests.to_string()]);
+        match (&load.command, &self.processes) {
             (Sent::Test(test), _) => run.args(["-t", test]),
-            (Sent::Available(test), _) => run.args(["--dbnum", "8", "-t", test]),
-            (Sent::Limiter, Server::Quorate(_)) => {
+            (Sent::Available(test), _) => run.args(["--dbnum", AVAILABLE_DATABASE, "-t", test]),
+            (Sent::Limiter, Processes::Quorate(_)) => {
                 run.args(["cl.throttle", LIMITED, "15", "30", "60"])
             }
-            (Sent::Limiter, Server::Redis(_)) => run.args(["eval", SCRIPT, "1", LIMITED]),
+            (Sent::Limiter, Processes::Redis(..)) => run.args(["eval", SCRIPT, "1", LIMITED]),
         };
         let said = output(&mut run)?;
-        let spent = self.processor_seconds()? - before;
         // A line of names, and one of figures: the test, and requests a second.
         let per_second = said.lines().last().and_then(|line| line.split("\",\"").nth(1));
         let per_second = per_second.and_then(|figure| figure.parse().ok());
         let per_second =
             per_second.ok_or_else(|| format!("redis-benchmark gave no figure: {said}"))?;
-        Ok(Cell { per_second, per_server_second: f64::from(requests) / spent, p99_ms: None })
+        Ok(Served { requests, per_second })
     }
 
-    fn measure_copies(&self, reads: u32) -> Result<Cell, String> {
-        let load = turns::go_load("redis/near_cache", ".")?;
-        let address = format!("127.0.0.1:{}", self.port());
-        let before = self.processor_seconds()?;
-        let said = output(Command::new(load).args([address, reads.to_string()]))?;
-        let spent = self.processor_seconds()? - before;
-        let per_second = f64::from(reads) / turns::figure(&said, "seconds")?;
-        Ok(Cell { per_second, per_server_second: f64::from(reads) / spent, p99_ms: None })
+    /// Each client has a thread, and goes through all keys from a place of its own.
+    fn set_on_majority(&self, port: &str, at_once: u32, time: Duration) -> Result<Served, String> {
+        let (keys, waits, begun) = (KEYS / self.part, self.name == REPLICATED, Instant::now());
+        let write = move |first: u32| {
+            let (mut client, mut next) = (RedisClient::connect(port)?, first);
+            while next == first || begun.elapsed() < time {
+                (next..next + at_once).for_each(|key| client.queue_set(key % keys));
+                if waits {
+                    client.queue(&["wait", "1", "0"]);
+                }
+                client.send()?;
+                next += at_once;
+            }
+            Ok::<u32, String>(next - first)
+        };
+        let requests = std::thread::scope(|scope| {
+            let start = |client| scope.spawn(move || write(client * keys / CLIENTS));
+            let clients: Vec<_> = (0..CLIENTS).map(start).collect();
+            let written = clients.into_iter().map(|client| client.join().expect("no panic"));
+            written.sum::<Result<u32, String>>()
+        })?;
+        Ok(Served { requests, per_second: f64::from(requests) / begun.elapsed().as_secs_f64() })
+    }
+
+    fn read_copies(&self, port: &str, program: &Path) -> Result<Served, String> {
+        let (address, requests) = (format!("127.0.0.1:{port}"), READS_FROM_COPIES / self.part);
+        let said = output(Command::new(program).args([address, requests.to_string()]))?;
+        Ok(Served { requests, per_second: f64::from(requests) / turns::figure(&said, "seconds")? })
+    }
+}
+
+enum Processes {
+    Quorate(QuorateCluster),
+    /// The primary's port, and all servers.
+    Redis(String, Vec<OtherServer>),
+}
+
+impl Processes {
+    /// Starts them without data, and waits until they serve.
+    fn start(name: &'static str, options: &Options) -> Result<Processes, String> {
+        let directory = fresh_directory("redis")?;
+        if QuorateCluster::is_called(name) {
+            let quorate = QuorateCluster::start(name, "structures", options, &directory)?;
+            let port = turns::port_of(quorate.cluster.members[0].redis.as_deref());
+            // The first write founds the group that keeps the keys.
+            let mut client = RedisClient::connect(port)?;
+            client.queue(&[
+                "config",
+                "set",
+                &format!("database-{AVAILABLE_DATABASE}"),
+                "available w=1",
+            ]);
+            client.send()?;
+            return Ok(Processes::Quorate(quorate));
+        }
+        let port = PORT + options.offset;
+        let (primary, replicas) = (port.to_string(), if name == REPLICATED { 2 } else { 0 });
+        let mut servers = vec![start_redis(&directory, &primary, &[])?];
+        for own in port + 1..=port + replicas {
+            let follows = ["--replicaof", "127.0.0.1", &primary];
+            servers.push(start_redis(&directory, &own.to_string(), &follows)?);
+        }
+        let online = || info(&primary).map(|said| said.matches("state=online").count());
+        wait_until("all replicas follow", || online() == Ok(usize::from(replicas)))?;
+        Ok(Processes::Redis(primary, servers))
+    }
+
+    fn port(&self) -> Result<String, String> {
+        match self {
+            Processes::Quorate(quorate) => {
+                Ok(turns::port_of(quorate.member()?.redis.as_deref()).to_owned())
+            }
+            Processes::Redis(port, _) => Ok(port.clone()),
+        }
     }
 
     fn processor_seconds(&self) -> Result<f64, String> {
         match self {
-            Server::Quorate(cluster) => turns::quorate_seconds(cluster),
-            Server::Redis(server) => processor_time::of_process(&server.process.id().to_string()),
+            Processes::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
+            Processes::Redis(_, servers) => other_server::processor_seconds(servers),
         }
     }
 
     fn stop(self) -> Result<(), String> {
         match self {
-            Server::Quorate(cluster) => cluster.stop(),
-            Server::Redis(_server) => Ok(()),
+            Processes::Quorate(quorate) => quorate.cluster.stop(),
+            Processes::Redis(..) => Ok(()),
         }
     }
 }
 
-/// A server of Redis with its own data. It is stopped when this is dropped.
-struct Redis {
-    process: Child,
+fn start_redis(directory: &Path, port: &str, settings: &[&str]) -> Result<OtherServer, String> {
+    let data = directory.join(port);
+    std::fs::create_dir(&data).map_err(|error| format!("{}: {error}", data.display()))?;
+    let mut command = super::bound_to_us("TERM", Path::new("redis-server"));
+    command.args(["--bind", "127.0.0.1", "--port", port, "--save", "", "--dir"]).arg(&data);
+    command.args(["--appendonly", "yes", "--appendfsync", "always"]);
+    command.args(["--repl-diskless-sync-delay", "0"]).args(settings);
+    let server = OtherServer::start(command.stdout(Stdio::null()), "-TERM")?;
+    wait_until("Redis serves", || info(port).is_ok())?;
+    Ok(server)
 }
 
-impl Redis {
-    fn start() -> Result<Redis, String> {
-        let directory = fresh_directory("redis")?;
-        let mut command = super::bound_to_us("TERM", Path::new("redis-server"));
-        command.args(["--bind", "127.0.0.1", "--port", PORT, "--save", "", "--dir"]);
-        command.arg(&directory).args(["--appendonly", "yes", "--appendfsync", "always"]);
-        let process = command.stdout(Stdio::null()).spawn();
-        let process = process.map_err(|error| format!("cannot start Redis: {error}"))?;
-        let server = Redis { process };
-        let end = Instant::now() + START_TIMEOUT;
-        let mut ping = Command::new("redis-cli");
-        ping.args(["-p", PORT, "ping"]);
-        while output(&mut ping).is_err() {
-            if Instant::now() > end {
-                return Err("Redis does not serve".to_owned());
-            }
-            sleep(Duration::from_millis(100));
-        }
-        Ok(server)
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        drop(crate::suites::client_cluster::signal(&self.process.id().to_string(), "-TERM"));
-        drop(self.process.wait());
-    }
+fn info(port: &str) -> Result<String, String> {
+    output(Command::new("redis-cli").args(["-p", port, "info", "replication"]))
 }

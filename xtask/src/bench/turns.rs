@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -12,6 +13,36 @@ use super::{contestant, kept_figures, machine, processor_time};
 use crate::suites::Context;
 use crate::suites::client_cluster::ClientCluster;
 use crate::suites::shell::{ensure_installed, run_to_end};
+
+/// Quorate looks at each changed row again when its old version is ten minutes old. A long run
+/// measures only once that work has begun.
+const LONG_RUN: LongRun =
+    LongRun { warm_up: Duration::from_secs(11 * 60), measured: Duration::from_secs(4 * 60) };
+const QUICK_LONG_RUN: LongRun =
+    LongRun { warm_up: Duration::from_secs(1), measured: Duration::from_secs(1) };
+
+/// What the command line asks of each turn.
+pub(super) struct Options {
+    pub(super) binary: PathBuf,
+    /// It is added to all ports.
+    pub(super) offset: u16,
+    /// Loads are only tried.
+    pub(super) is_quick: bool,
+    is_long: bool,
+}
+
+/// One load that writes, for so long that collection and merges take their share.
+#[derive(Clone, Copy)]
+pub(super) struct LongRun {
+    pub(super) warm_up: Duration,
+    pub(super) measured: Duration,
+}
+
+impl Options {
+    pub(super) fn long_run(&self) -> Option<LongRun> {
+        self.is_long.then_some(if self.is_quick { QUICK_LONG_RUN } else { LONG_RUN })
+    }
+}
 
 /// What one run of a load found.
 #[derive(Debug, Clone, Copy)]
@@ -35,8 +66,10 @@ pub(super) struct Turns {
     pub(super) name: &'static str,
     /// One after the other; the next round begins with the next one.
     pub(super) servers: &'static [&'static str],
-    /// Starts a server without data, and measures all loads on it. `is_quick` only tries them.
-    pub(super) measure: fn(&'static str, &Path, bool) -> Result<Cells, String>,
+    /// Whether it takes `--long`.
+    pub(super) has_long_run: bool,
+    /// Starts a server without data, and measures all loads on it.
+    pub(super) measure: fn(&'static str, &Options) -> Result<Cells, String>,
 }
 
 impl Turns {
@@ -44,18 +77,27 @@ impl Turns {
     pub(super) fn run(&self, context: &Context, words: &[&str]) -> ExitCode {
         let mut words = words.to_vec();
         let binary = crate::take_option(&mut words, "--quorate-binary").map(PathBuf::from);
-        let rounds = crate::take_option(&mut words, "--rounds").unwrap_or("3");
-        let full_rounds = match (rounds.parse(), &words[..]) {
-            (Ok(rounds), []) => Some(rounds),
-            (Ok(_), ["--quick"]) => None,
-            _ => {
-                let name = self.name;
-                let options = "[--quick] [--rounds N] [--quorate-binary PATH]";
-                eprintln!("usage: cargo xtask bench {name} {options}");
-                return ExitCode::from(2);
-            }
+        let offset = contestant::take_offset(&mut words);
+        let rounds = crate::take_option(&mut words, "--rounds").map(str::parse).transpose();
+        let is_quick = take_flag(&mut words, "--quick");
+        let is_long = self.has_long_run && take_flag(&mut words, "--long");
+        let (Some(offset), Ok(rounds), []) = (offset, rounds, &words[..]) else {
+            let (name, long) = (self.name, if self.has_long_run { " [--long]" } else { "" });
+            let options = "[--rounds N] [--offset N] [--quorate-binary PATH]";
+            eprintln!("usage: cargo xtask bench {name} [--quick]{long} {options}");
+            return ExitCode::from(2);
         };
-        match self.rounds(context, binary, full_rounds) {
+        let rounds = rounds.unwrap_or(if is_quick || is_long { 1 } else { 3 });
+        let measured = machine::load().and_then(|load_before| {
+            let binary = super::given_or_built(context, binary)?;
+            self.rounds(
+                context,
+                &Options { binary, offset, is_quick, is_long },
+                rounds,
+                &load_before,
+            )
+        });
+        match measured {
             Ok(()) => ExitCode::SUCCESS,
             Err(sentence) => {
                 eprintln!("{sentence}");
@@ -64,23 +106,20 @@ impl Turns {
         }
     }
 
-    /// Without `full_rounds`, one short round.
     fn rounds(
         &self,
         context: &Context,
-        binary: Option<PathBuf>,
-        full_rounds: Option<usize>,
+        options: &Options,
+        rounds: usize,
+        load_before: &str,
     ) -> Result<(), String> {
-        let load_before = machine::load()?;
-        let binary = super::given_or_built(context, binary)?;
-        let rounds = full_rounds.unwrap_or(1);
         let mut results = Results::new();
         for round in 0..rounds {
             println!("round {} of {rounds}", round + 1);
             let mut servers = self.servers.to_vec();
             servers.rotate_left(round % self.servers.len());
             for server in servers {
-                for (load, cell) in (self.measure)(server, &binary, full_rounds.is_none())? {
+                for (load, cell) in (self.measure)(server, options)? {
                     println!("  {load}, {server}: {}", told(cell));
                     results.entry((load, server)).or_default().push(cell);
                 }
@@ -90,17 +129,25 @@ impl Turns {
             let [per_second, per_server_second] = medians(cells).map(|summary| summary.median);
             let p99_ms = p99(cells).map(|summary| summary.median);
             let cell = Cell { per_second, per_server_second, p99_ms };
-            println!("{load:<16} {server:<22} {}", told(cell));
+            println!("{load:<24} {server:<36} {}", told(cell));
         }
         println!("load average before: {load_before}");
-        if full_rounds.is_some() {
+        if !options.is_quick {
             let figures = json!({
                 "load_before": load_before, "rounds": rounds, "loads": kept(&results),
             });
-            kept_figures::keep(&context.root, self.name, figures)?;
+            let long = if options.is_long { "-long" } else { "" };
+            kept_figures::keep(&context.root, &format!("{}{long}", self.name), figures)?;
         }
         Ok(())
     }
+}
+
+/// Takes a flag out of `words`, and tells whether it was there.
+fn take_flag(words: &mut Vec<&str>, flag: &str) -> bool {
+    let before = words.len();
+    words.retain(|word| *word != flag);
+    words.len() < before
 }
 
 fn told(cell: Cell) -> String {
@@ -134,12 +181,12 @@ fn kept(results: &Results) -> Value {
 
 /// Starts Quorate without data, with so many nodes.
 pub(super) fn start_quorate(
-    binary: &Path,
+    options: &Options,
     nodes: &str,
     directory: &Path,
 ) -> Result<ClientCluster, String> {
-    let mut command = super::bound_to_us("INT", binary);
-    command.args(["dev", "--json", "--nodes", nodes, "--offset", contestant::OFFSET]);
+    let mut command = super::bound_to_us("INT", &options.binary);
+    command.args(["dev", "--json", "--nodes", nodes, "--offset", &options.offset.to_string()]);
     command.arg("--data-dir").arg(directory.join("nodes"));
     ClientCluster::from_command(&mut command, directory)
 }

@@ -10,7 +10,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::processor_time;
-use super::turns::{self, Cell, Cells, Turns, fresh_directory};
+use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
 use crate::suites::client_cluster::{ClientCluster, signal};
 use crate::suites::shell::output;
 
@@ -23,12 +23,12 @@ const THREE_NODES: &str = "Quorate, three nodes";
 const TEMPORAL: &str = "Temporal, in memory";
 
 pub(super) const TURNS: Turns =
-    Turns { name: "workflows", servers: &[THREE_NODES, TEMPORAL], measure };
+    Turns { name: "workflows", servers: &[THREE_NODES, TEMPORAL], has_long_run: false, measure };
 
-fn measure(name: &'static str, binary: &Path, is_quick: bool) -> Result<Cells, String> {
+fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     let load = turns::go_load("temporal/go", "./load")?;
-    let server = Server::start(name, binary)?;
-    let count = if is_quick { COUNT / 10 } else { COUNT };
+    let server = Server::start(name, options)?;
+    let count = if options.is_quick { COUNT / 10 } else { COUNT };
     let run = |count: u32| {
         let mut run = Command::new(&load);
         output(run.arg(count.to_string()).args(server.addresses()))
@@ -54,12 +54,12 @@ enum Server {
 
 impl Server {
     /// Starts it without data, and waits until it serves.
-    fn start(name: &str, binary: &Path) -> Result<Server, String> {
+    fn start(name: &str, options: &Options) -> Result<Server, String> {
         if name == TEMPORAL {
             return Temporal::start().map(Server::Temporal);
         }
         let directory = fresh_directory("workflows")?;
-        turns::start_quorate(binary, "3", &directory).map(Server::Quorate)
+        turns::start_quorate(options, "3", &directory).map(Server::Quorate)
     }
 
     fn addresses(&self) -> Vec<&str> {

@@ -7,6 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::loads::Tools;
+use crate::bench::contestant;
 use crate::suites::client_cluster::ClientCluster;
 use crate::suites::shell::output;
 
@@ -49,7 +50,7 @@ impl Brokers {
         match server {
             Server::Quorate(binary) => {
                 let mut command = super::super::bound_to_us("INT", binary);
-                command.args(["dev", "--json", "--offset", super::super::contestant::OFFSET]);
+                command.args(["dev", "--json", "--offset", &contestant::OFFSET.to_string()]);
                 command.arg("--data-dir").arg(directory.join("nodes"));
                 ClientCluster::from_command(&mut command, directory).map(Brokers::Quorate)
             }

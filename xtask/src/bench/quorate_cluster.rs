@@ -1,0 +1,95 @@
+//! Quorate in a benchmark beside Redis or PostgreSQL: one node or three, and which of them the
+//! clients talk to.
+//!
+//! A follower asks the leader for each read barrier and forwards each write. So clients of "the
+//! first node" would get either figure by chance.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::turns::{self, Options};
+use crate::suites::client_cluster::{AnnouncedMember, ClientCluster};
+use crate::suites::shell::output;
+
+pub(super) const ONE_NODE: &str = "Quorate, one node";
+pub(super) const AT_LEADER: &str = "Quorate, three nodes, at the leader";
+pub(super) const AT_FOLLOWER: &str = "Quorate, three nodes, at a follower";
+
+pub(super) struct QuorateCluster {
+    pub(super) cluster: ClientCluster,
+    binary: PathBuf,
+    /// One of the names above.
+    name: &'static str,
+    /// What the measured group holds, as `quorate shards` says it.
+    holds: &'static str,
+}
+
+impl QuorateCluster {
+    pub(super) fn is_called(name: &str) -> bool {
+        [ONE_NODE, AT_LEADER, AT_FOLLOWER].contains(&name)
+    }
+
+    /// Starts it without data.
+    pub(super) fn start(
+        name: &'static str,
+        holds: &'static str,
+        options: &Options,
+        directory: &Path,
+    ) -> Result<QuorateCluster, String> {
+        let nodes = if name == ONE_NODE { "1" } else { "3" };
+        let cluster = turns::start_quorate(options, nodes, directory)?;
+        Ok(QuorateCluster { cluster, binary: options.binary.clone(), name, holds })
+    }
+
+    /// The member that clients have to talk to now. The group must have been founded.
+    pub(super) fn member(&self) -> Result<&AnnouncedMember, String> {
+        let groups = self.ask(&["shards", "--json"])?;
+        let leader = leader_of(&groups, self.holds);
+        let leader = leader.ok_or_else(|| format!("no node leads {}: {groups}", self.holds))?;
+        let fits =
+            |member: &&AnnouncedMember| (member.name == leader) != (self.name == AT_FOLLOWER);
+        self.cluster.members.iter().find(fits).ok_or_else(|| format!("no node is named {leader}"))
+    }
+
+    /// Has every node write its buffers into tables, where most data of a running cluster lies.
+    pub(super) fn move_into_tables(&self) -> Result<(), String> {
+        self.ask(&["defrag"]).map(drop)
+    }
+
+    fn ask(&self, words: &[&str]) -> Result<String, String> {
+        let endpoints = self.cluster.endpoints().join(",");
+        output(Command::new(&self.binary).args(words).args(["--endpoints", &endpoints]))
+    }
+}
+
+/// Runs a load at the port that `port` finds. A figure is void if that is another one afterwards.
+pub(super) fn at_one_port<T>(
+    port: impl Fn() -> Result<String, String>,
+    load: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<T, String> {
+    let before = port()?;
+    let figure = load(&before)?;
+    if port()? == before { Ok(figure) } else { Err("the leader changed under a load".to_owned()) }
+}
+
+/// The leader of the first group that holds this, from the output of `quorate shards --json`.
+fn leader_of(groups: &str, holds: &str) -> Option<String> {
+    let groups: Vec<Value> = serde_json::from_str(groups).ok()?;
+    let group = groups.iter().find(|group| group["holds"] == holds)?;
+    group["leader"].as_str().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_is_that_of_the_measured_group() {
+        let groups = r#"[{"holds":"keys","leader":"n1"},{"holds":"structures","leader":"n3"},
+                         {"holds":"tables","leader":null}]"#;
+        let leaders = ["structures", "tables", "topics"].map(|holds| leader_of(groups, holds));
+        assert_eq!(leaders, [Some("n3".to_owned()), None, None]);
+    }
+}
