@@ -21,7 +21,7 @@ impl<'a> Arguments<'a> {
     }
 
     pub(crate) fn next(&mut self) -> Result<&'a Bytes> {
-        let (first, rest) = self.rest.split_first().ok_or(Failure::Refused(SYNTAX.to_owned()))?;
+        let Some((first, rest)) = self.rest.split_first() else { return refuse(SYNTAX) };
         self.rest = rest;
         Ok(first)
     }

@@ -135,7 +135,7 @@ impl Decider for Sequencer {
         let is_unread = planted(Bug::PendingUnread);
         let pending = if is_unread { &nothing } else { self.decisions.pending() };
         let beneath = reader.beneath_changes();
-        let records = Records::for_writes(&beneath, pending);
+        let records = Records::for_decision(&beneath, pending);
         let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
         state.notices = round.notices;
         state.changed = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);

@@ -81,6 +81,9 @@ pub(crate) const EXPIRED_COUNT_FEATURE_LEVEL: u32 = 5;
 pub const TRACKED_TIME: Duration = Duration::from_secs(60);
 /// Bytes of the names that a program collects for them.
 pub(crate) const CHANGED_BYTES_MAX: usize = 512 << 10;
+/// Names and values up to this size are parts of a buffer with that size.
+pub(crate) const ARENA_PART_BYTES: usize = 256;
+pub(crate) const ARENA_BYTES: usize = 2 << 10;
 /// Nested lists of an answer.
 pub(crate) const ANSWER_DEPTH_MAX: usize = 32;
 

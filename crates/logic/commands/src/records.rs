@@ -1,6 +1,7 @@
 //! Records: what a program reads and changes. It sees the applied state, what was decided since,
 //! and its own changes. Each record that it reads burns fuel of its frame.
 
+mod arena;
 pub(crate) mod key_reader;
 
 use crate::failure::{Failure, Result};
@@ -10,6 +11,7 @@ use crate::limits::{
     MOVED_BYTES_MAX, NAME_BYTES_MAX, RECORD_BYTES, SMALL_RECORD_BYTES, STEPS_PER_BYTE,
 };
 use crate::value::{DatabaseRecord, is_key_name, key_name, key_prefix, place};
+use arena::Arena;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
@@ -85,6 +87,7 @@ pub(crate) struct Records<'a> {
     last_key: RefCell<Option<Change>>,
     /// Commands that write look their key up again when they change it. Those that read do not.
     remembers_keys: bool,
+    arena: Option<RefCell<Arena>>,
 }
 
 impl<'a> Records<'a> {
@@ -100,12 +103,26 @@ impl<'a> Records<'a> {
             last_database: Cell::default(),
             last_key: RefCell::default(),
             remembers_keys: false,
+            arena: None,
         }
     }
 
     /// For a program that may change something.
     pub(crate) fn for_writes(reader: &'a dyn Source, pending: &'a Pending) -> Records<'a> {
         Records { remembers_keys: true, ..Records::new(reader, pending) }
+    }
+
+    /// For a program whose changes are copied into the log, and dropped soon afterwards.
+    pub(crate) fn for_decision(reader: &'a dyn Source, pending: &'a Pending) -> Records<'a> {
+        Records { arena: Some(RefCell::default()), ..Records::for_writes(reader, pending) }
+    }
+
+    /// The name or the value of a change, from its two parts.
+    pub(crate) fn join(&self, head: &[u8], tail: &[u8]) -> Bytes {
+        match &self.arena {
+            Some(arena) => arena.borrow_mut().join(head, tail),
+            None => [head, tail].concat().into(),
+        }
     }
 
     /// Whether so many bytes may still be read.
@@ -152,7 +169,7 @@ impl<'a> Records<'a> {
             frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
             return Ok(found.clone());
         }
-        let name = key_name(database, key);
+        let name = self.join(&key_prefix(database, place(key)), key);
         let found = self.get(&name)?;
         *last = Some((name, found.clone()));
         Ok(found)
@@ -177,7 +194,8 @@ impl<'a> Records<'a> {
     }
 
     pub(crate) fn put_database(&mut self, index: u8, database: DatabaseRecord) {
-        self.put(Bytes::copy_from_slice(&DatabaseRecord::name(index)), database.encode());
+        let name = self.join(&DatabaseRecord::name(index), &[]);
+        self.put(name, self.join(&database.encode(), &[]));
         self.last_database.set(Some((index, database)));
     }
 

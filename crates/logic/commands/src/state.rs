@@ -222,7 +222,8 @@ impl<'a> State<'a> {
         let kept = if let Value::Structure(kept) = &value { Some(kept.number) } else { None };
         self.delete_structure_of(old, kept)?;
         let record = KeyRecord { deadline_ms, stamp: self.stamp, value };
-        self.records.put(self.records.key_name(self.database.number, key), record.encode());
+        let record = record.encode_by(|head, tail| self.records.join(head, tail));
+        self.records.put(self.records.key_name(self.database.number, key), record);
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //! their own. The byte tables are in docs/formats.md, State.
 
 use crate::limits::DATABASES;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use store::DecodeError;
 use store::codec::{get_i64, get_u8, get_u32, get_u64};
 use structures::Space;
@@ -52,23 +52,22 @@ const STRING: u8 = 1;
 
 impl KeyRecord {
     pub(crate) fn encode(&self) -> Bytes {
-        let room = if let Value::String(text) = &self.value { text.len() } else { 24 };
-        let mut out = BytesMut::with_capacity(17 + room);
-        out.put_u8(match self.value {
-            Value::String(_) => STRING,
-            Value::Structure(Structure { kind, .. }) => kind as u8,
-        });
-        out.put_u64(self.deadline_ms.unwrap_or(0));
-        out.put_u64(self.stamp);
+        self.encode_by(|head, tail| [head, tail].concat().into())
+    }
+
+    /// `join` gets the bytes in two parts.
+    pub(crate) fn encode_by(&self, join: impl FnOnce(&[u8], &[u8]) -> Bytes) -> Bytes {
+        let mut head = [STRING; 17];
+        head[1..9].copy_from_slice(&self.deadline_ms.unwrap_or(0).to_be_bytes());
+        head[9..].copy_from_slice(&self.stamp.to_be_bytes());
         match &self.value {
-            Value::String(text) => out.put_slice(text),
-            Value::Structure(Structure { number, length, first, .. }) => {
-                out.put_u64(*number);
-                out.put_u64(*length);
-                out.put_i64(*first);
+            Value::String(text) => join(&head, text),
+            Value::Structure(Structure { kind, number, length, first }) => {
+                head[0] = *kind as u8;
+                let fields = [number.to_be_bytes(), length.to_be_bytes(), first.to_be_bytes()];
+                join(&head, fields.as_flattened())
             }
         }
-        out.freeze()
     }
 
     pub(crate) fn decode(mut record: Bytes) -> Result<KeyRecord, DecodeError> {
@@ -110,9 +109,12 @@ impl DatabaseRecord {
         [Space::Counters as u8, index]
     }
 
-    pub(crate) fn encode(self) -> Bytes {
-        let (keys, expiring) = (self.keys.to_be_bytes(), self.expiring.to_be_bytes());
-        [&self.number.to_be_bytes()[..], &keys, &expiring].concat().into()
+    pub(crate) fn encode(self) -> [u8; 20] {
+        let mut out = [0; 20];
+        out[..4].copy_from_slice(&self.number.to_be_bytes());
+        out[4..12].copy_from_slice(&self.keys.to_be_bytes());
+        out[12..].copy_from_slice(&self.expiring.to_be_bytes());
+        out
     }
 
     /// A key has another deadline now.

@@ -9,13 +9,13 @@ use crate::limits::{REMOVAL_FEATURE_LEVEL, TIME_INTERVAL, TRIED_AT_APPLY};
 use crate::progress::Progress;
 use crate::snapshot::RECORDS;
 use crate::space::Space;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use std::fmt;
 use std::sync::Arc;
 use store::{
     Batch, Caller, Decider, DecodeError, EngineError, EngineSnapshot, Kind, Layout, LeaderSide,
-    Machine, MachineKind, Needs, Parcel, Proposal, Shortage, SnapshotParts, SnapshotSink,
-    StateView, Stop, StoreFailure, WriteBatch,
+    Machine, MachineKind, Needs, PREFIX_LENGTH, Parcel, Proposal, Shortage, SnapshotParts,
+    SnapshotSink, StateView, Stop, StoreFailure, WriteBatch,
 };
 
 /// The number of this kind (`store::MachineKind::code`).
@@ -139,8 +139,13 @@ impl StructureMachine {
             deleted.note(number, &changes);
         }
         let mut tried = 0;
+        // One buffer for all keys. The last byte of a prefix is the space, which names begin with.
+        let key_bytes = changes.iter().map(|(name, _)| PREFIX_LENGTH - 1 + name.len()).sum();
+        let (mut keys, prefix) = (BytesMut::with_capacity(key_bytes), batch.layout.prefix(0, 0));
         for (name, value) in changes {
-            let key = batch.layout.key(name[0], &name[1..]);
+            keys.extend_from_slice(&prefix[..PREFIX_LENGTH - 1]);
+            keys.extend_from_slice(&name);
+            let key = keys.split().freeze();
             if name[0] == Space::Deadlines as u8 {
                 match value {
                     Some(_) => self.deadlines.add(&name.slice(1..)),

@@ -182,7 +182,9 @@ impl Source for AvailableRecords<'_> {
                 let count = self.keys.count(*index).map_err(broken)?;
                 let (keys, expiring) = (count.keys, count.expiring);
                 let number = u32::from(*index);
-                Ok(Some(DatabaseRecord { number, keys, expiring }.encode()))
+                Ok(Some(Bytes::copy_from_slice(
+                    &DatabaseRecord { number, keys, expiring }.encode(),
+                )))
             }
             // Nothing else is set here.
             _ => Ok(None),
