@@ -2,7 +2,7 @@
 //! their own. The byte tables are in docs/formats.md, State.
 
 use crate::limits::DATABASES;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use store::DecodeError;
 use store::codec::{get_i64, get_u8, get_u32, get_u64};
 use structures::Space;
@@ -52,23 +52,22 @@ const STRING: u8 = 1;
 
 impl KeyRecord {
     pub(crate) fn encode(&self) -> Bytes {
-        let room = if let Value::String(text) = &self.value { text.len() } else { 24 };
-        let mut out = BytesMut::with_capacity(17 + room);
-        out.put_u8(match self.value {
-            Value::String(_) => STRING,
-            Value::Structure(Structure { kind, .. }) => kind as u8,
-        });
-        out.put_u64(self.deadline_ms.unwrap_or(0));
-        out.put_u64(self.stamp);
+        self.encode_by(|head, tail| [head, tail].concat().into())
+    }
+
+    /// `join` gets the bytes in two parts.
+    pub(crate) fn encode_by(&self, join: impl FnOnce(&[u8], &[u8]) -> Bytes) -> Bytes {
+        let mut head = [STRING; 17];
+        head[1..9].copy_from_slice(&self.deadline_ms.unwrap_or(0).to_be_bytes());
+        head[9..].copy_from_slice(&self.stamp.to_be_bytes());
         match &self.value {
-            Value::String(text) => out.put_slice(text),
-            Value::Structure(Structure { number, length, first, .. }) => {
-                out.put_u64(*number);
-                out.put_u64(*length);
-                out.put_i64(*first);
+            Value::String(text) => join(&head, text),
+            Value::Structure(Structure { kind, number, length, first }) => {
+                head[0] = *kind as u8;
+                let fields = [number.to_be_bytes(), length.to_be_bytes(), first.to_be_bytes()];
+                join(&head, fields.as_flattened())
             }
         }
-        out.freeze()
     }
 
     pub(crate) fn decode(mut record: Bytes) -> Result<KeyRecord, DecodeError> {
@@ -106,13 +105,16 @@ impl DatabaseRecord {
     pub(crate) const ELSEWHERE: u32 = u32::MAX - 1;
 
     /// `index` is what clients choose.
-    pub(crate) fn name(index: u8) -> Bytes {
-        Bytes::copy_from_slice(&[Space::Counters as u8, index])
+    pub(crate) fn name(index: u8) -> [u8; 2] {
+        [Space::Counters as u8, index]
     }
 
-    pub(crate) fn encode(self) -> Bytes {
-        let counts = [self.keys, self.expiring].map(u64::to_be_bytes).concat();
-        [&self.number.to_be_bytes()[..], &counts].concat().into()
+    pub(crate) fn encode(self) -> [u8; 20] {
+        let mut out = [0; 20];
+        out[..4].copy_from_slice(&self.number.to_be_bytes());
+        out[4..12].copy_from_slice(&self.keys.to_be_bytes());
+        out[12..].copy_from_slice(&self.expiring.to_be_bytes());
+        out
     }
 
     /// A key has another deadline now.
@@ -161,17 +163,24 @@ pub(crate) fn place(key: &[u8]) -> u64 {
 
 /// The name of the first record at a place of a database.
 pub(crate) fn key_place(database: u32, place: u64) -> BytesMut {
-    let mut name = BytesMut::with_capacity(11);
-    name.put_u8(Space::Keys as u8);
-    name.put_u32(database);
-    name.put_slice(&place.to_be_bytes()[2..]);
-    name
+    BytesMut::from(&key_prefix(database, place)[..])
+}
+
+/// What the name of a key's record has before the key.
+pub(crate) fn key_prefix(database: u32, place: u64) -> [u8; KEY_PREFIX] {
+    let mut prefix = [Space::Keys as u8; KEY_PREFIX];
+    prefix[1..5].copy_from_slice(&database.to_be_bytes());
+    prefix[5..].copy_from_slice(&place.to_be_bytes()[2..]);
+    prefix
 }
 
 pub(crate) fn key_name(database: u32, key: &[u8]) -> Bytes {
-    let mut name = key_place(database, place(key));
-    name.extend_from_slice(key);
-    name.freeze()
+    [&key_prefix(database, place(key))[..], key].concat().into()
+}
+
+/// Whether [`key_name`] gives this name, which is that of some key.
+pub(crate) fn is_key_name(name: &[u8], database: u32, key: &[u8]) -> bool {
+    name[KEY_PREFIX..] == *key && name[1..5] == database.to_be_bytes()
 }
 
 /// Length of a key's name before the key.
