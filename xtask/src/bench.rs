@@ -1,6 +1,7 @@
 //! `cargo xtask bench etcd`: Quorate and etcd in turns on this machine, beside the null baseline.
 //! `cargo xtask bench raft`: the Raft core alone, beside raft-rs.
-//! `cargo xtask bench batch`, `kafka`, `postgres`, `redis` and `workflows`: see their modules.
+//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis` and `workflows`: see
+//! their modules.
 //!
 //! Invariant: every cell of the plan is in the report, with numbers or with why there are none.
 //! Not here: the load itself, which is `quorate bench` for both servers.
@@ -12,6 +13,7 @@ mod comparisons;
 mod contestant;
 mod failover;
 mod figures;
+pub(crate) mod instructions;
 mod kafka;
 mod kept_figures;
 mod machine;
@@ -56,6 +58,9 @@ const CLUSTERS: [usize; 2] = [1, 3];
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
     if let ["batch", words @ ..] = words {
         return batch::run(context, words);
+    }
+    if let ["instructions", words @ ..] = words {
+        return instructions::run(context, words);
     }
     if let ["kafka", words @ ..] = words {
         return kafka::run(context, words);

@@ -131,7 +131,7 @@ pub(crate) struct Suite {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 18] = [
+pub(crate) const DEEP: [(&str, Suite); 19] = [
     ("core", Suite { steps: deep::CORE, profile: "release" }),
     ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
     ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),
@@ -148,6 +148,7 @@ pub(crate) const DEEP: [(&str, Suite); 18] = [
     ("healing", Suite { steps: deep::HEALING, profile: "release" }),
     ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
     ("neighbours", Suite { steps: deep::NEIGHBOURS, profile: "release" }),
+    ("instructions", Suite { steps: deep::INSTRUCTIONS, profile: "release" }),
     ("docs", Suite { steps: deep::DOCS, profile: "release" }),
     ("package", Suite { steps: deep::PACKAGE, profile: "dist" }),
 ];

@@ -151,6 +151,9 @@ pub(super) const HEALING: &[Step] = &[
 pub(super) const NEIGHBOURS: &[Step] =
     &[("build", build), ("neighbours", healing_steps::neighbours)];
 
+/// What common requests cost.
+pub(super) const INSTRUCTIONS: &[Step] = &[("build", build), ("counts", instructions)];
+
 /// Kubernetes on the etcd face.
 pub(super) const KUBERNETES: &[Step] = &[("build", build), ("kubernetes", kubernetes::run)];
 
@@ -169,6 +172,11 @@ pub(super) fn build(context: &Context, tally: &mut Tally) {
     let mut release = context.cargo(&["build", "--release", "--quiet", "--package", "quorate"]);
     tally.check("the release binary builds", || run_to_end(&mut release));
     tally.check("the release binary holds no planted bugs", || no_planted_bugs(&context.binary()));
+}
+
+fn instructions(context: &Context, tally: &mut Tally) {
+    let check = || crate::bench::instructions::check(context);
+    tally.check("requests take as many instructions as the table says", check);
 }
 
 /// It uses the core's types, and no command on the workspace compiles it.
