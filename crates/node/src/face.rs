@@ -4,10 +4,11 @@
 //! to the core through a [`NodeHandle`]. Each face is a crate under `crates/faces`; the crate
 //! `quorate` chooses which are built in. Not here: anything about a particular protocol.
 
-use crate::{ClientPort, NodeHandle};
+use crate::{ClientPort, NodeHandle, Question, Reporting};
 use axum::Router;
 use std::io;
 use std::pin::Pin;
+use store::Caller;
 use tasks::Pending;
 
 /// The future that serves one listener. A runtime may move it between threads.
@@ -35,5 +36,19 @@ pub trait Face: Send + Sync {
     /// HTTP routes that this face adds to the admin port. No two faces may use the same path.
     fn operators(&self, _node: NodeHandle) -> Router {
         Router::new()
+    }
+
+    /// Answers a question that the face's service declares for the console; `None` if it is meant
+    /// for another face. This is called whether or not the face has a port. All reports of a node
+    /// share one thread, so long reads belong in `spawn_blocking`.
+    ///
+    /// `caller` is `Caller::Cluster` for shared answers, and `None` while authentication is off.
+    fn report(
+        &self,
+        _node: NodeHandle,
+        _question: &Question,
+        _caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        None
     }
 }

@@ -11,6 +11,7 @@
 mod backup;
 mod clients;
 mod config;
+mod console;
 mod detached_node;
 mod face;
 mod handle;
@@ -43,6 +44,10 @@ pub use config::{
     LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST,
     RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
     translate,
+};
+pub use console::{
+    Answered, ConsolePart, Page, PageFile, Question, QuestionRule, REPORT_BYTES_MAX, ReportError,
+    Reporting,
 };
 pub use detached_node::DetachedNode;
 pub use face::{Face, Serving};

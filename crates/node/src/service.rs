@@ -5,7 +5,7 @@
 //! named here.
 
 use crate::backup::backup_rules::BackupRules;
-use crate::{Face, LeaderlessState, NodeHandle};
+use crate::{ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
 use std::sync::Arc;
@@ -29,6 +29,7 @@ pub struct Service {
     /// What it keeps beside its groups.
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,
+    pub console: ConsolePart,
 }
 
 impl Service {
