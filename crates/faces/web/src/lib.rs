@@ -1,0 +1,1 @@
+//! The web port, which serves the console.
