@@ -10,5 +10,6 @@ pub(crate) mod leased_reads;
 pub(crate) mod mailbox;
 pub(crate) mod pending_replies;
 pub(crate) mod scram;
+pub(crate) mod seal;
 pub(crate) mod tls;
 pub(crate) mod watch_streams;

@@ -20,6 +20,7 @@ mod setting_errors;
 #[cfg(test)]
 mod tests;
 mod tls_settings;
+mod web_settings;
 mod yaml;
 
 pub use etcd_flags::{Translated, translate};
@@ -28,6 +29,7 @@ pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
 pub use tls_settings::TlsConfig;
+pub use web_settings::WebConfig;
 
 use crate::runtime::auto_compaction::{Retention, go_duration};
 use crate::storage::log_disk::SyncForm;
@@ -82,6 +84,10 @@ pub struct Settings {
     /// The addresses of the other protocols, by their names. One without an address is off.
     #[serde(skip)]
     pub faces: BTreeMap<&'static str, FaceSettings>,
+    /// While authentication is on, the web port asks for no client certificate.
+    pub web_skip_client_cert: Option<bool>,
+    /// The URL of Temporal's own web UI, to which the console links.
+    pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
     /// More addresses for clients; etcd serves only HTTP at these.
@@ -230,6 +236,7 @@ pub struct NodeConfig {
     pub etcd: Vec<Listen>,
     /// Where to serve clients of other protocols.
     pub faces: Vec<FaceListen>,
+    pub web: WebConfig,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
     /// Where to serve members; not empty.
@@ -365,7 +372,7 @@ impl Settings {
         first_of! {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
-            advertise_etcd spread_tables
+            advertise_etcd spread_tables web_skip_client_cert temporal_ui
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level
@@ -416,6 +423,7 @@ impl Settings {
         let config = NodeConfig {
             observation,
             requests: RequestLimits::of(&self)?,
+            web: WebConfig::of(&self)?,
             rack: self.rack,
             region: self.region,
             data_dir: data_dir(self.data_dir, &name)?,

@@ -6,6 +6,9 @@
 //!
 //! Not here: the port, the frame of the pages and the filter (`faces/web`).
 
+pub(crate) mod gathering;
+pub(crate) mod report_queue;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -50,17 +53,18 @@ pub struct PageFile {
 /// A question that pages may ask. Every question needs a login while authentication is on.
 #[derive(Clone, Copy, Debug)]
 pub struct QuestionRule {
-    /// Unique among all services. The page Space asks all whose names end in `.space`.
+    /// Unique among all services. The page Space asks all whose names end in `.space`, and
+    /// Cluster all that end in `.findings`.
     pub name: &'static str,
     pub answered: Answered,
 }
 
 /// Where a question is answered, and for whom.
 ///
-/// A shared answer is made for `Caller::Cluster`, and reused for the given time. Each JSON object in
-/// it that tells of a resource must name it, as in `"needs": "topic:orders"`, or several in an
+/// A shared answer is made for `Caller::Cluster`, and reused for the given time. Each JSON object
+/// in it that tells of a resource must name it, as in `"needs": "topic:orders"`, or several in an
 /// array. A viewer gets the object only with the right to read them all, or if its `"owner"` is the
-/// viewer's name.
+/// viewer's name. `"write topic:orders"` asks for the right to write instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answered {
     /// By the member that the browser talks to, for all viewers.

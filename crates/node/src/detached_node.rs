@@ -59,6 +59,8 @@ impl DetachedNode {
             engine: copies.engine(),
             copies,
             answering: OnceLock::new(),
+            reports: OnceLock::new(),
+            started: crate::wall_now(),
             progress: ProgressTable::default(),
             watches: WatchStreams::new(),
             meters: Arc::default(),

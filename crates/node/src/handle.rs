@@ -11,6 +11,7 @@ use crate::clients::leased_reads::LeasedReads;
 use crate::clients::mailbox::Mailbox;
 use crate::clients::pending_replies::{Answer, PendingReplies};
 use crate::clients::watch_streams::{WatchReceiver, WatchSender, WatchStreams, Wording};
+use crate::console::report_queue::ReportQueue;
 use crate::leaderless_state::leaderless;
 use crate::metrics::call_traces::{self, CallTraces};
 use crate::metrics::meters::Meters;
@@ -25,7 +26,7 @@ use crate::service::Service;
 use crate::storage::state_quota::StateQuota;
 use crate::task_host::Answering;
 use crate::{LogInput, monotonic_now, processor_time};
-use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
+use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term, WallTime};
 use cluster::MemberTable;
 use keyspace::range::Revision;
 use keyspace::{Accounts, EventKind, News, RevisionEvents};
@@ -97,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) copies: DistantCopies,
     /// Answers the calls of other members' tasks.
     pub(crate) answering: OnceLock<Answering>,
+    pub(crate) reports: ReportQueue,
+    pub(crate) started: WallTime,
     pub(crate) progress: ProgressTable,
     pub(crate) watches: WatchStreams,
     pub(crate) meters: Arc<Meters>,
@@ -616,13 +619,12 @@ impl NodeHandle {
         Arc::clone(&self.shared.accounts.borrow())
     }
 
-    /// Logs what took longer than `slow-request-ms`. `what` names it without the data of users.
+    /// Logs what took longer than `slow-request-ms`. `what` names it without values. It may name
+    /// tables, so the console shows it only with the right to write every database.
     pub fn tell_if_slow(&self, took: Duration, what: impl FnOnce() -> String) {
         if self.shared.slow.is_slow(took) {
             self.shared.meters.slow_requests.increment();
-            let millis = took.as_secs_f64() * 1e3;
-            let line = || format!("slow request: {} took {millis:.1} ms", what());
-            self.shared.slow.tell_plain(monotonic_now(), line);
+            self.shared.slow.tell_plain(monotonic_now(), took, what);
         }
     }
 

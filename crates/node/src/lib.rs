@@ -35,6 +35,7 @@ pub use clients::foreign_pages::{Surroundings, foreign_page_objection};
 pub use clients::scram::{
     Mechanism, ScramError, ScramExchange, ScramProof, ScramVerifier, verifiers as scram_verifiers,
 };
+pub use clients::seal::{Opened, SEAL_BYTES, Seal};
 pub use clients::tls::{
     AcceptError, Acceptor, OwnCertificate, Purpose, SecureStream, TlsHandshaker, TlsPort, Versions,
 };
@@ -43,8 +44,9 @@ pub use config::{
     ClusterIdentity, ClusterState, FaceListen, FaceSettings, InitialMember, Listen, LogOutput,
     LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST,
     RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
-    translate,
+    WebConfig, translate,
 };
+pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{
     Answered, ConsolePart, Page, PageFile, Question, QuestionRule, REPORT_BYTES_MAX, ReportError,
     Reporting,
@@ -54,13 +56,14 @@ pub use face::{Face, Serving};
 pub use handle::{Identity, NodeHandle, Timings};
 pub use keyspace::Refounding;
 pub use leaderless_state::{ANSWER_BYTES_MAX, BackupPart, LeaderlessState, Release, StatePlace};
-pub use metrics::call_meters::{CallMeters, CallTotals};
+pub use metrics::call_meters::{CallCounts, CallMeters, CallTotals};
 pub use metrics::call_traces::{CallSummary, CallTrace, TraceParent};
 pub use metrics::log_throttle::{LogThrottle, warn_of_wrong_password};
 pub use metrics::meters::{Counter, Gauge, Histogram, Meters, PeerMeters};
 pub use metrics::process_gauges::process_gauges;
 pub use metrics::request_trace::{Course, RangeLengths, Subject};
 pub use metrics::size_histogram::SizeHistogram;
+pub use metrics::slow_requests::SlowRequest;
 pub use peers::member_list::MemberList;
 pub use runtime::auto_compaction::{Retention, go_duration};
 pub use runtime::boot_clock::{monotonic_now, processor_time, wall_now};

@@ -34,6 +34,7 @@ use crate::clients::connection_limit::ConnectionLimit;
 use crate::clients::face_addresses;
 use crate::clients::tls::Acceptor;
 use crate::config::{Listen, NodeConfig, Transport};
+use crate::console::report_queue::Reporters;
 use crate::face::Face;
 use crate::handle::{NodeHandle, Shared};
 use crate::metrics::admin::AdminEndpoint;
@@ -234,6 +235,7 @@ impl Node {
         NodeSeat { directory, listeners, ports, faces: bound }: NodeSeat,
         mut services: Vec<Service>,
     ) -> Result<Node, String> {
+        let reporters = Reporters::of(&services);
         let faces: Faces = services.iter_mut().flat_map(|one| one.faces.drain(..)).collect();
         // First, as it raises the limit of open files.
         let limit = ConnectionLimit::of_process();
@@ -291,7 +293,7 @@ impl Node {
         node.start_repair(engine, others)?;
         let addresses = bound.iter().map(|(face, bound)| bound.address(face)).collect();
         node.start_operators(config, listeners.admin, (&faces, addresses), exporter)?;
-        node.start_tasks(&faces)?;
+        node.start_tasks(&faces, reporters)?;
         node.start_faces(config, faces, (&listeners.etcd, &bound), (&ports.clients, &limit))?;
         Ok(node)
     }
@@ -479,8 +481,13 @@ impl Node {
         Ok(())
     }
 
-    /// Starts the thread for work that no client waits for.
-    fn start_tasks(&mut self, faces: &Faces) -> Result<(), String> {
+    /// Starts the threads for the console's reports, and for work that no client waits for.
+    fn start_tasks(&mut self, faces: &Faces, reporters: Reporters) -> Result<(), String> {
+        let reporting = reporters.open(&self.handle);
+        self.outer.push(self.runtime("reports", async move {
+            reporting.await;
+            Ok(())
+        })?);
         let (node, delivering) = self.handle.with_mailbox();
         let tasks = faces.iter().flat_map(|face| face.tasks(node.clone())).collect::<Vec<_>>();
         self.outer.push(self.runtime("tasks", async move {

@@ -85,11 +85,8 @@ impl NodeHandle {
     }
 
     /// The name of the service that a group belongs to.
-    pub(crate) fn service_of(
-        &self,
-        group: GroupId,
-        founded: Option<&FoundedGroup>,
-    ) -> &'static str {
+    #[must_use]
+    pub fn service_of(&self, group: GroupId, founded: Option<&FoundedGroup>) -> &'static str {
         let owner = founded.and_then(|founded| self.owner_of(founded));
         owner.map_or_else(|| self.contents_of(group, founded), |service| service.name)
     }

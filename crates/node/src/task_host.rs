@@ -14,8 +14,19 @@ use tasks::{Asked, DirectHost, Host, Job, Pending, SharedHost};
 /// Answers a call of another member, through the host that it gets.
 pub(crate) type Answering = Box<dyn Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync>;
 
+/// The kinds of calls between members. Each has a handler of its own.
+///
+/// A call begins with the number of its kind. Calls of tasks are older than the kinds: they have no
+/// number, and their own first byte stays below 128.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum CallKind {
+    /// A question of the console.
+    Report = 128,
+}
+
 impl NodeHandle {
-    /// Sets what answers the calls of members' tasks, this one's included. There is one for each
+    /// Sets the handler for the calls of members' tasks, this one's included. There is one for each
     /// node.
     pub fn answer_calls(
         &self,
@@ -26,10 +37,21 @@ impl NodeHandle {
 
     /// Begins to answer a call.
     pub(crate) fn called(&self, content: Bytes) -> Pending<Option<Bytes>> {
-        match self.shared.answering.get() {
-            Some(answering) => answering(Arc::new(self.clone()), content),
-            None => Box::pin(async { None }),
+        match (content.split_first(), self.shared.answering.get()) {
+            (Some((kind, rest)), _) if *kind == CallKind::Report as u8 => self.on_report_call(rest),
+            (_, Some(answering)) => answering(Arc::new(self.clone()), content),
+            (_, None) => Box::pin(async { None }),
         }
+    }
+
+    /// Calls a member's handler of this kind. `None`: it was not reached, or has no such handler.
+    pub(crate) fn call_as(
+        &self,
+        kind: CallKind,
+        member: NodeId,
+        content: &[u8],
+    ) -> Pending<Option<Bytes>> {
+        self.call(member, [&[kind as u8][..], content].concat().into())
     }
 }
 

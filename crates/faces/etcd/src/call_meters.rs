@@ -5,7 +5,7 @@
 use crate::users::access_guard::GUARDS;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
-use node::Histogram;
+use node::{CallCounts, CallTotals, Histogram};
 use std::fmt::Write;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -37,6 +37,9 @@ const CODES: [&str; 17] = [
     "DataLoss",
     "Unauthenticated",
 ];
+
+/// The unary calls that wait for other clients, so that their duration says nothing about the node.
+pub const LONG_POLLS: &[&str] = &["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
 
 /// Whether client and server send one message or a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +93,7 @@ impl Method {
     }
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct MethodMeters {
     started: AtomicU64,
     handled: [AtomicU64; CODES.len()],
@@ -98,6 +101,7 @@ struct MethodMeters {
 }
 
 /// The counters of all methods; shared by all runtimes.
+#[derive(Debug)]
 pub(super) struct CallMeters {
     methods: [MethodMeters; GUARDS.len()],
 }
@@ -164,6 +168,18 @@ impl CallMeters {
             let count = self.done(path);
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
         }
+    }
+}
+
+impl CallCounts for CallMeters {
+    /// Streams have no duration, and are left out.
+    fn counts(&self) -> Vec<(&'static str, CallTotals)> {
+        let totals = |meters: &MethodMeters| {
+            let failed = meters.handled[1..].iter().map(|count| count.load(Ordering::Relaxed));
+            CallTotals::of(&meters.handling, failed.sum())
+        };
+        let made = GUARDS.iter().zip(&self.methods).filter(|(_, one)| one.handling.count() > 0);
+        made.map(|((path, _), meters)| (*path, totals(meters))).collect()
     }
 }
 

@@ -102,6 +102,7 @@ impl Dispatch {
         meters: Arc<CallMeters>,
         authentication: Arc<Authentication>,
     ) -> Dispatch {
+        handle.meters().protocols.count("etcd", Arc::clone(&meters) as _);
         let keyspace = Arc::new(KeyspaceService::new(handle.clone()));
         let leases = Arc::new(LeaseService::new(handle.clone(), Arc::clone(&keyspace)));
         let auth = Arc::new(AuthService::new(handle.clone(), Arc::clone(&authentication)));

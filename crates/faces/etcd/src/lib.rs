@@ -49,6 +49,7 @@ pub mod wire;
 #[cfg(test)]
 mod tests;
 
+pub use call_meters::LONG_POLLS;
 pub use connection_settings::connection_builder;
 pub use front_end::EtcdFace;
 pub use strict_reconfiguration::check_reconfigurations_strictly;

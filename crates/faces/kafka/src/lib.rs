@@ -26,6 +26,7 @@ mod groups;
 mod in_sync;
 mod limits;
 mod live_brokers;
+mod long_polls;
 mod metadata_service;
 mod operator_service;
 mod records;
@@ -39,4 +40,5 @@ mod transactions;
 mod upkeep;
 mod wire;
 
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};

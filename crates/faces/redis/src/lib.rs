@@ -25,6 +25,7 @@ mod group_clock;
 mod information;
 mod limits;
 mod login;
+mod long_polls;
 mod own_commands;
 mod own_table;
 mod sentinel;
@@ -41,4 +42,5 @@ mod waiting_line;
 mod waiting_pops;
 mod wire;
 
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};

@@ -18,6 +18,7 @@ mod histories;
 mod initial_setup;
 mod limits;
 mod login;
+mod long_polls;
 mod long_reads;
 mod news;
 mod operator;
@@ -31,4 +32,5 @@ mod workers;
 
 pub use front_end::TemporalFace;
 pub use initial_setup::InitialSetup;
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};

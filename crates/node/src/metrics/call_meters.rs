@@ -2,7 +2,7 @@
 
 use crate::metrics::meters::{Counter, Histogram};
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,6 +23,16 @@ pub struct CallTotals {
     pub failed: u64,
     /// How many calls took up to a bound, and longer than the bound before.
     pub durations: Vec<(Duration, u64)>,
+}
+
+impl CallTotals {
+    /// Of the calls with these durations.
+    #[must_use]
+    pub fn of(took: &Histogram, failed: u64) -> CallTotals {
+        let durations: Vec<_> = took.buckets().collect();
+        let calls = durations.iter().map(|(_, calls)| calls).sum();
+        CallTotals { calls, took: took.total(), failed, durations }
+    }
 }
 
 /// The calls of one protocol.
@@ -56,13 +66,8 @@ impl CallMeters {
 
     /// The calls that were made, by name.
     pub fn totals(&self) -> impl Iterator<Item = (&'static str, CallTotals)> {
-        let totals = |cost: &Cost| {
-            let durations: Vec<_> = cost.took.buckets().collect();
-            let calls = durations.iter().map(|(_, calls)| calls).sum();
-            CallTotals { calls, took: cost.took.total(), failed: cost.failed.get(), durations }
-        };
-        let all = self.by_name.iter().map(move |(name, cost)| (*name, totals(cost)));
-        all.filter(|(_, totals)| totals.calls > 0)
+        let made = self.by_name.iter().filter(|(_, cost)| cost.took.count() > 0);
+        made.map(|(name, cost)| (*name, CallTotals::of(&cost.took, cost.failed.get())))
     }
 
     /// Those that were called, with their labels.
@@ -73,21 +78,48 @@ impl CallMeters {
     }
 }
 
+/// The counters of a protocol's calls, in whatever form it keeps them.
+pub trait CallCounts: Debug + Send + Sync {
+    /// The calls that were made, by name.
+    fn counts(&self) -> Vec<(&'static str, CallTotals)>;
+}
+
+impl CallCounts for CallMeters {
+    fn counts(&self) -> Vec<(&'static str, CallTotals)> {
+        self.totals().collect()
+    }
+}
+
 /// The protocols that a node serves.
 #[derive(Debug, Default)]
-pub struct Protocols(Mutex<Vec<Arc<CallMeters>>>);
+pub struct Protocols {
+    rendered: Mutex<Vec<Arc<CallMeters>>>,
+    counted: Mutex<BTreeMap<&'static str, Arc<dyn CallCounts>>>,
+}
 
 impl Protocols {
     /// Has them rendered, once.
     pub fn add(&self, calls: &Arc<CallMeters>) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        self.count(calls.protocol, Arc::clone(calls) as _);
+        let mut known = self.rendered.lock().unwrap_or_else(PoisonError::into_inner);
         if !known.iter().any(|one| Arc::ptr_eq(one, calls)) {
             known.push(Arc::clone(calls));
         }
     }
 
+    /// Adds a protocol that renders its metrics itself.
+    pub fn count(&self, protocol: &'static str, calls: Arc<dyn CallCounts>) {
+        self.counted.lock().unwrap_or_else(PoisonError::into_inner).insert(protocol, calls);
+    }
+
+    /// The counters of all protocols, by name.
+    #[must_use]
+    pub fn counters(&self) -> BTreeMap<&'static str, Arc<dyn CallCounts>> {
+        self.counted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     pub(crate) fn render(&self, text: &mut String) {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.rendered.lock().unwrap_or_else(PoisonError::into_inner);
         let name = "quorate_call_duration_seconds";
         let _ = writeln!(text, "# HELP {name} Clients' calls.\n# TYPE {name} histogram");
         for (labels, cost) in known.iter().flat_map(|calls| calls.used()) {

@@ -1,22 +1,49 @@
 //! Logs each slow request, and how long its stages took. The number of lines is limited, so that an
-//! overload does not flood the log; the next line tells how many were left out.
+//! overload does not flood the log; the next line tells how many were left out. A
+//! listener gets the requests that are logged.
 
+use crate::NodeHandle;
 use crate::metrics::request_trace::{RequestTrace, Stage, StageTime};
-use clocks::Monotonic;
+use clocks::{GroupId, Monotonic};
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// Most lines in one interval.
 const LINES_PER_INTERVAL: u32 = 10;
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// A request that took longer than `slow-request-ms`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlowRequest {
+    pub ended: Monotonic,
+    pub took: Duration,
+    pub what: String,
+    /// Whether `what` may hold names that users chose. Otherwise it has only lengths.
+    pub has_names: bool,
+    /// The group that it went to, if that is known.
+    pub group: Option<GroupId>,
+    /// The stages that it waited for, in their order.
+    pub stages: Vec<(&'static str, Duration)>,
+    pub failure: Option<String>,
+}
+
+impl NodeHandle {
+    /// Sets the node's one listener for slow requests. It runs on the request's thread.
+    pub fn on_slow_requests(&self, listener: impl Fn(SlowRequest) + Send + Sync + 'static) {
+        let is_first = self.shared.slow.listener.set(Box::new(listener)).is_ok();
+        assert!(is_first, "a node has one listener for slow requests");
+    }
+}
+
+type Listener = Box<dyn Fn(SlowRequest) + Send + Sync>;
+
 /// Decides which requests are slow, and which of them are logged.
-#[derive(Debug)]
 pub(crate) struct SlowRequests {
     /// `None`: no request is slow.
     threshold: Option<Duration>,
     lines: Mutex<Lines>,
+    listener: OnceLock<Listener>,
 }
 
 #[derive(Debug, Default)]
@@ -30,7 +57,7 @@ struct Lines {
 impl SlowRequests {
     /// Requests that take at least `threshold` are slow.
     pub(crate) fn new(threshold: Option<Duration>) -> SlowRequests {
-        SlowRequests { threshold, lines: Mutex::default() }
+        SlowRequests { threshold, lines: Mutex::default(), listener: OnceLock::new() }
     }
 
     /// Whether a request of this duration is slow.
@@ -42,21 +69,42 @@ impl SlowRequests {
     /// then, because in an overload every request is slow.
     pub(crate) fn tell(&self, journey: &RequestTrace, stages: impl FnOnce() -> Vec<StageTime>) {
         let Some(left_out) = self.room(journey.ended) else { return };
-        let line = line(journey, &stages());
+        let stages = stages();
+        let waited = stages.iter().filter(|time| time.stage != Stage::Sync);
+        let request = SlowRequest {
+            ended: journey.ended,
+            took: journey.ended.since(journey.received),
+            what: journey.subject.to_string(),
+            has_names: false,
+            group: Some(journey.group),
+            stages: waited.map(|time| (time.stage.name(), time.took())).collect(),
+            failure: journey.failure.clone(),
+        };
+        self.publish(&line(journey, &stages), left_out, request);
+    }
+
+    /// The same for what has no stages.
+    pub(crate) fn tell_plain(
+        &self,
+        ended: Monotonic,
+        took: Duration,
+        what: impl FnOnce() -> String,
+    ) {
+        let Some(left_out) = self.room(ended) else { return };
+        let what = what();
+        let line = format!("slow request: {what} took {} ms", milliseconds(took));
+        let (group, stages, failure) = (None, Vec::new(), None);
+        let request = SlowRequest { ended, took, what, has_names: true, group, stages, failure };
+        self.publish(&line, left_out, request);
+    }
+
+    fn publish(&self, line: &str, left_out: u64, request: SlowRequest) {
         match left_out {
             0 => tracing::warn!("{line}"),
             left_out => tracing::warn!("{line}; {left_out} more before it were not told of"),
         }
-    }
-
-    /// The same for what has no stages.
-    pub(crate) fn tell_plain(&self, now: Monotonic, line: impl FnOnce() -> String) {
-        match self.room(now) {
-            None => {}
-            Some(0) => tracing::warn!("{}", line()),
-            Some(left_out) => {
-                tracing::warn!("{}; {left_out} more before it were not told of", line());
-            }
+        if let Some(listener) = self.listener.get() {
+            listener(request);
         }
     }
 
@@ -109,7 +157,6 @@ fn milliseconds(took: Duration) -> String {
 mod tests {
     use super::*;
     use crate::metrics::request_trace::{Course, Subject};
-    use clocks::GroupId;
     use replica::RequestId;
 
     const SECOND: u64 = 1_000_000_000;

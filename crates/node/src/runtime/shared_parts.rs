@@ -66,6 +66,8 @@ pub(super) fn shared(
         engine: copies.engine(),
         copies,
         answering: OnceLock::new(),
+        reports: OnceLock::new(),
+        started: crate::wall_now(),
         progress: ProgressTable::default(),
         watches: WatchStreams::new(),
         meters: Arc::new(Meters::beside(damage)),

@@ -7,14 +7,10 @@
 //! member, or after its issue if it was not used here.
 
 use crate::wire::{Code, ProtocolError};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Buf;
 use clocks::Monotonic;
 use keyspace::command::TokenSecret;
-use node::monotonic_now;
-use node::random_bytes;
-use ring::hmac;
+use node::{Opened, SEAL_BYTES, Seal, monotonic_now, random_bytes};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -22,9 +18,6 @@ use store::Caller;
 
 /// Tokens whose last use is remembered; up to twice as many.
 const REMEMBERED: usize = 1 << 15;
-/// Separates these seals from other uses of the secret.
-const PURPOSE: &[u8] = b"quorate simple token 1";
-const SEAL_BYTES: usize = 32;
 
 /// Issues and checks tokens.
 pub(crate) struct SimpleTokens {
@@ -61,11 +54,8 @@ impl SimpleTokens {
         now: Monotonic,
         wall_s: u64,
     ) -> Option<Caller> {
-        let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
-        let (seal, body) = bytes.split_at_checked(SEAL_BYTES)?;
-        hmac::verify(&key(secret), &[PURPOSE, body].concat(), seal).ok()?;
-        let body = Body::read(body)?;
-        let seal = seal.try_into().expect("split there");
+        let Opened { seal, content } = Seal::SimpleToken.open(secret, token)?;
+        let body = Body::read(&content)?;
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         let fresh = match used.last(&seal) {
             Some(last) => now <= last.after(self.ttl),
@@ -95,8 +85,7 @@ impl Body<'_> {
         let revision = self.revision.to_be_bytes();
         let issued = self.issued_s.to_be_bytes();
         let body = [&revision[..], &issued, &self.nonce, self.name.as_bytes()].concat();
-        let seal = hmac::sign(&key(secret), &[PURPOSE, &body].concat());
-        URL_SAFE_NO_PAD.encode([seal.as_ref(), &body].concat())
+        Seal::SimpleToken.close(secret, &body)
     }
 
     fn read(mut body: &[u8]) -> Option<Body<'_>> {
@@ -104,10 +93,6 @@ impl Body<'_> {
         let (nonce, name) = body.split_first_chunk()?;
         Some(Body { revision, issued_s, nonce: *nonce, name: str::from_utf8(name).ok()? })
     }
-}
-
-fn key(secret: &TokenSecret) -> hmac::Key {
-    hmac::Key::new(hmac::HMAC_SHA256, &secret.0)
 }
 
 fn wall_seconds() -> u64 {
@@ -138,6 +123,8 @@ impl LastUses {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
     use proptest::prelude::*;
 
     const SECRET: TokenSecret = TokenSecret([7; 32]);

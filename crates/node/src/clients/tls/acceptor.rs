@@ -45,6 +45,8 @@ pub struct TlsHandshaker {
     places: Semaphore,
     /// Number of callers that wait for a place.
     waiting: watch::Sender<usize>,
+    /// Whether a caller who connects now needs no certificate.
+    is_waived: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 /// Why a connection was not accepted.
@@ -78,11 +80,34 @@ impl TlsHandshaker {
 
     fn of(rotation: Arc<CertificateRotation>, places: usize) -> TlsHandshaker {
         let waiting = watch::Sender::new(0);
-        TlsHandshaker { rotation, places: Semaphore::new(places), waiting }
+        TlsHandshaker {
+            rotation,
+            places: Semaphore::new(places),
+            waiting,
+            is_waived: Box::new(|| false),
+        }
     }
 }
 
 impl Acceptor {
+    /// An acceptor that asks for no client certificate as long as `is_waived` says so.
+    #[must_use]
+    pub fn waiving_certificates(
+        &self,
+        is_waived: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Acceptor {
+        let Acceptor::Tls(tls) = self else { return Acceptor::Plain };
+        let strict = TlsHandshaker::new(Arc::clone(&tls.rotation));
+        Acceptor::Tls(Arc::new(TlsHandshaker { is_waived: Box::new(is_waived), ..strict }))
+    }
+
+    /// Whether the port takes client certificates, and this client was accepted without one.
+    #[must_use]
+    pub fn has_waived(&self, stream: &SecureStream) -> bool {
+        let Acceptor::Tls(tls) = self else { return false };
+        tls.rotation.port().trusted_ca_file.is_some() && stream.certificate().is_none()
+    }
+
     /// The user that the client's certificate names, if the port takes users from certificates.
     #[must_use]
     pub fn user(&self, stream: &SecureStream) -> Option<String> {
@@ -155,7 +180,9 @@ impl TlsHandshaker {
     }
 
     async fn shake_hands(&self, stream: TcpStream) -> Result<SecureStream, AcceptError> {
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.rotation.in_use().server));
+        let in_use = self.rotation.in_use();
+        let server = if (self.is_waived)() { &in_use.server_for_anyone } else { &in_use.server };
+        let acceptor = TlsAcceptor::from(Arc::clone(server));
         let stream = acceptor.accept(stream).await;
         let stream = stream.map_err(|error| because(format!("TLS handshake: {error}")))?;
         let stream = SecureStream::Tls(Box::new(TlsStream::Server(stream)));

@@ -16,10 +16,10 @@ use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WantsServerCert};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{
-    CipherSuite, ClientConfig, Error, ServerConfig, SupportedProtocolVersion,
+    CipherSuite, ClientConfig, ConfigBuilder, Error, ServerConfig, SupportedProtocolVersion,
 };
 
 /// Shortest interval between two checks of the files.
@@ -56,6 +56,8 @@ type Fingerprint = (i64, i64, u64, u64, u64);
 /// The TLS configuration for new connections.
 pub(crate) struct InUse {
     pub(crate) server: Arc<ServerConfig>,
+    /// The same, but it asks for no client certificate.
+    pub(crate) server_for_anyone: Arc<ServerConfig>,
     /// For connections to other members.
     pub(crate) client: Option<Arc<ClientConfig>>,
 }
@@ -148,16 +150,20 @@ fn read(port: &TlsPort, certificate: &Path, key: &Path) -> Result<InUse, String>
     let server = ServerConfig::builder_with_provider(Arc::clone(&provider));
     let server = server.with_protocol_versions(versions).map_err(wrong_versions)?;
     let verifier = verifier(port, &provider)?;
-    let server = match (&port.trusted_ca_file, Arc::clone(&verifier)) {
-        (None, _) => server.with_no_client_auth(),
-        (Some(_), verifier) => server.with_client_cert_verifier(verifier),
+    let finish = |server: ConfigBuilder<ServerConfig, WantsServerCert>| {
+        let mut server = server.with_cert_resolver(Arc::clone(&own) as _);
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+        server.alpn_protocols = match port.purpose {
+            Purpose::Clients => CLIENT_PROTOCOLS.map(<[u8]>::to_vec).to_vec(),
+            Purpose::Members => vec![MEMBER_PROTOCOL.to_vec()],
+        };
+        Arc::new(server)
     };
-    let mut server = server.with_cert_resolver(Arc::clone(&own) as _);
-    server.session_storage = Arc::new(NoServerSessionStorage {});
-    server.send_tls13_tickets = 0;
-    server.alpn_protocols = match port.purpose {
-        Purpose::Clients => CLIENT_PROTOCOLS.map(<[u8]>::to_vec).to_vec(),
-        Purpose::Members => vec![MEMBER_PROTOCOL.to_vec()],
+    let server_for_anyone = finish(server.clone().with_no_client_auth());
+    let server = match port.trusted_ca_file {
+        None => Arc::clone(&server_for_anyone),
+        Some(_) => finish(server.with_client_cert_verifier(Arc::clone(&verifier) as _)),
     };
     let client = match port.purpose {
         Purpose::Clients => None,
@@ -171,7 +177,7 @@ fn read(port: &TlsPort, certificate: &Path, key: &Path) -> Result<InUse, String>
             Some(Arc::new(client))
         }
     };
-    Ok(InUse { server: Arc::new(server), client })
+    Ok(InUse { server, server_for_anyone, client })
 }
 
 /// Without a CA, members use self-signed certificates. Then only one thing can be verified: that
