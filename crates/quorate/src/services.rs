@@ -28,6 +28,8 @@ pub(crate) fn with_workflows(
     etcd::wire::limits::tell(config.requests);
     let mut services = vec![Service::of_keys(EtcdFace::new(authentication))];
     services.extend(beside_keys(config.spread_tables.then(SpreadLimits::default), workflows));
+    let long_polls = [etcd::LONG_POLLS, kafka::LONG_POLLS, redis::LONG_POLLS, temporal::LONG_POLLS];
+    services.push(web::service(config, long_polls.concat()));
     Ok(services)
 }
 
@@ -47,7 +49,8 @@ fn beside_keys(spread: Option<SpreadLimits>, workflows: InitialSetup) -> Vec<Ser
 
 /// The protocols beside etcd's.
 pub(crate) fn protocols() -> Vec<Protocol> {
-    [kafka::PROTOCOLS, postgres::PROTOCOLS, redis::PROTOCOLS, temporal::PROTOCOLS].concat()
+    [kafka::PROTOCOLS, postgres::PROTOCOLS, redis::PROTOCOLS, temporal::PROTOCOLS, web::PROTOCOLS]
+        .concat()
 }
 
 /// Users who start this program under etcd's name expect etcd's strict check.

@@ -212,6 +212,8 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         initial_cluster_state: options.initial_cluster_state,
         initial_advertise_peer_urls: options.initial_advertise_peer_urls,
         advertise_etcd: options.advertise_etcd,
+        web_skip_client_cert: options.web_skip_client_cert,
+        temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
         heartbeat_ms: options.heartbeat_ms,
         election_ms: options.election_ms,

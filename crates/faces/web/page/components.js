@@ -125,7 +125,7 @@ export function sparkline(values, label, tone = "well") {
  * @property {"number" | "short" | "code"} [kind] Numbers and short texts do not wrap.
  */
 
-/** Rows that a table shows at first, and adds with each click. */
+/** Rows that a table shows at first, unless it says otherwise, and adds with each click. */
 const ROWS_AT_ONCE = 100;
 
 /**
@@ -139,7 +139,7 @@ export class Table {
   #empty;
   #more = el("button", { type: "button", hidden: true });
   #options;
-  #limit = ROWS_AT_ONCE;
+  #limit;
   /** @type {Row[]} */
   #rows = [];
   /** @type {Map<string, HTMLElement>} */
@@ -152,9 +152,11 @@ export class Table {
    * @param {(row: Row) => string} options.key
    * @param {(row: Row) => Tone | undefined} [options.tone]
    * @param {Content} options.empty Shown instead of a table without rows.
+   * @param {number} [options.rowsAtOnce]
    */
   constructor(options) {
     this.#options = options;
+    this.#limit = options.rowsAtOnce ?? ROWS_AT_ONCE;
     const titles = options.columns.map(({ title, kind }) => {
       return el("th", { scope: "col", class: kind }, title);
     });

@@ -57,7 +57,26 @@ export const plural = (amount, one, many = `${one}s`) => {
   return `${count(amount)} ${amount === 1 ? one : many}`;
 };
 
-/** A word for a command that a user copies into a shell. @type {(word: string) => string} */
+/**
+ * A node's phrase as a sentence. Names with digits or dots, such as `n3`, keep their case.
+ * @type {(phrase: string) => string}
+ */
+export const sentence = (phrase) => {
+  const begun = phrase.replace(/^[a-z](?=[a-z]*[ :])/, (letter) => letter.toUpperCase());
+  return /[.?]$/.test(begun) ? begun : `${begun}.`;
+};
+
+/**
+ * A word for a command that a user copies into a shell. Control characters are written as escapes,
+ * because a terminal obeys them even within quotes.
+ * @type {(word: string) => string}
+ */
 export const quoted = (word) => {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  if (/^[\w@%+=:,./-]+$/.test(word)) return word;
+  if (!/\p{Cc}/u.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  const escape = (/** @type {string} */ letter) => {
+    const bytes = [...new TextEncoder().encode(letter)];
+    return bytes.map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
+  };
+  return `$'${word.replace(/[\p{Cc}'\\]/gu, escape)}'`;
 };

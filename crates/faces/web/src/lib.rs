@@ -1,1 +1,31 @@
 //! The web port, which serves the console.
+//!
+//! ```text
+//! front_end ─▶ guard ─▶ routes (table of rights) ─▶ files
+//!                         ├─▶ login
+//!                         └─▶ shared_answers ─▶ node ─▶ Face::report ─▶ visibility
+//! ```
+//! Services declare their pages, scripts and questions (`node::ConsolePart`). This crate declares
+//! Cluster, Time and Space in the same way (`pages`), and keeps the `history` behind them. The
+//! frame and the components for all pages are in the folder `page`.
+//!
+//! Invariants: no route changes the cluster, and none needs a majority. Every answer passes the
+//! filter for its viewer.
+#![forbid(unsafe_code)]
+
+mod files;
+mod front_end;
+mod guard;
+mod history;
+mod limits;
+mod login;
+mod machine;
+mod pages;
+mod query;
+mod refusal;
+mod routes;
+mod service;
+mod shared_answers;
+mod visibility;
+
+pub use service::{PROTOCOLS, service};

@@ -48,6 +48,8 @@
  * @typedef {object} Drawing
  * @property {{time: number, caption: string}[]} moments Nanoseconds, ascending; at least one.
  * @property {"steps" | "time"} axis With steps, every moment has room and idle time shrinks.
+ * @property {{time: number, label: string}[]} [ticks] The labels of a time axis. With them, times
+ *   may have any unit.
  * @property {Lane[]} lanes
  * @property {Span[]} spans
  * @property {Point[]} points
@@ -130,7 +132,7 @@ export class Timeline {
     this.#taken.clear();
     this.#arrowsAt.clear();
     this.#drawNames(drawing);
-    const room = Math.max(200, this.#scroller.clientWidth - 3 * MARGIN);
+    const room = Math.max(120, this.#scroller.clientWidth - 3 * MARGIN);
     const offsets = (drawing.axis === "time" ? byTime : bySteps)(drawing.moments, room);
     this.#xs = offsets.map((offset) => MARGIN + offset * zoom);
     this.#width = Math.floor(Math.max(room + MARGIN, this.#xs.at(-1) ?? 0) + 2 * MARGIN);
@@ -192,7 +194,7 @@ export class Timeline {
   }
 
   /** @param {Drawing} drawing */
-  #drawAxis({ moments, axis }) {
+  #drawAxis({ moments, axis, ticks }) {
     const y = this.#bottom;
     /** @type {(x: number, lines: string[]) => void} */
     const tick = (x, lines) => {
@@ -201,7 +203,9 @@ export class Timeline {
         this.#svg.append(shape("text", { class: "tl-tick", x, y: y + 14 + 11 * n }, line));
       });
     };
-    if (axis === "time") {
+    if (ticks) {
+      ticks.forEach(({ time, label }) => tick(this.#xOfTime(time, moments), [label]));
+    } else if (axis === "time") {
       const [first, last] = [moments[0].time, moments[moments.length - 1].time];
       const wanted = (Math.max(1, last - first) * 90) / this.#width;
       const decade = 10 ** Math.floor(Math.log10(wanted));

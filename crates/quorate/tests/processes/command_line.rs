@@ -108,14 +108,20 @@ fn the_packaged_settings_and_the_help_know_every_protocol() {
     let lines = packaged.lines().map(|line| line.trim_start_matches("# "));
     let is_setting = |line: &&str| line.split(' ').nth(1) == Some("=");
     let settings: String = lines.filter(is_setting).map(|line| format!("{line}\n")).collect();
-    let served = [kafka::PROTOCOLS, postgres::PROTOCOLS, redis::PROTOCOLS, temporal::PROTOCOLS];
+    let served = [
+        kafka::PROTOCOLS,
+        postgres::PROTOCOLS,
+        redis::PROTOCOLS,
+        temporal::PROTOCOLS,
+        web::PROTOCOLS,
+    ];
     node::Settings::from_file(&settings, "quorate.toml", &served.concat())
         .expect("every line is a setting");
     let help = String::from_utf8_lossy(&quorate(&["--help"], &[]).stdout).to_lowercase();
     let about = help.lines().next().expect("a first line");
     for ClientProtocol { name, .. } in CLIENT_PROTOCOLS {
         assert!(settings.contains(&format!("\nadvertise-{name} = ")), "{name}");
-        assert!(about.contains(name) || name == "sentinel", "{name}");
+        assert!(about.contains(name) || ["sentinel", "web"].contains(&name), "{name}");
     }
 }
 

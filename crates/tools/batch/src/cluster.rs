@@ -118,7 +118,7 @@ impl Cluster {
         if self.access.user().is_some() && !self.access.is_secure() {
             return refused("without TLS, a password is sent only to an address that you give");
         }
-        let [etcd, .., temporal] = &CLIENT_PROTOCOLS;
+        let [etcd, _, _, _, _, temporal, ..] = &CLIENT_PROTOCOLS;
         let beside = |address: &String| {
             let (host, port) = address.rsplit_once(':')?;
             let port = port.parse::<u32>().ok()?.checked_sub(temporal.port - etcd.port)?;

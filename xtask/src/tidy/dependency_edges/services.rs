@@ -291,6 +291,12 @@ pub(super) const ROWS: &[Row] = &[
         development: &["proptest", "tempfile"],
     },
     Row {
+        name: "web",
+        ours: &["clocks", "diagnosis", "keyspace", "node", "store"],
+        external: &["axum", "hyper-util", "rustix", "serde", "serde_json", "tokio", "tracing"],
+        development: &[],
+    },
+    Row {
         name: "temporal",
         ours: &[
             "clocks",

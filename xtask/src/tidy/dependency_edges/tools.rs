@@ -113,6 +113,7 @@ pub(super) const ROWS: &[Row] = &[
             "redis",
             "simulator",
             "temporal",
+            "web",
         ],
         external: &["clap", "clap_complete", "mimalloc", "tokio", "tracing-subscriber"],
         development: &[

@@ -38,7 +38,10 @@ impl Args for FaceOptions {
     fn augment_args(command: Command) -> Command {
         let option = |name: &'static str| Arg::new(name).long(name);
         command.args(names().flat_map(|name| {
-            let clients = format!("{}{} clients", name[..1].to_uppercase(), &name[1..]);
+            let clients = match name {
+                "web" => "the console's browsers".to_owned(),
+                name => format!("{}{} clients", name[..1].to_uppercase(), &name[1..]),
+            };
             let listen = format!("Listen address for {clients}: host:port [default: off]");
             let reach =
                 format!("host:port at which {clients} reach this node [default: as --{name}]");

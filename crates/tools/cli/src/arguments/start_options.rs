@@ -59,6 +59,13 @@ pub struct StartOptions {
     pub advertise_etcd: Option<String>,
     #[command(flatten)]
     pub faces: FaceOptions,
+    /// While authentication is on, let browsers in without the certificate that --trusted-ca-file
+    /// asks for [default: false].
+    #[arg(long, value_name = "BOOL")]
+    pub web_skip_client_cert: Option<bool>,
+    /// URL of Temporal's own web UI. The console links workflows to it [default: none].
+    #[arg(long, value_name = "URL")]
+    pub temporal_ui: Option<String>,
     /// Move rows of tables to other groups when their group has much more to do or to keep
     /// [default: true].
     #[arg(long, value_name = "BOOL")]

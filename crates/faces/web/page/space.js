@@ -1,0 +1,159 @@
+// Space: who uses it, and how long will it last?
+
+import { Table, card, el, figures, fill, meter, sparkline, tag, verdict } from "./components.js";
+import { bytes, count, duration, percent } from "./format.js";
+
+/**
+ * Sizes are bytes, and growth is bytes a day.
+ * @typedef {object} Forecast
+ * @property {number} seen_ms
+ * @property {number} disk_growth
+ * @property {number} state_growth
+ * @property {number | null} full_in_ms
+ *
+ * @typedef {object} Space
+ * @property {string} member
+ * @property {{total: number, free: number, reserve: number} | null} disk
+ * @property {number} state
+ * @property {number} log
+ * @property {number} quota
+ * @property {boolean} is_full
+ * @property {(number | null)[]} trend
+ * @property {Forecast | null} forecast
+ *
+ * @typedef {{kind: string, name: string, bytes: number | null, count?: number}} Item
+ */
+
+const DAY_MS = 86_400e3;
+/** A disk that is full sooner is a warning; one that lasts longer is not given a date. */
+const [SOON_MS, FAR_MS] = [14 * DAY_MS, 365 * DAY_MS];
+
+/** @param {import("./frame.js").Page} page */
+export function open(page) {
+  const [top, nodes, more] = [el("div.stack"), nodeTable(), el("p.faint", { hidden: true })];
+  /** By the question that has given them. @type {Map<string, {items: Item[], more: number}>} */
+  const lists = new Map();
+  let total = 0;
+  const items = itemTable(() => total);
+  page.root.append(
+    top,
+    card("Nodes", "The state holds the data; the log holds recent changes", nodes.element),
+    card("Largest users", "Sizes of one copy", items.element, more),
+  );
+  page.poll("disk", {}, ({ answers }) => {
+    const rows = answers.map(({ member, answer }) => ({ member, ...answer }));
+    if (rows.length > 0) fill(top, headline(rows), totals(rows));
+    nodes.update(rows);
+  });
+  for (const question of page.session.questions.filter((name) => name.endsWith(".space"))) {
+    page.poll(question, {}, ({ answer }) => {
+      lists.set(question, answer ?? { items: [], more: 0 });
+      const all = [...lists.values()].flatMap((list) => list.items);
+      total = sum(all.map((item) => item.bytes ?? 0));
+      items.update(all.sort((one, other) => (other.bytes ?? -1) - (one.bytes ?? -1)));
+      more.hidden = ![...lists.values()].some((list) => list.more > 0);
+      fill(more, "Smaller ones are not listed.");
+    });
+  }
+}
+
+/** @type {(values: number[]) => number} */
+const sum = (values) => values.reduce((a, b) => a + b, 0);
+
+/** @type {(space: Space) => number} */
+const timeLeft = ({ is_full, forecast }) => (is_full ? 0 : forecast?.full_in_ms ?? Infinity);
+
+/** @type {(space: Space) => import("./components.js").Tone} */
+const toneOf = (space) => (space.is_full ? "bad" : timeLeft(space) < SOON_MS ? "warn" : "well");
+
+/** @type {(perDay: number | undefined) => string} */
+const growth = (perDay) => {
+  return perDay === undefined ? "–" : `${perDay < 0 ? "−" : "+"}${bytes(Math.abs(perDay))}/day`;
+};
+
+/** @param {Space[]} rows */
+function headline(rows) {
+  const first = rows.reduce((one, other) => (timeLeft(other) < timeLeft(one) ? other : one));
+  const forecast = first.forecast ?? rows.find((row) => row.forecast)?.forecast;
+  if (first.is_full) {
+    const detail = "Delete data, or enlarge its disk or quota.";
+    return verdict("bad", `${first.member} is out of space, and writes are refused.`, { detail });
+  }
+  if (!forecast) {
+    const detail = "A forecast needs three minutes of a node's history.";
+    return verdict("idle", "It is too early to say how long the space will last.", { detail });
+  }
+  const detail = `In the last ${duration(forecast.seen_ms)}, the state changed by ` +
+    `${growth(forecast.state_growth)} and the whole disk by ${growth(forecast.disk_growth)}.`;
+  if (timeLeft(first) > FAR_MS) {
+    return verdict("well", "The space lasts for more than a year at this rate.", { detail });
+  }
+  const sentence = `${first.member} is full in ${duration(timeLeft(first))} at this rate.`;
+  return verdict(toneOf(first), sentence, { detail });
+}
+
+/** @param {Space[]} rows */
+function totals(rows) {
+  const disks = rows.flatMap(({ member, disk }) => (disk ? [{ member, ...disk }] : []));
+  const [least] = disks.sort((one, other) => one.free - other.free);
+  const note = `at ${rows.map(({ member }) => member).join(", ")} together`;
+  return figures([
+    { title: "State", value: bytes(sum(rows.map(({ state }) => state))), note },
+    { title: "Log", value: bytes(sum(rows.map(({ log }) => log))), note },
+    { title: "Least free", value: bytes(least?.free), note: least && `at ${least.member}` },
+    { title: "Reserve", value: bytes(least?.reserve), note: "with less free, all writes are refused" },
+  ]);
+}
+
+/** @returns {Table<Space>} */
+function nodeTable() {
+  /** @param {Space} space */
+  const used = (space) => {
+    if (!space.disk) return "–";
+    const share = 1 - space.disk.free / space.disk.total;
+    return meter(share, `${percent(share)} of ${bytes(space.disk.total)}`, toneOf(space));
+  };
+  /** @param {Space} space */
+  const lasts = (space) => {
+    if (!space.forecast && !space.is_full) return "–";
+    return space.is_full ? "full" : timeLeft(space) > FAR_MS ? "over a year" : duration(timeLeft(space));
+  };
+  /** @param {Space} space */
+  const stored = ({ state, quota }) => (quota ? `${bytes(state)} of ${bytes(quota)}` : bytes(state));
+  return new Table({
+    label: "Space of the nodes",
+    key: ({ member }) => member,
+    tone: toneOf,
+    empty: "No node has answered.",
+    columns: [
+      { title: "Node", kind: "short", cell: ({ member }) => el("span.strong", member) },
+      { title: "Disk", kind: "short", cell: used },
+      { title: "Free", kind: "number", cell: ({ disk }) => bytes(disk?.free) },
+      { title: "Log", kind: "number", cell: ({ log }) => bytes(log) },
+      { title: "State", kind: "number", cell: stored },
+      { title: "Trend", kind: "short", cell: ({ trend }) => sparkline(trend, "Size of the state") },
+      { title: "Growth", kind: "number", cell: ({ forecast }) => growth(forecast?.state_growth) },
+      { title: "Lasts", kind: "number", cell: lasts },
+    ],
+  });
+}
+
+/** @type {(total: () => number) => Table<Item>} */
+function itemTable(total) {
+  /** @param {Item} item */
+  const share = (item) => {
+    return item.bytes ? meter(item.bytes / total(), percent(item.bytes / total())) : "";
+  };
+  return new Table({
+    label: "Largest users of space",
+    key: ({ kind, name }) => `${kind} ${name}`,
+    empty: "Nothing is stored that you may see.",
+    columns: [
+      { title: "Name", cell: ({ name }) => name },
+      { title: "Kind", kind: "short", cell: ({ kind }) => tag(kind) },
+      { title: "Items", kind: "number", cell: (item) => count(item.count) },
+      { title: "Size", kind: "number", cell: (item) => bytes(item.bytes) },
+      { title: "Share", kind: "short", cell: share },
+    ],
+  });
+}

@@ -1,0 +1,90 @@
+//! Front End: serves the connections of browsers, with HTTP/1.1 or HTTP/2.
+
+use crate::limits::{
+    CLOSING_TIMEOUT, CONNECTION_AGE_MAX, HEADER_BYTES_MAX, REQUEST_TIMEOUT, STREAMS_MAX,
+};
+use crate::login::Logins;
+use crate::routes;
+use crate::shared_answers::SharedAnswers;
+use axum::Router;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::service::TowerToHyperService;
+use node::{Access, ClientConnection, ClientPort, NodeHandle, SecureStream, WebConfig};
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// What all connections of a node share.
+pub(crate) struct Port {
+    pub(crate) config: WebConfig,
+    /// The URL of `advertise-web`.
+    pub(crate) advertised: Option<String>,
+    pub(crate) logins: Logins,
+    pub(crate) answers: SharedAnswers,
+}
+
+/// One browser's connection.
+#[derive(Clone)]
+pub(crate) struct Visit {
+    pub(crate) node: NodeHandle,
+    pub(crate) port: Arc<Port>,
+    pub(crate) from: SocketAddr,
+    /// Whether it came without the client certificate that other ports ask for.
+    pub(crate) is_waived: bool,
+}
+
+impl Port {
+    pub(crate) fn new(config: WebConfig, advertised: Option<&str>) -> Port {
+        let advertised = advertised.map(|address| format!("http://{address}"));
+        Port { config, advertised, logins: Logins::default(), answers: SharedAnswers::default() }
+    }
+}
+
+/// Serves one listener until the node stops.
+pub(crate) async fn serve(
+    node: NodeHandle,
+    port: Arc<Port>,
+    mut listener: ClientPort,
+) -> io::Result<()> {
+    if port.config.skips_client_certificates {
+        let node = node.clone();
+        listener.acceptor = listener.acceptor.waiving_certificates(move || node.is_guarded());
+    }
+    let (handle, acceptor) = (node.clone(), listener.acceptor.clone());
+    let serve = move |ClientConnection { stream, from, .. }| {
+        let is_waived = acceptor.has_waived(&stream);
+        converse(Visit { node: handle, port, from, is_waived }, stream)
+    };
+    listener.serve(&node, serve).await
+}
+
+async fn converse(visit: Visit, stream: SecureStream) {
+    let node = visit.node.clone();
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(REQUEST_TIMEOUT)
+        .max_buf_size(HEADER_BYTES_MAX as usize);
+    builder.http2().max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEADER_BYTES_MAX);
+    let routes = Router::new().fallback(routes::answer).with_state(visit);
+    let service = TowerToHyperService::new(routes);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let ended = async {
+        if let Ok(result) = timeout(CONNECTION_AGE_MAX, &mut connection).await {
+            return result;
+        }
+        connection.as_mut().graceful_shutdown();
+        timeout(CLOSING_TIMEOUT, connection).await.unwrap_or(Ok(()))
+    };
+    // No request changes anything, so a node that stops waits for none.
+    tokio::select! {
+        result = ended => if let Err(error) = result {
+            tracing::debug!(%error, "a browser's connection broke");
+        },
+        () = node.stopping() => {}
+    }
+}

@@ -1,0 +1,46 @@
+//! Limits of the web port and of the history.
+
+use std::time::Duration;
+
+/// A login is valid this long, at every member.
+pub(crate) const LOGIN_TIME: Duration = Duration::from_secs(12 * 3600);
+/// The body of a login.
+pub(crate) const LOGIN_BYTES_MAX: usize = 4 << 10;
+/// Passwords that are checked at a time, and logins that are checked or wait.
+pub(crate) const LOGINS_RUNNING_MAX: usize = 2;
+pub(crate) const LOGINS_MAX: usize = 32;
+
+/// The parameters of a question, as they stand in the URL.
+pub(crate) const QUERY_BYTES_MAX: usize = 16 << 10;
+/// All headers of a request.
+pub(crate) const HEADER_BYTES_MAX: u32 = 64 << 10;
+/// The time for the headers of a request, and for its body. An idle HTTP/1 connection ends then.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Requests at a time on one HTTP/2 connection.
+pub(crate) const STREAMS_MAX: u32 = 32;
+/// A connection is closed at this age, idle or not. Browsers open another.
+pub(crate) const CONNECTION_AGE_MAX: Duration = Duration::from_secs(600);
+/// The time that requests in progress have then.
+pub(crate) const CLOSING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Different questions whose answers are kept for other viewers.
+pub(crate) const SHARED_ANSWERS_MAX: usize = 32;
+/// A failure is shared this long at most.
+pub(crate) const FAILURE_SHARED: Duration = Duration::from_secs(1);
+
+pub(crate) const SERIES_MAX: usize = 64;
+/// Each series has an hour by second, and a day by minute.
+pub(crate) const SECONDS_KEPT: u64 = 3600;
+pub(crate) const MINUTES_KEPT: u64 = 24 * 60;
+pub(crate) const EVENTS_MAX: usize = 2000;
+pub(crate) const SLOW_REQUESTS_MAX: usize = 200;
+/// The description of a slow request is cut to this length.
+pub(crate) const DESCRIPTION_BYTES_MAX: usize = 512;
+
+/// Values of a series, and events, in one answer.
+pub(crate) const COLUMNS_MAX: u64 = 300;
+pub(crate) const EVENTS_SHOWN_MAX: usize = 300;
+
+const _: () = assert!(LOGINS_RUNNING_MAX < LOGINS_MAX);
+const _: () = assert!(QUERY_BYTES_MAX < HEADER_BYTES_MAX as usize);
+const _: () = assert!(SERIES_MAX as u64 * (SECONDS_KEPT + MINUTES_KEPT) * 4 < 3 << 19, "1.5 MiB");

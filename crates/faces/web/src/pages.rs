@@ -1,0 +1,69 @@
+//! The console's own pages, Cluster, Time and Space, and the questions that they ask. Any user may
+//! see them.
+
+mod cluster;
+mod space;
+mod time;
+
+use crate::history::History;
+use crate::machine::DataDisk;
+use node::{Answered, NodeHandle, Page, Question, QuestionRule, ReportError};
+use serde::Serialize;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) const PAGES: &[Page] = &[
+    Page { name: "cluster", title: "Cluster", tab: "", order: 10, module: "cluster.js" },
+    Page { name: "time", title: "Time", tab: "", order: 20, module: "time.js" },
+    Page { name: "space", title: "Space", tab: "", order: 30, module: "space.js" },
+];
+
+const CLUSTER: &str = "cluster";
+const MEMBER: &str = "member";
+const HISTORY: &str = "history";
+const DISK: &str = "disk";
+
+/// The interval at which pages poll.
+const POLL: Duration = Duration::from_secs(2);
+
+pub(crate) const QUESTIONS: &[QuestionRule] = &[
+    QuestionRule { name: CLUSTER, answered: Answered::Here(POLL) },
+    QuestionRule { name: MEMBER, answered: Answered::Everywhere(POLL) },
+    QuestionRule { name: HISTORY, answered: Answered::Everywhere(POLL) },
+    QuestionRule { name: DISK, answered: Answered::Everywhere(POLL) },
+];
+
+/// What the answers are made from, beside the node.
+#[derive(Clone)]
+pub(crate) struct OwnPages {
+    /// `None` without a web port.
+    pub(crate) history: Option<Arc<History>>,
+    pub(crate) disk: DataDisk,
+}
+
+impl OwnPages {
+    pub(crate) async fn answer(
+        self,
+        node: NodeHandle,
+        question: Question,
+    ) -> Result<Value, ReportError> {
+        let history = self.history.as_deref();
+        match question.name.as_str() {
+            CLUSTER => cluster::of_all(&node, history).await.map(value),
+            MEMBER => Ok(value(cluster::of_member(&node, history, &self.disk).await)),
+            HISTORY => time::answer(history, &question).map(value),
+            DISK => space::answer(&node, history, &self.disk).await.map(value),
+            other => unreachable!("the node asks only declared questions, not {other}"),
+        }
+    }
+}
+
+fn value(answer: impl Serialize) -> Value {
+    serde_json::to_value(answer).expect("all keys are texts")
+}
+
+/// Three decimals are enough for a chart, and keep its JSON short.
+fn rounded(values: Vec<Option<f64>>) -> Vec<Option<f64>> {
+    values.into_iter().map(|value| value.map(|value| (value * 1e3).round() / 1e3)).collect()
+}

@@ -1,0 +1,130 @@
+//! The page Space: one member's disk, and how long it will last.
+//!
+//! The forecast is a least-squares line through the last hours. Merges and recycled log files make
+//! the sizes rise and fall, so two single points would mislead. The services say what they store.
+
+use crate::history::{History, Window, second};
+use crate::machine::{DataDisk, DiskSpace};
+use node::{NodeHandle, ReportError, monotonic_now};
+use serde::Serialize;
+use std::time::Duration;
+
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// A forecast looks at six hours by minute, and needs some minutes.
+const MINUTES_SEEN: i64 = 360;
+const MINUTES_MIN: usize = 3;
+
+/// Sizes are bytes.
+#[derive(Serialize)]
+pub(super) struct Space {
+    disk: Option<DiskSpace>,
+    state: u64,
+    log: u64,
+    /// Zero: none is set.
+    quota: u64,
+    /// Whether it refuses all writes for lack of space.
+    is_full: bool,
+    /// The size of the state by minute, from the first that is known.
+    trend: Vec<Option<f64>>,
+    forecast: Option<Forecast>,
+}
+
+#[derive(Debug, PartialEq, Serialize)]
+struct Forecast {
+    /// The time that it is made from.
+    seen_ms: usize,
+    /// Bytes a day. The disk's use includes what other programs write.
+    disk_growth: f64,
+    state_growth: f64,
+    /// The time until the reserve or the quota is reached; `None` if neither comes nearer.
+    full_in_ms: Option<f64>,
+}
+
+pub(super) async fn answer(
+    node: &NodeHandle,
+    history: Option<&History>,
+    disk: &DataDisk,
+) -> Result<Space, ReportError> {
+    let status = node.status(STATUS_TIMEOUT).await;
+    let status = status.map_err(|error| ReportError::Unavailable(error.to_string()))?;
+    let first_second = (second(monotonic_now()) / 60 + 1 - MINUTES_SEEN) * 60;
+    let window = Window { first_second, step_s: 60, columns: MINUTES_SEEN };
+    let read = |name| {
+        let values = history.map(|history| history.series().read(name, window));
+        values.into_iter().flatten().skip_while(Option::is_none).collect::<Vec<_>>()
+    };
+    let (free, trend) = (read("free"), read("state"));
+    let (disk, state, quota) = (disk.space(), node.engine_bytes(), node.quota_bytes());
+    let room = Room {
+        on_disk: disk.map(|disk| disk.free.saturating_sub(disk.reserve)),
+        in_quota: (quota > 0).then(|| quota.saturating_sub(state)),
+    };
+    Ok(Space {
+        disk,
+        state,
+        log: status.log_bytes,
+        quota,
+        is_full: status.short_of_space.contains(&node.member_id()),
+        forecast: forecast(&free, &trend, room),
+        trend,
+    })
+}
+
+/// The bytes that may still be written.
+#[derive(Clone, Copy)]
+struct Room {
+    on_disk: Option<u64>,
+    in_quota: Option<u64>,
+}
+
+fn forecast(free: &[Option<f64>], state: &[Option<f64>], room: Room) -> Option<Forecast> {
+    const DAY_MINUTES: f64 = 24.0 * 60.0;
+    let (disk_growth, state_growth) = (-slope(free)?, slope(state)?);
+    let limits = [(room.on_disk, disk_growth), (room.in_quota, state_growth)];
+    let growing = limits.into_iter().filter(|(_, growth)| *growth > 0.0);
+    let minutes = growing.filter_map(|(room, growth)| Some(room? as f64 / growth));
+    Some(Forecast {
+        seen_ms: (free.len() - 1) * 60_000,
+        disk_growth: disk_growth * DAY_MINUTES,
+        state_growth: state_growth * DAY_MINUTES,
+        full_in_ms: minutes.reduce(f64::min).map(|minutes| minutes * 60e3),
+    })
+}
+
+/// The change from one value to the next, by least squares.
+fn slope(values: &[Option<f64>]) -> Option<f64> {
+    let known = values.iter().enumerate().filter_map(|(x, y)| Some((x as f64, (*y)?)));
+    let points: Vec<(f64, f64)> = known.collect();
+    if points.len() < MINUTES_MIN {
+        return None;
+    }
+    let mean_x = points.iter().map(|(x, _)| x).sum::<f64>() / points.len() as f64;
+    let first_y = points[0].1;
+    let covariance: f64 = points.iter().map(|(x, y)| (x - mean_x) * (y - first_y)).sum();
+    Some(covariance / points.iter().map(|(x, _)| (x - mean_x).powi(2)).sum::<f64>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn minutes_left(free: &[f64], state: &[f64], in_quota: Option<u64>) -> Option<f64> {
+        let known = |values: &[f64]| values.iter().copied().map(Some).collect::<Vec<_>>();
+        let room = Room { on_disk: Some(1000), in_quota };
+        Some(forecast(&known(free), &known(state), room)?.full_in_ms? / 60e3)
+    }
+
+    #[test]
+    fn the_nearer_limit_decides() {
+        let (free, state) = ([1020.0, 1010.0, 1000.0], [0.0, 5.0, 10.0]);
+        assert_eq!(minutes_left(&free, &state, None), Some(100.0));
+        assert_eq!(minutes_left(&free, &state, Some(50)), Some(10.0));
+        assert_eq!(minutes_left(&free[..2], &state[..2], None), None, "too early to say");
+    }
+
+    #[test]
+    fn sizes_that_rise_and_fall_fill_nothing() {
+        assert_eq!(minutes_left(&[900.0, 1000.0, 1000.0, 900.0], &[7.0; 4], Some(50)), None);
+        assert_eq!(slope(&[Some(1.0), None, Some(5.0), None, Some(9.0)]), Some(2.0));
+    }
+}

@@ -1,0 +1,131 @@
+//! The page Time: one member's history within a window.
+//!
+//! Parameters: `span_s`, up to a day; `until_ms`, a date, or now if it is missing; `protocol`, or
+//! all together if it is missing. The browser joins the answers of the members.
+
+use super::rounded;
+use crate::history::{Calendar, Event, History, Window, second};
+use crate::limits::{EVENTS_SHOWN_MAX, MINUTES_KEPT};
+use clocks::Monotonic;
+use node::{Question, ReportError, SlowRequest};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const DEFAULT_SPAN_S: u64 = 900;
+/// The series that each protocol has, and those of the whole node.
+const OF_PROTOCOL: [&str; 3] = ["p99", "calls", "errors"];
+const OF_NODE: [&str; 5] = ["sync", "commit", "apply", "cpu", "memory"];
+
+/// Times are milliseconds since 1970, by this member's clock.
+#[derive(Serialize)]
+pub(super) struct Excerpt {
+    from_ms: i64,
+    step_ms: i64,
+    columns: i64,
+    series: BTreeMap<&'static str, Vec<Option<f64>>>,
+    /// Those that clients have used since the start.
+    protocols: Vec<String>,
+    /// The last event of each group before the window.
+    leaders: Vec<DatedEvent>,
+    /// The latest ones within the window, and the number of those before them.
+    events: Vec<DatedEvent>,
+    events_left_out: usize,
+    slow: Vec<DatedRequest>,
+}
+
+#[derive(Serialize)]
+struct DatedEvent {
+    at_ms: i64,
+    #[serde(flatten)]
+    event: Event,
+}
+
+#[derive(Serialize)]
+struct DatedRequest {
+    at_ms: i64,
+    took_ms: f64,
+    what: String,
+    group: Option<u32>,
+    stages: Vec<(&'static str, f64)>,
+    failure: Option<String>,
+    /// The node does not know whose names a description holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs: Option<[&'static str; 2]>,
+}
+
+pub(super) fn answer(
+    history: Option<&History>,
+    question: &Question,
+) -> Result<Excerpt, ReportError> {
+    let calendar = Calendar::now();
+    let window = window(question, calendar)?;
+    let history = history.ok_or_else(|| {
+        ReportError::Unavailable("it keeps no history, since it runs without --web".to_owned())
+    })?;
+    // Events of the current second have no column yet.
+    let is_live = !question.parameters.contains_key("until_ms");
+    let end = if is_live { i64::MAX } else { window.end_second() };
+    let is_within = |at: Monotonic| (window.first_second..end).contains(&second(at));
+    let dated = |(at, event): &(Monotonic, Event)| DatedEvent {
+        at_ms: calendar.date_of(*at),
+        event: event.clone(),
+    };
+    let (leaders, mut events): (Vec<_>, Vec<_>) = {
+        let log = history.events();
+        let leaders = log.leaders_at(|at| second(at) < window.first_second);
+        let events = log.all().filter(|(at, _)| is_within(*at));
+        (leaders.into_iter().map(dated).collect(), events.map(dated).collect())
+    };
+    let events_left_out = events.drain(..events.len().saturating_sub(EVENTS_SHOWN_MAX)).count();
+    let slow = {
+        let all = history.slow_requests();
+        let within = all.iter().filter(|request| is_within(request.ended));
+        within.map(|request| DatedRequest::of(request, calendar)).collect()
+    };
+    let all = history.series();
+    let protocol = question.parameters.get("protocol");
+    let suffix = protocol.map_or_else(String::new, |protocol| format!(".{protocol}"));
+    let own = OF_PROTOCOL.map(|name| (name, all.read(&format!("{name}{suffix}"), window)));
+    let series = own.into_iter().chain(OF_NODE.map(|name| (name, all.read(name, window))));
+    let protocols = all.names().filter_map(|name| name.strip_prefix("calls."));
+    Ok(Excerpt {
+        from_ms: calendar.date_of_second(window.first_second),
+        step_ms: window.step_s * 1000,
+        columns: window.columns,
+        series: series.map(|(name, values)| (name, rounded(values))).collect(),
+        protocols: protocols.map(str::to_owned).collect(),
+        leaders,
+        events,
+        events_left_out,
+        slow,
+    })
+}
+
+fn window(question: &Question, calendar: Calendar) -> Result<Window, ReportError> {
+    let (day_s, now) = (MINUTES_KEPT * 60, second(calendar.now));
+    let span_s = question.optional("span_s")?.unwrap_or(DEFAULT_SPAN_S);
+    if !(1..=day_s).contains(&span_s) {
+        return Err(ReportError::Invalid(format!("span_s is {span_s}; it can be 1 to {day_s}")));
+    }
+    let end = question.optional("until_ms")?.map_or(now, |date| calendar.second_of(date).min(now));
+    if now.abs_diff(end) > day_s {
+        return Err(ReportError::Invalid("nodes keep their history for one day".to_owned()));
+    }
+    Ok(Window::ending(end, span_s, now))
+}
+
+impl DatedRequest {
+    fn of(request: &SlowRequest, calendar: Calendar) -> DatedRequest {
+        let ms = |took: Duration| took.as_micros() as f64 / 1e3;
+        DatedRequest {
+            at_ms: calendar.date_of(request.ended),
+            took_ms: ms(request.took),
+            what: request.what.clone(),
+            group: request.group.map(|group| group.0),
+            stages: request.stages.iter().map(|(name, took)| (*name, ms(*took))).collect(),
+            failure: request.failure.clone(),
+            needs: request.has_names.then_some(["database:*", "write database:*"]),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Routes: the table of rights of the web port, and what each route answers.
+//!
+//! Invariant: a request reaches a handler only through a row of [`ROUTES`].
+
+use crate::front_end::Visit;
+use crate::refusal::{Refusal, json};
+use crate::visibility::{Rights, Viewer, Visible};
+use crate::{files, guard, login, query};
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::response::{IntoResponse, Response};
+use node::{Answered, Answers, NodeHandle, Page, Question};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use store::Caller;
+
+/// Who may use a route while authentication is on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Right {
+    Anyone,
+    /// Any user. Answers are filtered by the user's permissions.
+    User,
+}
+
+#[derive(Clone, Copy)]
+enum Handler {
+    Frame,
+    File,
+    Login,
+    Session,
+    Report,
+}
+
+/// A path that ends in `*` stands for all that begin so.
+const ROUTES: [(Method, &str, Right, Handler); 5] = [
+    (Method::GET, "/", Right::Anyone, Handler::Frame),
+    (Method::GET, "/console/*", Right::Anyone, Handler::File),
+    (Method::POST, "/api/login", Right::Anyone, Handler::Login),
+    (Method::GET, "/api/session", Right::User, Handler::Session),
+    (Method::GET, "/api/report/*", Right::User, Handler::Report),
+];
+
+/// Answers any request.
+pub(crate) async fn answer(State(visit): State<Visit>, request: Request) -> Response {
+    let mut response = serve(&visit, request).await.into_response();
+    guard::add_headers(response.headers_mut());
+    response
+}
+
+async fn serve(visit: &Visit, request: Request) -> Result<Response, Refusal> {
+    let (head, body) = request.into_parts();
+    guard::admit(visit, &head.headers, &head.uri)?;
+    let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
+    let (right, handler, rest) = route(&method, head.uri.path())?;
+    let caller = match right {
+        Right::Anyone => None,
+        Right::User => login::caller(&visit.node, &head.headers)?,
+    };
+    match handler {
+        Handler::Frame => Ok(files::frame()),
+        Handler::File => files::named(&visit.node, rest),
+        Handler::Login => visit.port.logins.log_in(&visit.node, visit.from, body).await,
+        Handler::Session => Ok(json(&session(visit, caller.as_ref()))),
+        Handler::Report => {
+            let parameters = query::parameters(head.uri.query().unwrap_or_default())?;
+            report(visit, Question { name: rest.to_owned(), parameters }, caller).await
+        }
+    }
+}
+
+/// Also returns what the `*` stands for.
+fn route<'a>(method: &Method, path: &'a str) -> Result<(Right, Handler, &'a str), Refusal> {
+    let rows = ROUTES.into_iter().filter(|row| row.0 == method);
+    let mut matching = rows.filter_map(|(_, pattern, right, handler)| {
+        let rest = match pattern.strip_suffix('*') {
+            Some(prefix) => path.strip_prefix(prefix),
+            None => (path == pattern).then_some(""),
+        };
+        Some((right, handler, rest?))
+    });
+    matching.next().ok_or_else(|| Refusal::NotFound(format!("there is no {method} {path}")))
+}
+
+/// What the frame needs before it shows a page.
+fn session(Visit { node, port, .. }: &Visit, caller: Option<&Caller>) -> Value {
+    let mut pages: Vec<&Page> = node.console_parts().flat_map(|part| part.pages).collect();
+    pages.sort_by_key(|page| page.order);
+    let names = node.console_parts().flat_map(|part| part.files).map(|file| file.name);
+    let styles: Vec<&str> = names.filter(|name| files::is_style(name)).collect();
+    let rules = node.console_parts().flat_map(|part| part.questions);
+    json!({
+        "user": Viewer { node, caller }.name(),
+        "guarded": caller.is_some(),
+        "node": node.identity().name,
+        "addresses": addresses(node),
+        "temporal_ui": port.config.temporal_ui,
+        "pages": pages,
+        "styles": styles,
+        "questions": rules.map(|rule| rule.name).collect::<Vec<_>>(),
+    })
+}
+
+/// Where clients reach this member, by protocol. A member's rack and region are stored beside
+/// these, and have no port.
+fn addresses(node: &NodeHandle) -> BTreeMap<String, String> {
+    let known = node.cluster().and_then(|core| core.addresses(node.member_id()));
+    let known = known.unwrap_or_default().into_iter();
+    known.filter(|one| one.address.contains(':')).map(|one| (one.face, one.address)).collect()
+}
+
+async fn report(
+    Visit { node, port, .. }: &Visit,
+    question: Question,
+    caller: Option<Caller>,
+) -> Result<Response, Refusal> {
+    let unknown = || Refusal::NotFound(format!("there is no question {:?}", question.name));
+    let (asker, asked) = (node.clone(), question.clone());
+    let answers: Arc<Answers> = match node.rule_of(&question).ok_or_else(unknown)? {
+        Answered::ForCaller => Arc::new(node.ask_here(question, caller.clone()).await?),
+        Answered::Here(shared_for) => {
+            let asking = async move { asker.ask_here(asked, Some(Caller::Cluster)).await };
+            port.answers.get(question, shared_for, asking).await?
+        }
+        Answered::Everywhere(shared_for) => {
+            let asking = async move { asker.ask_everywhere(&asked).await };
+            port.answers.get(question, shared_for, asking).await?
+        }
+    };
+    Ok(json(&Visible::answers(&answers, &Viewer { node, caller: caller.as_ref() })))
+}
