@@ -52,8 +52,9 @@ const MEMBERS_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = peer::limits::NAME_BYTES_MAX;
 /// Default of `reserve-mib`.
 const DEFAULT_RESERVE_MIB: u64 = 256;
-/// Default of `cache-mib`.
-const DEFAULT_CACHE_MIB: u64 = 128;
+/// Without `cache-mib`, the cache takes an eighth of the memory, within these bounds.
+const CACHE_BYTES_MIN: usize = 16 << 20;
+const CACHE_BYTES_MAX: usize = 128 << 20;
 /// Without `clients-mib`, clients share this part of the memory that the process may take …
 const CLIENTS_PART: usize = 4;
 /// … but so much on the smallest machine.
@@ -473,7 +474,10 @@ impl Settings {
     fn engine_limits(&self) -> Result<EngineLimits, String> {
         let reserve_mib = self.reserve_mib.unwrap_or(DEFAULT_RESERVE_MIB);
         Ok(EngineLimits {
-            cache_bytes: mebibytes("cache-mib", self.cache_mib.unwrap_or(DEFAULT_CACHE_MIB))?,
+            cache_bytes: match self.cache_mib {
+                Some(mib) => mebibytes("cache-mib", mib)?,
+                None => memory::buffer_bytes(CACHE_BYTES_MIN, CACHE_BYTES_MAX) as u64,
+            },
             reserve_bytes: mebibytes("reserve-mib", reserve_mib)?,
             ..EngineLimits::default()
         })

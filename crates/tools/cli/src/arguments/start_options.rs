@@ -90,7 +90,7 @@ pub struct StartOptions {
     /// Cost of password hashes, 4 to 31; each step doubles the time [default: 10].
     #[arg(long)]
     pub bcrypt_cost: Option<u32>,
-    /// Size of the storage engine's cache in MiB [default: 128].
+    /// Size of the storage engine's cache in MiB [default: 128, at most an eighth of the memory].
     #[arg(long)]
     pub cache_mib: Option<u64>,
     /// MiB of free disk space below which writes are refused [default: 256].
