@@ -61,6 +61,7 @@ impl DetachedNode {
             answering: OnceLock::new(),
             reports: OnceLock::new(),
             started: crate::wall_now(),
+            certificates: Vec::new(),
             progress: ProgressTable::default(),
             watches: WatchStreams::new(),
             meters: Arc::default(),

@@ -10,6 +10,7 @@ use crate::clients::applied_lease_clock::AppliedLeaseClock;
 use crate::clients::leased_reads::LeasedReads;
 use crate::clients::mailbox::Mailbox;
 use crate::clients::pending_replies::{Answer, PendingReplies};
+use crate::clients::tls::CertificateRotation;
 use crate::clients::watch_streams::{WatchReceiver, WatchSender, WatchStreams, Wording};
 use crate::console::report_queue::ReportQueue;
 use crate::leaderless_state::leaderless;
@@ -100,6 +101,8 @@ pub(crate) struct Shared {
     pub(crate) answering: OnceLock<Answering>,
     pub(crate) reports: ReportQueue,
     pub(crate) started: WallTime,
+    /// Those of the ports with TLS.
+    pub(crate) certificates: Vec<Arc<CertificateRotation>>,
     pub(crate) progress: ProgressTable,
     pub(crate) watches: WatchStreams,
     pub(crate) meters: Arc<Meters>,

@@ -250,6 +250,7 @@ impl Node {
                 &services.into(),
             )?;
         let exporter = shared.begin_traces(config)?;
+        shared.certificates = ports.certificates;
         let shared = Arc::new(shared);
         shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         shared.note_members();

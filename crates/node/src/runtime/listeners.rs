@@ -19,6 +19,8 @@ use std::sync::Arc;
 pub(super) struct TlsPorts {
     pub(super) clients: Acceptor,
     pub(super) members: Option<Arc<CertificateRotation>>,
+    /// The certificates of both, as far as they have TLS.
+    pub(super) certificates: Vec<Arc<CertificateRotation>>,
 }
 
 impl TlsPorts {
@@ -29,11 +31,14 @@ impl TlsPorts {
             let port = make_self_signed(port, &fixtures.join(name))?;
             CertificateRotation::load(port).map(|rotation| Some(Arc::new(rotation)))
         };
-        let clients = match load(&config.tls.clients, "client")? {
+        let clients = load(&config.tls.clients, "client")?;
+        let members = load(&config.tls.members, "peer")?;
+        let certificates = clients.iter().chain(&members).cloned().collect();
+        let clients = match clients {
             None => Acceptor::Plain,
             Some(rotation) => Acceptor::Tls(Arc::new(TlsHandshaker::new(rotation))),
         };
-        Ok::<_, String>(TlsPorts { clients, members: load(&config.tls.members, "peer")? })
+        Ok::<_, String>(TlsPorts { clients, members, certificates })
     }
 }
 

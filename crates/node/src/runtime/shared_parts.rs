@@ -68,6 +68,7 @@ pub(super) fn shared(
         answering: OnceLock::new(),
         reports: OnceLock::new(),
         started: crate::wall_now(),
+        certificates: Vec::new(),
         progress: ProgressTable::default(),
         watches: WatchStreams::new(),
         meters: Arc::new(Meters::beside(damage)),

@@ -58,6 +58,8 @@ pub(crate) struct InUse {
     pub(crate) server: Arc<ServerConfig>,
     /// The same, but it asks for no client certificate.
     pub(crate) server_for_anyone: Arc<ServerConfig>,
+    /// The port's own certificates.
+    pub(crate) chain: Vec<CertificateDer<'static>>,
     /// For connections to other members.
     pub(crate) client: Option<Arc<ClientConfig>>,
 }
@@ -142,7 +144,7 @@ fn read(port: &TlsPort, certificate: &Path, key: &Path) -> Result<InUse, String>
     let chain = certificates_of(certificate)?;
     let in_key = |error: String| format!("{}: {error}", key.display());
     let secret = certificates::private_key(&bytes(key)?).map_err(in_key)?;
-    let own = certificates::own_certificate(chain, &secret);
+    let own = certificates::own_certificate(chain.clone(), &secret);
     let own = own.map_err(|error| {
         format!("{} and {} do not fit: {error}", certificate.display(), key.display())
     })?;
@@ -177,7 +179,7 @@ fn read(port: &TlsPort, certificate: &Path, key: &Path) -> Result<InUse, String>
             Some(Arc::new(client))
         }
     };
-    Ok(InUse { server, server_for_anyone, client })
+    Ok(InUse { server, server_for_anyone, chain, client })
 }
 
 /// Without a CA, members use self-signed certificates. Then only one thing can be verified: that
