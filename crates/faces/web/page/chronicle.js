@@ -77,7 +77,7 @@ function lostAt({ term, leader, witnesses }, next, seen) {
   const followers = witnesses.filter((witness) => witness !== leader);
   return Math.max(...(followers.length > 0 ? followers : witnesses).map((witness) => {
     const own = seen.filter((event) => event.witness === witness);
-    const last = own.findLastIndex((event) => event.term === term && event.leader !== null);
+    const last = own.map((event) => event.term === term && event.leader !== null).lastIndexOf(true);
     return own[last + 1]?.at_ms ?? next;
   }));
 }
