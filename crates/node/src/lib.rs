@@ -56,6 +56,7 @@ pub use keyspace::Refounding;
 pub use leaderless_state::{ANSWER_BYTES_MAX, BackupPart, LeaderlessState, Release, StatePlace};
 pub use metrics::call_meters::{CallMeters, CallTotals};
 pub use metrics::call_traces::{CallSummary, CallTrace, TraceParent};
+pub use metrics::labelled_gauges::LabelledGauge;
 pub use metrics::log_throttle::{LogThrottle, warn_of_wrong_password};
 pub use metrics::meters::{Counter, Gauge, Histogram, Meters, PeerMeters};
 pub use metrics::process_gauges::process_gauges;

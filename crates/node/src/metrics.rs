@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 pub(crate) mod call_meters;
 pub(crate) mod call_traces;
+pub(crate) mod labelled_gauges;
 pub(crate) mod log_throttle;
 pub(crate) mod member_report;
 pub(crate) mod meters;
