@@ -37,6 +37,8 @@ pub(crate) struct Answer {
     pub(crate) batches: Vec<(Range<usize>, StoredBatch)>,
     /// How long the client is not heard after it, since it has taken more than its quota.
     pub(crate) pause: Duration,
+    /// The first error code in it that says that the call has failed.
+    pub(crate) failure: Option<i16>,
 }
 
 type Answering = Pin<Box<dyn Future<Output = io::Result<Answer>> + Send>>;

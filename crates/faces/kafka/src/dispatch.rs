@@ -67,14 +67,16 @@ impl Request {
     }
 
     fn reply<T: Wire>(&self, response: &T) -> Answer {
-        Answer { bytes: Some(self.write(response).bytes.freeze()), ..Answer::default() }
+        let Output { bytes, failure, .. } = self.write(response);
+        Answer { bytes: Some(bytes.freeze()), failure, ..Answer::default() }
     }
 
     /// An answer with records, which can be read again.
     fn reply_with(&self, Fetched { response, batches, memory }: Fetched) -> Answer {
         let out = self.write(&response);
         let batches = out.batches.into_iter().zip(batches).collect();
-        Answer { bytes: Some(out.bytes.freeze()), memory, batches, ..Answer::default() }
+        let (bytes, failure) = (Some(out.bytes.freeze()), out.failure);
+        Answer { bytes, memory, batches, failure, ..Answer::default() }
     }
 
     fn write<T: Wire>(&self, response: &T) -> Output {
@@ -131,6 +133,14 @@ impl Caller {
 fn summary(call: &str, failure: Option<String>) -> CallSummary {
     let summary = CallSummary::new(format!("kafka/{call}"));
     summary.text("rpc.system", "kafka").text("rpc.method", call).failure(failure)
+}
+
+/// Whether an error code is the answer to a question: which versions are served, or whether a topic
+/// exists.
+fn is_inquiry(key: i16, code: i16) -> bool {
+    let is = |expected: ErrorCode| code == i16::from(expected);
+    key == api::API_VERSIONS && is(ErrorCode::UnsupportedVersion)
+        || key == api::METADATA && is(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// The services of one runtime.
@@ -281,8 +291,15 @@ impl Dispatch {
         let trace = self.node.begin_trace(|| None);
         let answered = trace.follow(pin!(self.answer_uncounted(request, caller))).await;
         let name = api::NAMES.iter().find(|(known, _)| *known == key).map_or("", |(_, name)| name);
-        self.shared.calls.add(name, begun.elapsed(), answered.is_err());
-        trace.end(|| summary(name, answered.as_ref().err().map(|error| error.kind().to_string())));
+        let failure = match &answered {
+            Ok(answer) => answer.failure.filter(|code| !is_inquiry(key, *code)).map(Ok),
+            Err(error) => Some(Err(error.kind())),
+        };
+        self.shared.calls.add(name, begun.elapsed(), failure.is_some());
+        let text = |failure: Result<i16, io::ErrorKind>| {
+            failure.map_or_else(|kind| kind.to_string(), |code| code.to_string())
+        };
+        trace.end(|| summary(name, failure.map(text)));
         answered
     }
 

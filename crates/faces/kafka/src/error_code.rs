@@ -117,6 +117,21 @@ impl From<&RequestError> for ErrorCode {
 }
 
 impl ErrorCode {
+    /// Whether a code says that a call has failed. Sound clients of a sound cluster get the others.
+    pub(crate) fn is_failure(code: i16) -> bool {
+        const ORDINARY: [ErrorCode; 8] = [
+            ErrorCode::None,
+            ErrorCode::RebalanceInProgress,
+            ErrorCode::MemberIdRequired,
+            ErrorCode::ConcurrentTransactions,
+            ErrorCode::UnstableOffsetCommit,
+            ErrorCode::FetchSessionIdNotFound,
+            ErrorCode::InvalidFetchSessionEpoch,
+            ErrorCode::ElectionNotNeeded,
+        ];
+        !ORDINARY.map(i16::from).contains(&code)
+    }
+
     /// Of a request to change topics: at this answer, clients send it to the next controller.
     pub(crate) fn of_change(error: &RequestError) -> ErrorCode {
         match error {

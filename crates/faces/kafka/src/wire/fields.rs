@@ -1,6 +1,7 @@
 //! How single fields are written: fixed-width big-endian numbers; lengths as numbers of 16 or 32
 //! bits or, in *flexible* versions, as varints; and tagged fields behind each structure of those.
 
+use crate::error_code::ErrorCode;
 use crate::limits::LISTED_MAX;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::ops::Range;
@@ -29,6 +30,8 @@ pub(crate) struct Output {
     pub(crate) is_flexible: bool,
     /// Where batches of records are.
     pub(crate) batches: Vec<Range<usize>>,
+    /// The first error code in it that is no ordinary step of the protocol.
+    pub(crate) failure: Option<i16>,
 }
 
 /// A field of a message.
@@ -97,6 +100,12 @@ impl Input {
 impl Output {
     pub(crate) fn new(version: i16, is_flexible: bool) -> Output {
         Output { version, is_flexible, ..Output::default() }
+    }
+
+    /// The field that was written last is an error code.
+    pub(crate) fn note_error_code(&mut self) {
+        let code = self.bytes.last_chunk().map(|code| i16::from_be_bytes(*code));
+        self.failure = self.failure.or(code.filter(|code| ErrorCode::is_failure(*code)));
     }
 
     fn varint(&mut self, mut number: u32) {
@@ -317,6 +326,9 @@ macro_rules! messages {
                 $(
                     if std::ops::RangeBounds::contains(&($versions), &out.version) {
                         crate::wire::Wire::write(&self.$field, out);
+                        if stringify!($field) == "error_code" {
+                            out.note_error_code();
+                        }
                     }
                 )*
                 let version = out.version;

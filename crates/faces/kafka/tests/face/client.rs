@@ -64,6 +64,18 @@ impl Server {
         }
     }
 
+    /// The calls that have failed, with their counts, as `/metrics` has them.
+    pub(crate) fn failed_calls(&self) -> Vec<String> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let text = runtime.expect("a runtime").block_on(self.node.handle().metrics_text());
+        let start = "quorate_call_errors_total{protocol=\"kafka\",call=";
+        let counts = text.lines().filter_map(|line| line.strip_prefix(start));
+        counts
+            .filter(|line| !line.ends_with(" 0"))
+            .map(|line| line.replace(['"', '}'], ""))
+            .collect()
+    }
+
     pub(crate) fn connect(&self) -> Client {
         let stream = TcpStream::connect(&self.address).expect("it listens");
         stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");

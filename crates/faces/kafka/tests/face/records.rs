@@ -406,3 +406,18 @@ fn a_producer_that_wants_no_answers_learns_of_a_failure_by_a_lost_connection() {
     std::io::Write::write_all(&mut client.stream, &bytes).expect("it listens");
     assert!(client.is_dismissed());
 }
+
+#[test]
+fn an_error_code_in_any_answer_counts_as_a_failed_call() {
+    let server = Server::start();
+    let mut client = server.with_topic("orders", 1);
+    let unknown = MetadataRequestTopic::default().with_name(Some(name("unknown")));
+    let inquiry = MetadataRequest::default().with_topics(Some(vec![unknown]));
+    let answer = client.ask(inquiry.with_allow_auto_topic_creation(false));
+    assert_eq!(answer.topics[0].error_code, ResponseError::UnknownTopicOrPartition.code());
+    assert_eq!(client.fetch("orders", 0).error_code, 0);
+    assert_eq!(server.failed_calls(), [""; 0]);
+    assert_eq!(client.fetch("orders", 7).error_code, ResponseError::OffsetOutOfRange.code());
+    assert_eq!(client.create("orders", 1), ResponseError::TopicAlreadyExists.code());
+    assert_eq!(server.failed_calls(), ["CreateTopics 1", "Fetch 1"]);
+}
