@@ -9,6 +9,7 @@ use crate::notifications::{self, Notifications};
 use crate::startup::{self, Arrival, Dismissal};
 use crate::statement_costs::StatementCosts;
 use crate::statement_pool::{StatementPool, THREADS};
+use crate::table_metrics::OutboxWatch;
 use memory::Pool;
 use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, SecureStream,
@@ -31,7 +32,7 @@ const VERBS: [&str; 9] =
 /// Serves PostgreSQL's clients; clones share what is counted.
 #[derive(Clone)]
 pub struct PostgresFace {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// What the connections of a node have in common.
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) pool: StatementPool,
     pub(crate) costs: StatementCosts,
     pub(crate) calls: Arc<CallMeters>,
+    pub(crate) outbox: OutboxWatch,
     written: OnceLock<Arc<Pool>>,
     /// Indexes that the log has named as unused, with their databases.
     pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
@@ -88,6 +90,7 @@ impl PostgresFace {
             pool: StatementPool::new(threads),
             costs: StatementCosts::default(),
             calls: Arc::new(CallMeters::new(FACE, VERBS)),
+            outbox: OutboxWatch::default(),
             written: OnceLock::new(),
             started_at: now_micros(),
         };

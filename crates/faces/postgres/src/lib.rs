@@ -24,6 +24,7 @@ mod service;
 mod startup;
 mod statement_costs;
 mod statement_pool;
+mod table_metrics;
 mod turn;
 mod wire;
 

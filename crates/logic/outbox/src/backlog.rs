@@ -12,7 +12,7 @@ use store::{DecodeError, StoreFailure};
 use topics::TopicPartition;
 
 /// Holds the effects of all backlogs.
-const BACKLOG_STORAGE: u32 = 9;
+pub(crate) const BACKLOG_STORAGE: u32 = 9;
 
 /// Invariant: `first` < `batch_end` ≤ `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

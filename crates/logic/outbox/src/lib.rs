@@ -22,9 +22,11 @@ mod partitioner;
 mod relay;
 mod round;
 mod unanswered;
+mod waiting;
 
 pub use effect::{Effect, Lane};
 pub use notification::{NOTIFICATION_STORAGE, Notification, REMOVED_NOTIFICATIONS};
 pub use relay::{Errand, Relay, Topic};
 pub use round::{LastRounds, last_rounds};
 pub use unanswered::Shipment;
+pub use waiting::{LaneWatch, WaitingEffects};

@@ -22,3 +22,6 @@ pub(crate) const BACKLOGS_LEVEL: u32 = 4;
 // more in memory.
 const _: () = assert!(ROUND_BYTES + 200 * ROUND_EFFECTS <= READ_BYTES);
 const _: () = assert!(52 * (BACKLOGS_MAX + ROUND_EFFECTS) <= ROUND_BYTES);
+
+/// Rows of a lane that are followed to tell how long effects wait.
+pub const NOTED_ROWS_MAX: usize = 256;

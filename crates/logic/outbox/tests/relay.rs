@@ -3,9 +3,10 @@
 
 mod world;
 
-use clocks::GroupId;
-use outbox::limits::{BACKLOGS_MAX, ROUND_EFFECTS};
-use outbox::{Effect, Errand, Shipment, Topic};
+use clocks::{GroupId, Monotonic};
+use outbox::limits::{BACKLOGS_MAX, NOTED_ROWS_MAX, ROUND_EFFECTS};
+use outbox::{Effect, Errand, Lane, LaneWatch, Shipment, Topic};
+use std::time::Duration;
 use world::{GROUPS, Group, ROWS, TOPICS, Worker, Workers, World};
 
 #[test]
@@ -453,4 +454,33 @@ impl Random {
 #[test]
 fn effects_take_place_once_whatever_happens_to_relays_and_groups() {
     (0..100).for_each(Chaos::run);
+}
+
+#[test]
+fn the_age_of_effects_grows_only_while_one_of_them_stays() {
+    let (mut world, mut workers) = (World::new(), Workers::new());
+    let mut watch = LaneWatch::new(Lane::Topics);
+    let mut look = |world: &World, second: usize| {
+        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        let now = Monotonic(0).after(Duration::from_secs(second as u64));
+        let waiting = watch.look(&reader, now).expect("memory does not fail");
+        (waiting.count as usize, waiting.oldest.as_secs() as usize)
+    };
+    for second in 0..3 {
+        world.commit_one(TOPICS[0], Some("a"));
+        assert_eq!(look(&world, second), (1, 0), "each look meets another one");
+        world.finish(&mut workers);
+    }
+    world.silent.insert(GROUPS[1]);
+    world.commit_one(TOPICS[0], Some("a"));
+    world.commit_one(TOPICS[0], Some("b"));
+    world.finish(&mut workers);
+    assert_eq!(look(&world, 10), (1, 0), "it is in a backlog");
+    for later in 1..NOTED_ROWS_MAX + 10 {
+        world.commit_one(TOPICS[0], Some("a"));
+        assert_eq!(look(&world, 10 + later), (1 + later, later));
+    }
+    world.silent.clear();
+    world.finish(&mut workers);
+    assert_eq!(look(&world, 1000), (0, 0));
 }

@@ -257,6 +257,7 @@ pub(super) const ROWS: &[Row] = &[
             "keyspace",
             "memory",
             "node",
+            "outbox",
             "rows",
             "sql",
             "sql_tasks",

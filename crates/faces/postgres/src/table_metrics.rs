@@ -1,0 +1,87 @@
+//! Metrics of tables: this member's sessions, and the effects that wait in the outbox.
+
+use crate::connection::now_micros;
+use crate::front_end::Shared;
+use node::{LabelledGauge, NodeHandle, monotonic_now};
+use outbox::{Lane, LaneWatch, WaitingEffects};
+use sql::Activity;
+use std::sync::{Mutex, PoisonError};
+use store::StoreFailure;
+
+/// The states that sessions are counted in.
+const STATES: [&str; 4] = ["active", "idle", "idle in transaction", "waiting"];
+
+/// Follows the lanes of the outbox.
+pub(crate) struct OutboxWatch(Mutex<[(Lane, LaneWatch); 3]>);
+
+impl Default for OutboxWatch {
+    fn default() -> OutboxWatch {
+        OutboxWatch(Mutex::new(Lane::ALL.map(|lane| (lane, LaneWatch::new(lane)))))
+    }
+}
+
+impl OutboxWatch {
+    /// What waits, by its target. Empty at a member without a copy of the outbox.
+    pub(crate) fn look(
+        &self,
+        node: &NodeHandle,
+    ) -> Result<Vec<(&'static str, WaitingEffects)>, StoreFailure> {
+        let groups = node.cluster()?.groups()?;
+        let first = groups.values().find(|group| group.kind == rows::CODE);
+        let Some(first) = first.filter(|first| node.engine().holds(first.id)) else {
+            return Ok(Vec::new());
+        };
+        let mut lanes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Under the lock, so that no look has an older state than the one before.
+        let (reader, now) = (rows::Reader::open(node.engine(), first.id)?, monotonic_now());
+        lanes
+            .iter_mut()
+            .map(|(lane, watch)| Ok((target(*lane), watch.look(&reader, now)?)))
+            .collect()
+    }
+}
+
+fn target(lane: Lane) -> &'static str {
+    match lane {
+        Lane::Topics => "topics",
+        Lane::Keyspace => "keys",
+        Lane::Workflows => "workflows",
+    }
+}
+
+/// One of [`STATES`].
+pub(crate) fn state_of(session: &Activity) -> &'static str {
+    if session.waits {
+        return "waiting";
+    }
+    // A failed transaction is open too.
+    if session.state.starts_with("idle in") { "idle in transaction" } else { session.state }
+}
+
+/// Appends the metrics as Prometheus text.
+pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
+    let sessions = shared.sessions.activity();
+    let mut gauge = LabelledGauge::begin(text, "quorate_sql_sessions", "Sessions of this member.");
+    for state in STATES {
+        let count = sessions.iter().filter(|session| state_of(session) == state).count();
+        gauge.sample(&[("state", state)], count as f64);
+    }
+    let oldest = sessions.iter().filter_map(|session| session.transaction_since).min();
+    let micros = oldest.map_or(0, |since| (now_micros() - since).max(0));
+    let help = "Age of the oldest transaction that is open at this member.";
+    LabelledGauge::begin(text, "quorate_sql_oldest_transaction_seconds", help)
+        .sample(&[], micros as f64 / 1e6);
+
+    // A node whose engine fails stops by itself.
+    let effects = shared.outbox.look(node).unwrap_or_default();
+    let help = "Effects of committed transactions that are not delivered yet.";
+    let mut gauge = LabelledGauge::begin(text, "quorate_effects_waiting", help);
+    for (target, waiting) in &effects {
+        gauge.sample(&[("target", target)], waiting.count as f64);
+    }
+    let help = "How long this member has seen one of them wait.";
+    let mut gauge = LabelledGauge::begin(text, "quorate_effects_oldest_seconds", help);
+    for (target, waiting) in &effects {
+        gauge.sample(&[("target", target)], waiting.oldest.as_secs_f64());
+    }
+}
