@@ -22,7 +22,7 @@ pub async fn gossip(host: impl Host) {
     loop {
         let Watched { value: members, changed } = host.members();
         for member in members.into_iter().filter(|member| *member != host.member()) {
-            if host.reach().add(member) {
+            if host.reach().add(member, host.now()) {
                 host.spawn(Box::pin(follow(host.clone(), member)));
             }
         }

@@ -23,8 +23,9 @@ const ASKED: usize = 2;
 #[derive(Debug, Default)]
 pub struct Reach(Mutex<BTreeMap<NodeId, Probed>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Probed {
+    followed_since: Monotonic,
     arrivals: Arrivals,
     is_down: bool,
 }
@@ -40,17 +41,25 @@ pub struct Reached {
 impl Reach {
     /// `None` if gossip does not follow the member.
     pub fn of(&self, member: NodeId, now: Monotonic) -> Option<Reached> {
-        self.members().get(&member).map(|Probed { arrivals, is_down }| {
+        self.members().get(&member).map(|Probed { arrivals, is_down, .. }| {
             let silence = arrivals.silence(now);
             Reached { is_up: !is_down && silence.is_some(), silence }
         })
     }
 
+    /// Time since a member's last answer, or since gossip began to follow one that has given none.
+    pub fn silence(&self, member: NodeId, now: Monotonic) -> Option<Duration> {
+        self.members().get(&member).map(|probed| {
+            probed.arrivals.silence(now).unwrap_or_else(|| now.since(probed.followed_since))
+        })
+    }
+
     /// Returns whether the member is new.
-    pub(crate) fn add(&self, member: NodeId) -> bool {
+    pub(crate) fn add(&self, member: NodeId, now: Monotonic) -> bool {
         let mut members = self.members();
         let is_new = !members.contains_key(&member);
-        members.entry(member).or_default();
+        let new = || Probed { followed_since: now, arrivals: Arrivals::default(), is_down: false };
+        members.entry(member).or_insert_with(new);
         is_new
     }
 

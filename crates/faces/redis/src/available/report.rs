@@ -2,8 +2,8 @@
 
 use super::Available;
 use merging::KeyCount;
-use node::{NodeHandle, monotonic_now};
-use std::fmt::Write;
+use merging::limits::LOG_BYTES_MAX;
+use node::{LabelledGauge, NodeHandle, monotonic_now};
 use store::StoreFailure;
 
 impl Available {
@@ -26,19 +26,25 @@ impl Available {
         let keys = self.keys(node).unwrap_or_default();
         let log = merging::Backup::open(node.own_engine()).ok().flatten();
         let log_bytes = log.map_or(0, |log| log.log_bytes());
-        let mut begin = |name: &str, help: &str, samples: &[(String, u64)]| {
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
-            for (labels, value) in samples {
-                let _ = writeln!(text, "{name}{labels} {value}");
+        let help = "Keys of databases that each member writes alone.";
+        let mut gauge = LabelledGauge::begin(text, "quorate_available_keys", help);
+        for (index, count) in keys {
+            gauge.sample(&[("database", &index.to_string())], count.keys as f64);
+        }
+        let help = "Changes of these databases that are kept for other members.";
+        LabelledGauge::begin(text, "quorate_available_log_bytes", help)
+            .sample(&[], log_bytes as f64);
+        let help = "Most that is kept. A member that lacks older changes compares all keys.";
+        LabelledGauge::begin(text, "quorate_available_log_limit_bytes", help)
+            .sample(&[], LOG_BYTES_MAX as f64);
+        let help = "Time since another member last answered about these databases.";
+        let mut gauge = LabelledGauge::begin(text, "quorate_available_silence_seconds", help);
+        let members = node.members().borrow().members.clone();
+        // A member has no name until it has started once.
+        for member in members.iter().map(|one| &one.member).filter(|one| !one.name.is_empty()) {
+            if let Some(silence) = self.reach.silence(member.id, monotonic_now()) {
+                gauge.sample(&[("peer", &member.name)], silence.as_secs_f64());
             }
-        };
-        let label = |index: u8| format!("{{database=\"{index}\"}}");
-        let keys: Vec<_> = keys.iter().map(|(index, count)| (label(*index), count.keys)).collect();
-        begin("quorate_available_keys", "Keys of databases that each member writes alone.", &keys);
-        begin(
-            "quorate_available_log_bytes",
-            "Changes of these databases that are kept for other members.",
-            &[(String::new(), log_bytes)],
-        );
+        }
     }
 }
