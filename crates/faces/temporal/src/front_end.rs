@@ -1,6 +1,7 @@
 //! Serves the connections of Temporal's clients. Not here: accepting them (`node::ClientPort`).
 
 use crate::calls::CALLS;
+use crate::census;
 use crate::dispatch::Dispatch;
 use crate::initial_setup::{self, InitialSetup};
 use crate::news;
@@ -15,7 +16,7 @@ const FACE: &str = "temporal";
 /// Serves Temporal's clients; clones share what is counted.
 #[derive(Clone)]
 pub struct TemporalFace {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl TemporalFace {
@@ -39,7 +40,11 @@ impl Face for TemporalFace {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pin<Box<dyn Future<Output = ()> + Send>>> {
         let shared = || Arc::clone(&self.shared);
-        vec![Box::pin(news::follow(node.clone(), shared())), Box::pin(news::report(node, shared()))]
+        vec![
+            Box::pin(news::follow(node.clone(), shared())),
+            Box::pin(news::report(node.clone(), shared())),
+            Box::pin(census::run(node, shared())),
+        ]
     }
 }
 

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod calls;
+mod census;
 mod counted_bodies;
 mod deployments;
 mod descriptions;
@@ -28,6 +29,7 @@ mod service;
 mod shared;
 mod updates;
 mod workers;
+mod workflow_metrics;
 
 pub use front_end::TemporalFace;
 pub use initial_setup::InitialSetup;

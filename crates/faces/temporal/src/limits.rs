@@ -47,6 +47,19 @@ pub(crate) const COUNTED_FROM: usize = 64 << 10;
 /// Queues whose breakers a list of open workflows asks the leader for.
 pub(crate) const BREAKERS_ASKED: usize = 100;
 
+/// Time between two censuses of open workflows, and the same while the console shows them.
+pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const WATCHED_CENSUS_INTERVAL: Duration = Duration::from_secs(4);
+/// A member that starts has other work first.
+pub(crate) const FIRST_CENSUS_AFTER: Duration = Duration::from_secs(5);
+/// A census rests so many times as long as it works: it takes 1 % of a processor.
+pub(crate) const CENSUS_REST_FACTOR: u32 = 99;
+/// How long a census waits for the leader's word on breakers.
+pub(crate) const LEADER_PATIENCE: Duration = Duration::from_secs(2);
+/// Namespaces and task queues with series of their own: the first ones by name.
+pub(crate) const METERED_NAMESPACES: usize = 100;
+pub(crate) const METERED_QUEUES: usize = 200;
+
 /// Logins that are remembered, and for how long.
 pub(crate) const LOGINS_MAX: usize = 1000;
 pub(crate) const LOGIN_TIME: Duration = Duration::from_secs(300);

@@ -33,11 +33,12 @@ pub(crate) async fn open_workflows(
     let namespace =
         if request.namespace.is_empty() { "default" } else { &request.namespace }.to_owned();
     let name = namespace.clone();
-    let queues = move |reader: &Reader| {
-        operator_reading::queues_with_breakers(reader, &name).map_err(of_read)
-    };
+    let limited =
+        move |reader: &Reader| operator_reading::limited_queues(reader, &name).map_err(of_read);
+    let limited = shared.read(node, limited).await?.into_iter();
+    let with_breakers = limited.filter(|limits| limits.breaker != 0).map(|limits| limits.queue);
     let mut open_breakers = OpenBreakers::new();
-    for queue in shared.read(node, queues).await?.into_iter().take(BREAKERS_ASKED) {
+    for queue in with_breakers.take(BREAKERS_ASKED) {
         // The list matters most when something is wrong, so it does without the leader's word.
         let Ok(flows) = flows(node, shared, &namespace, &queue).await else { break };
         let open = flows.into_iter().filter(|flow| flow.is_open);
@@ -46,7 +47,8 @@ pub(crate) async fn open_workflows(
     shared.read_apart(node, move |reader, _| listed(reader, &request, &open_breakers)).await
 }
 
-async fn flows(
+/// What the leader has given out of a queue with limits.
+pub(crate) async fn flows(
     node: &NodeHandle,
     shared: &Shared,
     namespace: &str,
@@ -80,13 +82,13 @@ fn listed(
     );
     let (found, has_more) = found.map_err(of_read)?;
     let shown = |one: operator_reading::OpenWorkflow| OpenWorkflow {
+        is_stuck: one.is_stuck(),
         id: one.id,
         run_id: one.run_id,
         r#type: one.workflow_type,
         queue: one.queue,
         started: one.started_ms,
         waits_for: one.waits_for,
-        is_stuck: one.is_stuck,
     };
     let workflows = found.into_iter().map(shown).collect();
     Ok(ListWorkflowsResponse { workflows, has_more }.encode_to_vec().into())

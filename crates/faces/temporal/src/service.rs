@@ -1,6 +1,6 @@
 //! Declares workflows to the node.
 
-use crate::{InitialSetup, TemporalFace};
+use crate::{InitialSetup, TemporalFace, workflow_metrics};
 use node::{Protocol, Service, processor_time};
 use std::sync::Arc;
 
@@ -10,9 +10,12 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "temporal", usual_port: 72
 /// Workflows, served through Temporal's protocol.
 #[must_use]
 pub fn service(initial_setup: InitialSetup) -> Service {
+    let face = TemporalFace::new(initial_setup);
+    let latest = face.shared.censuses.latest.subscribe();
     Service {
         kinds: vec![workflows::kind_with(|| workflows::decider_with_clock(processor_time))],
-        faces: vec![Arc::new(TemporalFace::new(initial_setup))],
+        faces: vec![Arc::new(face)],
+        metrics: Some(Box::new(move |_, text| workflow_metrics::render(&latest.borrow(), text))),
         ..Service::named("workflows")
     }
 }

@@ -1,5 +1,6 @@
 //! What the connections of a node have in common.
 
+use crate::census::Censuses;
 use crate::initial_setup::InitialSetup;
 use crate::limits::{EARLY_INTERVAL, EARLY_TIME, LARGE_READS, LONG_READS, SHORT_READ_FUEL};
 use crate::login::Logins;
@@ -27,6 +28,7 @@ pub(crate) struct Shared {
     pub(crate) face: u64,
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) logins: Logins,
+    pub(crate) censuses: Censuses,
     long_reads: LongReads,
     /// Workers do not wait behind lists.
     large_reads: LongReads,
@@ -139,6 +141,7 @@ impl Shared {
             face: RandomState::new().build_hasher().finish() | 1,
             calls: Arc::new(calls),
             logins: Logins::default(),
+            censuses: Censuses::default(),
             long_reads: LongReads::new(LONG_READS),
             large_reads: LongReads::new(LARGE_READS),
             tickets: AtomicU64::new(1),
@@ -294,6 +297,16 @@ impl Shared {
             }
             ended => ended.map_err(refusals::of_frame)?,
         }
+    }
+
+    /// Reads what this node has applied, apart from other clients. That needs no leader.
+    pub(crate) async fn read_applied<T: Send + 'static>(
+        &self,
+        node: &NodeHandle,
+        group: GroupId,
+        read: impl FnOnce(&Reader) -> Result<T, Status> + Send + 'static,
+    ) -> Result<T, Status> {
+        apart(&self.long_reads, node, group, move |reader, _| read(reader)).await
     }
 
     /// Reads what may take long, apart from other clients. It can ask whether its client still

@@ -46,6 +46,7 @@ pub use exchange::{
 pub use failure::{Code, Refusal};
 pub use namespaces::{CLUSTER_NAME, PAYLOAD_LIMIT, SUGGESTED_EVENTS};
 pub use reads::{
-    deployment_reading, operator_reading, queue_reading, reading, schedule_reading, worker_reading,
+    census, deployment_reading, operator_reading, queue_reading, reading, schedule_reading,
+    worker_reading,
 };
 pub use runs::sql_starts;

@@ -66,3 +66,9 @@ pub(crate) const WORKER_RETENTION_MS: u64 = 5 * 60_000;
 pub(crate) const HEARTBEAT_BYTES: usize = 64 << 10;
 /// How long polls of a worker that has ended are answered at once.
 pub(crate) const ENDED_WORKER_MS: u64 = 60_000;
+
+/// Open runs that one step of a census reads.
+pub const CENSUS_STEP_RUNS: usize = 500;
+/// Stuck workflows, and task queues, that the census of a namespace names.
+pub const CENSUS_STUCK_NAMED: usize = 100;
+pub const CENSUS_QUEUES: usize = 200;

@@ -1,5 +1,6 @@
 //! Reads, which any member answers from its records: histories, descriptions and lists.
 
+pub mod census;
 pub mod deployment_reading;
 pub mod operator_reading;
 pub(crate) mod paging;

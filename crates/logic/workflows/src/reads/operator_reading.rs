@@ -6,6 +6,7 @@ use crate::namespaces;
 use crate::reads::reading::ReadError;
 use crate::records::{ActivityRecord, RunRecord, TimerRecord};
 use crate::runs::run_ids::run_id;
+use bytes::Bytes;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use store::after_prefix;
@@ -36,7 +37,26 @@ pub struct OpenWorkflow {
     pub queue: String,
     pub started_ms: u64,
     pub waits_for: String,
-    pub is_stuck: bool,
+    /// The queue of the task that it waits for, or else its own.
+    pub task_queue: String,
+    /// `None`: it is not stuck.
+    pub obstacle: Option<Obstacle>,
+}
+
+impl OpenWorkflow {
+    #[must_use]
+    pub fn is_stuck(&self) -> bool {
+        self.obstacle.is_some()
+    }
+}
+
+/// Why a workflow is stuck.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Its workflow task or an activity fails again and again.
+    Failures,
+    NoWorker,
+    OpenBreaker,
 }
 
 /// How long the lines of a task queue are.
@@ -55,17 +75,23 @@ fn number(reader: &Reader, namespace: &str) -> Result<u32> {
     }
 }
 
-/// The queues of a namespace that have a circuit breaker.
+/// The names of all namespaces, in order.
+///
+/// # Errors
+/// If the engine fails.
+pub fn namespace_names(reader: &Reader) -> Result<Vec<String>> {
+    namespaces::all(reader, "")?.map(|named| Ok(named?.0)).collect()
+}
+
+/// The limits of those queues of a namespace that have some.
 ///
 /// # Errors
 /// If there is no such namespace.
-pub fn queues_with_breakers(reader: &Reader, namespace: &str) -> Result<Vec<String>> {
+pub fn limited_queues(reader: &Reader, namespace: &str) -> Result<Vec<QueueLimits>> {
     let prefix = names::limits(number(reader, namespace)?, "");
     let mut queues = Vec::new();
     for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
-        let limits =
-            QueueLimits::decode(pair?.1).map_err(|_| reader.corrupt("limits of a queue"))?;
-        queues.extend((limits.breaker != 0).then_some(limits.queue));
+        queues.push(QueueLimits::decode(pair?.1).map_err(|_| reader.corrupt("limits of a queue"))?);
     }
     Ok(queues)
 }
@@ -81,95 +107,152 @@ pub fn open_workflows(
     limit: usize,
     open_breakers: &OpenBreakers,
 ) -> Result<(Vec<OpenWorkflow>, bool)> {
-    let namespace = number(reader, namespace)?;
-    let all = names::all_visible(namespace);
-    let first_closed = [&all[..], &[1]].concat();
+    let runs = OpenRuns::of(reader, namespace, 0)?;
     let mut found = Vec::new();
-    for pair in reader.scan(&all, &first_closed) {
+    for name in runs.names(&Bytes::new()) {
         if frame::fuel_left() < READ_FUEL / 4 {
             return Ok((found, true));
         }
-        let run = last_number(&pair?.0);
-        let Some(record) = reader.get(&part(namespace, run, Part::Run, 0))? else { continue };
-        let record = RunRecord::decode(record).map_err(|_| reader.corrupt("a run"))?;
-        let (mut waits_for, is_stuck) = state(reader, (namespace, run), &record, open_breakers)?;
-        waits_for.truncate(waits_for.floor_char_boundary(TEXT_BYTES));
-        if only_stuck && !is_stuck {
+        let Some(workflow) = runs.describe(&name?, open_breakers)? else { continue };
+        if only_stuck && !workflow.is_stuck() {
             continue;
         }
         if found.len() >= limit {
             return Ok((found, true));
         }
-        found.push(OpenWorkflow {
-            id: record.workflow,
-            run_id: run_id(record.created_ms, run),
-            workflow_type: record.workflow_type,
-            queue: record.queue,
-            started_ms: record.created_ms,
-            waits_for,
-            is_stuck,
-        });
+        found.push(workflow);
     }
     Ok((found, false))
 }
 
-/// What a run waits for, and whether it seems stuck.
-fn state(
-    reader: &Reader,
-    (namespace, run): (u32, u64),
-    record: &RunRecord,
-    open_breakers: &OpenBreakers,
-) -> Result<(String, bool)> {
-    let now_ms = reader.progress().time_ms;
-    if let Some(task) = &record.task {
-        if task.attempt >= STUCK_ATTEMPTS {
-            return Ok((format!("its workflow task has failed {} times", task.attempt - 1), true));
-        }
-        if task.is_started() {
-            return Ok((format!("worker {}", task.identity), false));
-        }
-        let is_long = now_ms.saturating_sub(task.scheduled_ms) > STUCK_MS;
-        return Ok((format!("a worker for queue {}", task.queue), is_long));
+/// The open runs of a namespace.
+pub(crate) struct OpenRuns<'a> {
+    reader: &'a Reader,
+    namespace: u32,
+    now_ms: u64,
+}
+
+/// What a run waits for.
+struct Wait {
+    text: String,
+    /// The queue of the task.
+    queue: Option<String>,
+    obstacle: Option<Obstacle>,
+}
+
+impl Wait {
+    fn ordinary(text: String) -> Wait {
+        Wait { text, queue: None, obstacle: None }
     }
-    let prefix = parts(namespace, run, Part::Activity);
-    let mut waiting = None;
-    for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
-        let activity = ActivityRecord::decode(pair?.1);
-        let activity = activity.map_err(|_| reader.corrupt("an activity"))?;
-        let name = &activity.activity_type;
-        let is_queued = activity.started_ms == 0 && activity.retried_ms == 0;
-        if is_queued && open_breakers.get(&activity.queue).is_some_and(|types| types.contains(name))
-        {
-            let queue = &activity.queue;
-            return Ok((format!("the open breaker of queue {queue} for activity {name}"), true));
+}
+
+impl<'a> OpenRuns<'a> {
+    /// The group's time stands still while nothing is decided, so a later `now_ms` counts.
+    pub(crate) fn of(reader: &'a Reader, namespace: &str, now_ms: u64) -> Result<OpenRuns<'a>> {
+        let now_ms = now_ms.max(reader.progress().time_ms);
+        Ok(OpenRuns { reader, namespace: number(reader, namespace)?, now_ms })
+    }
+
+    /// Their names in lists, the latest first, from this name on.
+    pub(crate) fn names(&self, from: &Bytes) -> impl Iterator<Item = Result<Bytes>> + use<'a> {
+        let all = names::all_visible(self.namespace);
+        let first_closed = [&all[..], &[1]].concat();
+        self.reader.scan(from.max(&all), &first_closed).map(|pair| Ok(pair?.0))
+    }
+
+    pub(crate) fn describe(
+        &self,
+        name: &[u8],
+        open_breakers: &OpenBreakers,
+    ) -> Result<Option<OpenWorkflow>> {
+        let run = last_number(name);
+        let Some(record) = self.reader.get(&part(self.namespace, run, Part::Run, 0))? else {
+            return Ok(None);
+        };
+        let record = RunRecord::decode(record).map_err(|_| self.reader.corrupt("a run"))?;
+        let Wait { mut text, queue, obstacle } = self.wait(run, &record, open_breakers)?;
+        text.truncate(text.floor_char_boundary(TEXT_BYTES));
+        // A census keeps it.
+        text.shrink_to_fit();
+        Ok(Some(OpenWorkflow {
+            id: record.workflow,
+            run_id: run_id(record.created_ms, run),
+            workflow_type: record.workflow_type,
+            task_queue: queue.unwrap_or_else(|| record.queue.clone()),
+            queue: record.queue,
+            started_ms: record.created_ms,
+            waits_for: text,
+            obstacle,
+        }))
+    }
+
+    fn is_long_ago(&self, at_ms: u64) -> bool {
+        self.now_ms.saturating_sub(at_ms) > STUCK_MS
+    }
+
+    fn wait(&self, run: u64, record: &RunRecord, open_breakers: &OpenBreakers) -> Result<Wait> {
+        let reader = self.reader;
+        if let Some(task) = &record.task {
+            let (text, obstacle) = if task.attempt >= STUCK_ATTEMPTS {
+                let failed = task.attempt - 1;
+                (format!("its workflow task has failed {failed} times"), Some(Obstacle::Failures))
+            } else if task.is_started() {
+                (format!("worker {}", task.identity), None)
+            } else {
+                let obstacle = self.is_long_ago(task.scheduled_ms).then_some(Obstacle::NoWorker);
+                (format!("a worker for queue {}", task.queue), obstacle)
+            };
+            return Ok(Wait { text, queue: None, obstacle });
         }
-        if activity.attempt >= STUCK_ATTEMPTS {
+        let prefix = parts(self.namespace, run, Part::Activity);
+        let mut waiting = None;
+        for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
+            let activity = ActivityRecord::decode(pair?.1);
+            let activity = activity.map_err(|_| reader.corrupt("an activity"))?;
+            let wait = self.wait_for_activity(activity, open_breakers);
+            if wait.obstacle.is_some() {
+                return Ok(wait);
+            }
+            waiting.get_or_insert(wait);
+            if frame::fuel_left() < READ_FUEL / 4 {
+                break;
+            }
+        }
+        if let Some(waiting) = waiting {
+            return Ok(waiting);
+        }
+        let prefix = parts(self.namespace, run, Part::Timer);
+        let mut next_ms = u64::MAX;
+        for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
+            let timer = TimerRecord::decode(pair?.1).map_err(|_| reader.corrupt("a timer"))?;
+            next_ms = next_ms.min(timer.due_ms);
+        }
+        if let Ok(at) = jiff::Timestamp::from_second((next_ms / 1000) as i64) {
+            return Ok(Wait::ordinary(format!("a timer until {at}")));
+        }
+        let waits = if record.children > 0 { "a child" } else { "a signal" };
+        Ok(Wait::ordinary(waits.to_owned()))
+    }
+
+    fn wait_for_activity(&self, activity: ActivityRecord, open_breakers: &OpenBreakers) -> Wait {
+        let (name, queue) = (&activity.activity_type, &activity.queue);
+        let is_queued = activity.started_ms == 0 && activity.retried_ms == 0;
+        let is_open = open_breakers.get(queue).is_some_and(|types| types.contains(name));
+        let (text, obstacle) = if is_queued && is_open {
+            let text = format!("the open breaker of queue {queue} for activity {name}");
+            (text, Some(Obstacle::OpenBreaker))
+        } else if activity.attempt >= STUCK_ATTEMPTS {
             let why = activity.last_failure.map(|failure| failure.message).unwrap_or_default();
             let failed = activity.attempt - 1;
-            return Ok((format!("activity {name}, which has failed {failed} times: {why}"), true));
-        }
-        if is_queued && now_ms.saturating_sub(activity.scheduled_ms) > STUCK_MS {
-            return Ok((format!("a worker for activity {name} of queue {}", activity.queue), true));
-        }
-        waiting.get_or_insert_with(|| format!("activity {name}"));
-        if frame::fuel_left() < READ_FUEL / 4 {
-            break;
-        }
+            let text = format!("activity {name}, which has failed {failed} times: {why}");
+            (text, Some(Obstacle::Failures))
+        } else if is_queued && self.is_long_ago(activity.scheduled_ms) {
+            (format!("a worker for activity {name} of queue {queue}"), Some(Obstacle::NoWorker))
+        } else {
+            (format!("activity {name}"), None)
+        };
+        Wait { text, queue: Some(activity.queue), obstacle }
     }
-    if let Some(waiting) = waiting {
-        return Ok((waiting, false));
-    }
-    let prefix = parts(namespace, run, Part::Timer);
-    let mut next_ms = u64::MAX;
-    for pair in reader.scan(&prefix, &after_prefix(&prefix)) {
-        let timer = TimerRecord::decode(pair?.1).map_err(|_| reader.corrupt("a timer"))?;
-        next_ms = next_ms.min(timer.due_ms);
-    }
-    if let Ok(at) = jiff::Timestamp::from_second((next_ms / 1000) as i64) {
-        return Ok((format!("a timer until {at}"), false));
-    }
-    let waits = if record.children > 0 { "a child" } else { "a signal" };
-    Ok((waits.to_owned(), false))
 }
 
 /// The limits of a task queue, and how long its lines are.

@@ -2,6 +2,7 @@
 
 mod beginnings;
 mod callers;
+mod census;
 mod dates;
 mod deadline_scans;
 mod deleted_records;
