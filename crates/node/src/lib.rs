@@ -12,6 +12,7 @@ mod backup;
 mod clients;
 mod config;
 mod console;
+pub mod data_page;
 mod detached_node;
 mod face;
 mod handle;

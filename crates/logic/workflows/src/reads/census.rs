@@ -1,8 +1,8 @@
 //! Census: counts the open and the stuck workflows of a namespace, and what waits in its queues.
 //!
 //! Only a run's own records tell whether it is stuck, so a census reads every open run. It does so
-//! in steps of bounded work, each with a reader of its own. Runs that begin during a census are left
-//! to the next one. Not here: when steps run (`temporal`).
+//! in steps of bounded work, each with a reader of its own. Runs that begin during a census are
+//! left to the next one. Not here: when steps run (`temporal`).
 
 use crate::exchange::QueueLimits;
 use crate::limits::{CENSUS_QUEUES, CENSUS_STEP_RUNS, CENSUS_STUCK_NAMED};
