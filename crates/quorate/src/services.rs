@@ -26,7 +26,8 @@ pub(crate) fn with_workflows(
     }
     let authentication = Authentication::new(&AuthSettings::of(&config.login)?)?;
     etcd::wire::limits::tell(config.requests);
-    let mut services = vec![Service::of_keys(EtcdFace::new(authentication))];
+    let mut services =
+        vec![Service { console: etcd::CONSOLE, ..Service::of_keys(EtcdFace::new(authentication)) }];
     services.extend(beside_keys(config.spread_tables.then(SpreadLimits::default), workflows));
     Ok(services)
 }

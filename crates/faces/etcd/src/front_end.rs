@@ -5,13 +5,15 @@ use crate::call_meters::CallMeters;
 use crate::connection_settings::connection_builder;
 use crate::dispatch::Dispatch;
 use crate::http_endpoints;
+use crate::key_pages;
 use crate::limits::LISTING_PATIENCE;
 use crate::users::authentication::Authentication;
 use crate::users::client_common_name::ClientCommonName;
 use axum::Router;
-use node::{ClientConnection, ClientPort, Face, NodeHandle, Serving};
+use node::{ClientConnection, ClientPort, Face, NodeHandle, Question, Reporting, Serving};
 use std::io;
 use std::sync::Arc;
+use store::Caller;
 use tokio::task::JoinSet;
 
 /// The etcd face; clones share its metrics.
@@ -33,6 +35,15 @@ impl Face for EtcdFace {
 
     fn operators(&self, node: NodeHandle) -> Router {
         http_endpoints::for_operators(node, Arc::clone(&self.meters))
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        key_pages::report(node, question, caller)
     }
 }
 

@@ -23,6 +23,7 @@ mod front_end;
 mod health_service;
 mod http_endpoints;
 mod json_gateway;
+mod key_pages;
 mod key_watch;
 mod keyspace_service;
 mod large_reply;
@@ -51,6 +52,7 @@ mod tests;
 
 pub use connection_settings::connection_builder;
 pub use front_end::EtcdFace;
+pub use key_pages::CONSOLE;
 pub use strict_reconfiguration::check_reconfigurations_strictly;
 pub use tokens::TokenSettings;
 pub use users::authentication::{AuthSettings, Authentication};
