@@ -3,6 +3,7 @@
 
 use crate::api;
 use crate::connection::Connection;
+use crate::console;
 use crate::directory::{Directories, FACE};
 use crate::in_sync;
 use crate::limits::{
@@ -15,9 +16,13 @@ use crate::settings::quotas::Consumption;
 use crate::topic_metrics::TopicReads;
 use crate::upkeep;
 use memory::buffer_bytes;
-use node::{CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Serving};
+use node::{
+    CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting,
+    Serving,
+};
 use std::io;
 use std::sync::Arc;
+use store::Caller;
 use tokio::sync::Semaphore;
 use topic_tasks::{Coordinator, MOVED_RECORDS_KEPT};
 
@@ -86,6 +91,15 @@ impl Face for KafkaFace {
             Box::pin(topic_tasks::coordinate_groups(host(), coordinator())),
             Box::pin(LatestSettings::run(settings.0, settings.1)),
         ]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, question, caller)
     }
 }
 

@@ -17,6 +17,7 @@ mod api;
 mod authorized_operations;
 mod backup_rules;
 mod connection;
+mod console;
 mod directory;
 mod dispatch;
 mod distinct;

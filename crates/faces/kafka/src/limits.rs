@@ -75,3 +75,14 @@ const _: () = assert!(coordinators::RECORD_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX <= REQUEST_BUDGET_BYTES);
 const _: () = assert!(SMALL_REQUEST_BYTES <= SMALL_BUDGET_BYTES);
 const _: () = assert!(FETCH_BYTES_MAX <= FETCH_BUDGET_BYTES);
+
+/// What the console lists: topics, the largest of them, moves, and the bytes of one list as JSON.
+pub(crate) const LISTED_TOPICS: usize = 1000;
+pub(crate) const LISTED_LARGEST: usize = 100;
+pub(crate) const LISTED_MOVES: usize = 10;
+pub(crate) const LISTED_BYTES: usize = 512 << 10;
+/// Bytes of batches that the console reads at once.
+pub(crate) const SHOWN_FETCH_BYTES: usize = 256 << 10;
+/// Headers that it shows of a record, and the bytes of each name and value.
+pub(crate) const SHOWN_HEADERS: usize = 20;
+pub(crate) const SHOWN_HEADER_BYTES: usize = 256;

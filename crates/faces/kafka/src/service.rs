@@ -1,6 +1,7 @@
 //! Declares topics to the node.
 
 use crate::backup_rules::TopicRules;
+use crate::console::CONSOLE;
 use crate::front_end::KafkaFace;
 use crate::topic_metrics;
 use node::{Protocol, Service};
@@ -19,6 +20,7 @@ pub fn service() -> Service {
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TopicRules)),
         metrics: Some(Box::new(move |node, text| topic_metrics::render(node, &reads, text))),
+        console: CONSOLE,
         ..Service::named("topics")
     }
 }

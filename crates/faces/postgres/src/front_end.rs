@@ -3,6 +3,7 @@
 
 use crate::cancellation::{InterruptsAll, Sessions};
 use crate::connection::{Connection, Ended, now_micros};
+use crate::console;
 use crate::limits::{LOGIN_TIMEOUT, WRITTEN_BYTES_MAX, WRITTEN_PART};
 use crate::message_budget::MessageBudget;
 use crate::notifications::{self, Notifications};
@@ -12,14 +13,15 @@ use crate::statement_pool::{StatementPool, THREADS};
 use crate::table_metrics::OutboxWatch;
 use memory::Pool;
 use node::{
-    Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, SecureStream,
-    Serving,
+    Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
+    Reporting, SecureStream, Serving,
 };
 use sql::state;
 use sql_tasks::SharedLocks;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
+use store::Caller;
 use table_tasks::{SpreadLimits, Tables, leader_tasks};
 use tasks::SharedHost;
 
@@ -125,6 +127,15 @@ impl Face for PostgresFace {
             std::future::pending().await
         }));
         tasks
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, &self.shared, question, caller)
     }
 }
 

@@ -13,6 +13,7 @@ mod authentication;
 mod backup_rules;
 mod cancellation;
 mod connection;
+mod console;
 mod fair_queue;
 mod front_end;
 mod limits;

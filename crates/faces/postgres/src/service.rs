@@ -2,6 +2,7 @@
 
 use crate::PostgresFace;
 use crate::backup_rules::TableRules;
+use crate::console::CONSOLE;
 use crate::table_metrics;
 use node::{Protocol, Service};
 use std::sync::Arc;
@@ -18,6 +19,7 @@ pub fn service(face: PostgresFace) -> Service {
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),
+        console: CONSOLE,
         ..Service::named("tables")
     }
 }

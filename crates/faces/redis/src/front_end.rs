@@ -5,6 +5,7 @@ use crate::available::{Available, gossip};
 use crate::call_statistics::CallStatistics;
 use crate::clients::Clients;
 use crate::connection::{Connection, Ended};
+use crate::console;
 use crate::limits::budget_units;
 use crate::own_table::OWN;
 use crate::sentinel::Names;
@@ -14,10 +15,11 @@ use crate::structure_group::StructureGroup;
 use crate::subscriptions::Subscriptions;
 use crate::waiting_line::WaitingLine;
 use crate::wire::request_reader::RequestBudget;
-use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Serving};
+use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting, Serving};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use store::Caller;
 use tokio::sync::{Notify, Semaphore};
 
 const FACE: &str = "redis";
@@ -109,6 +111,15 @@ impl Face for RedisFace {
     /// A member keeps its copy of the available databases without clients, too.
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         vec![Box::pin(gossip(Arc::clone(&self.shared.available), node))]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, &self.shared, question, caller)
     }
 }
 

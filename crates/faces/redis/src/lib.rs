@@ -19,6 +19,7 @@ mod client_commands;
 mod clients;
 mod command_info;
 mod connection;
+mod console;
 mod divided_calls;
 mod front_end;
 mod group_clock;

@@ -1,6 +1,7 @@
 //! Declares Redis' keys to the node.
 
 use crate::available::Available;
+use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
 use crate::sentinel::SentinelFace;
 use commands::Clocks;
@@ -26,6 +27,7 @@ pub fn service() -> Service {
         faces: vec![Arc::new(face), Arc::new(sentinel)],
         leaderless: Some(Arc::clone(&available) as _),
         metrics: Some(Box::new(move |node, text| available.render(node, text))),
+        console: CONSOLE,
         ..Service::named("redis")
     }
 }

@@ -2,8 +2,8 @@
 //! while the console shows it.
 //!
 //! A census reads every open run. It rests between its steps, so that it takes a fixed share of a
-//! processor however many there are. Only members with a copy of the group take one. Not here: what
-//! is counted (`workflows::census`).
+//! processor however many there are. A member without a copy of the group takes one only for the
+//! console. Not here: what is counted (`workflows::census`).
 
 use crate::limits::{
     BREAKERS_ASKED, CENSUS_INTERVAL, CENSUS_REST_FACTOR, FIRST_CENSUS_AFTER, LEADER_PATIENCE,
@@ -45,16 +45,16 @@ pub(crate) struct Counted {
 pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
     let Some(group) = news::founded(&node, &shared).await else { return };
     let censuses = &shared.censuses;
-    let _wanted = timeout(FIRST_CENSUS_AFTER, censuses.wanted.notified()).await;
+    let mut is_wanted = timeout(FIRST_CENSUS_AFTER, censuses.wanted.notified()).await.is_ok();
     loop {
-        if !node.engine().holds(group) {
+        if !is_wanted && !node.engine().holds(group) {
             censuses.latest.send_modify(BTreeMap::clear);
         } else if let Err(status) = count_all(&node, &shared, group).await {
             tracing::debug!("open workflows are counted later: {}", status.message());
         }
         sleep(WATCHED_CENSUS_INTERVAL).await;
         let rest = CENSUS_INTERVAL.saturating_sub(WATCHED_CENSUS_INTERVAL);
-        let _wanted = timeout(rest, censuses.wanted.notified()).await;
+        is_wanted = timeout(rest, censuses.wanted.notified()).await.is_ok();
     }
 }
 

@@ -2,14 +2,18 @@
 
 use crate::calls::CALLS;
 use crate::census;
+use crate::console;
 use crate::dispatch::Dispatch;
 use crate::initial_setup::{self, InitialSetup};
 use crate::news;
 use crate::shared::Shared;
-use node::{CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Serving};
+use node::{
+    CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Question, Reporting, Serving,
+};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use store::Caller;
 
 const FACE: &str = "temporal";
 
@@ -45,6 +49,15 @@ impl Face for TemporalFace {
             Box::pin(news::report(node.clone(), shared())),
             Box::pin(census::run(node, shared())),
         ]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        _: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, &self.shared, question)
     }
 }
 

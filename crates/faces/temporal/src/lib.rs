@@ -10,6 +10,7 @@
 
 mod calls;
 mod census;
+mod console;
 mod counted_bodies;
 mod deployments;
 mod descriptions;

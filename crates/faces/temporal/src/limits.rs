@@ -56,6 +56,10 @@ pub(crate) const FIRST_CENSUS_AFTER: Duration = Duration::from_secs(5);
 pub(crate) const CENSUS_REST_FACTOR: u32 = 99;
 /// How long a census waits for the leader's word on breakers.
 pub(crate) const LEADER_PATIENCE: Duration = Duration::from_secs(2);
+/// How long the console waits for the first census, before it shows what is counted so far.
+pub(crate) const FIRST_CENSUS_PATIENCE: Duration = Duration::from_millis(500);
+/// Bytes of one of the console's lists, as JSON.
+pub(crate) const LISTED_BYTES: usize = 512 << 10;
 /// Namespaces and task queues with series of their own: the first ones by name.
 pub(crate) const METERED_NAMESPACES: usize = 100;
 pub(crate) const METERED_QUEUES: usize = 200;

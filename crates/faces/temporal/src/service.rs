@@ -1,5 +1,6 @@
 //! Declares workflows to the node.
 
+use crate::console::CONSOLE;
 use crate::{InitialSetup, TemporalFace, workflow_metrics};
 use node::{Protocol, Service, processor_time};
 use std::sync::Arc;
@@ -16,6 +17,7 @@ pub fn service(initial_setup: InitialSetup) -> Service {
         kinds: vec![workflows::kind_with(|| workflows::decider_with_clock(processor_time))],
         faces: vec![Arc::new(face)],
         metrics: Some(Box::new(move |_, text| workflow_metrics::render(&latest.borrow(), text))),
+        console: CONSOLE,
         ..Service::named("workflows")
     }
 }

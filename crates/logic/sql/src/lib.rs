@@ -78,6 +78,7 @@ mod sequences;
 mod session;
 mod settings;
 mod step;
+pub mod stored_tables;
 mod temporary;
 mod write;
 

@@ -25,6 +25,7 @@ mod partition_move;
 mod producer_state;
 mod reader;
 mod record_batch;
+mod record_contents;
 mod records;
 mod refounding;
 mod snapshot;
@@ -44,6 +45,7 @@ pub use reader::{Fetched, OpenTransaction, Reader, Segment};
 pub use record_batch::{
     BadBatch, BatchHeader, HEADER_BYTES, check_batch, correct_newest_time, stamp_append_time,
 };
+pub use record_contents::{BatchContents, RecordContents};
 pub use records::{RecordTimes, check_keys, check_records, first_since};
 pub use refounding::Refounding;
 pub use topic_machine::{CODE, kind};

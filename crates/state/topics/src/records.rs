@@ -27,7 +27,7 @@ pub(crate) struct Record<'a> {
     /// A record without a value deletes its key.
     pub(crate) is_tombstone: bool,
     /// Its bytes from the offset's delta on.
-    rest: &'a [u8],
+    pub(crate) rest: &'a [u8],
 }
 
 /// The decompressed records of a batch. Invariant: all of them can be read.
@@ -97,7 +97,7 @@ fn one(record: &[u8]) -> Result<Record<'_>, DecodeError> {
 }
 
 /// Bytes behind their length; -1 stands for none.
-fn field<'a>(input: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
+pub(crate) fn field<'a>(input: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
     let length = varint(input)?;
     if length == -1 {
         return Ok(None);
@@ -109,7 +109,7 @@ fn field<'a>(input: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
 }
 
 /// A signed number in zigzag coding, seven bits a byte.
-fn varint(input: &mut &[u8]) -> Result<i64, DecodeError> {
+pub(crate) fn varint(input: &mut &[u8]) -> Result<i64, DecodeError> {
     let mut number = 0_u64;
     for shift in (0..64).step_by(7) {
         let (byte, rest) = input.split_first().ok_or(DAMAGED)?;

@@ -246,7 +246,7 @@ pub(super) const ROWS: &[Row] = &[
             "topic_tasks",
             "topics",
         ],
-        external: &["bytes", "tokio", "tracing"],
+        external: &["bytes", "serde_json", "tokio", "tracing"],
         development: &["base64", "crc32c", "kafka-protocol", "proptest", "ring", "tempfile"],
     },
     Row {
@@ -267,7 +267,7 @@ pub(super) const ROWS: &[Row] = &[
             "tasks",
             "workflows",
         ],
-        external: &["bytes", "rustix", "tokio", "tracing"],
+        external: &["bytes", "rustix", "serde_json", "tokio", "tracing"],
         development: &["base64", "prost", "replica", "ring", "tempfile", "topics"],
     },
     Row {
@@ -288,7 +288,7 @@ pub(super) const ROWS: &[Row] = &[
             "store",
             "structures",
         ],
-        external: &["bytes", "crc32c", "tokio", "tracing"],
+        external: &["bytes", "crc32c", "serde_json", "tokio", "tracing"],
         development: &["proptest", "tempfile"],
     },
     Row {
@@ -313,6 +313,7 @@ pub(super) const ROWS: &[Row] = &[
             "prost",
             "prost-types",
             "ring",
+            "serde_json",
             "tokio",
             "tonic",
             "tracing",

@@ -4,6 +4,7 @@ use super::Available;
 use merging::KeyCount;
 use merging::limits::LOG_BYTES_MAX;
 use node::{LabelledGauge, NodeHandle, monotonic_now};
+use std::time::Duration;
 use store::StoreFailure;
 
 impl Available {
@@ -39,12 +40,17 @@ impl Available {
             .sample(&[], LOG_BYTES_MAX as f64);
         let help = "Time since another member last answered about these databases.";
         let mut gauge = LabelledGauge::begin(text, "quorate_available_silence_seconds", help);
+        for (name, silence) in self.silences(node) {
+            gauge.sample(&[("peer", &name)], silence.as_secs_f64());
+        }
+    }
+
+    /// The names of the members that gossip follows, and the time since each has answered.
+    pub(crate) fn silences(&self, node: &NodeHandle) -> Vec<(String, Duration)> {
         let members = node.members().borrow().members.clone();
         // A member has no name until it has started once.
-        for member in members.iter().map(|one| &one.member).filter(|one| !one.name.is_empty()) {
-            if let Some(silence) = self.reach.silence(member.id, monotonic_now()) {
-                gauge.sample(&[("peer", &member.name)], silence.as_secs_f64());
-            }
-        }
+        let named = members.into_iter().map(|one| one.member).filter(|one| !one.name.is_empty());
+        let now = monotonic_now();
+        named.filter_map(|one| Some((one.name, self.reach.silence(one.id, now)?))).collect()
     }
 }

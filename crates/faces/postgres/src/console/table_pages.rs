@@ -1,0 +1,194 @@
+//! Pages of databases, tables and rows. They show what is stored, and run no statement.
+
+use node::data_page::{
+    DataPage, EXCERPT_BYTES, check_read, excerpt_of, from_hex, read_apart, to_hex, unavailable,
+};
+use node::{NodeHandle, Question, ReportError};
+use serde_json::{Value, json};
+use sql::stored_tables::{StoredDatabase, StoredRow, StoredTable, Unread, database_names};
+use sql::{Error, state};
+use std::cmp::Reverse;
+use std::sync::{Arc, PoisonError};
+use store::Caller;
+use table_tasks::{MetObstacle, SnapshotView, Tables};
+use tasks::SharedHost;
+
+/// Rows that are fetched at once.
+const FETCHED_ROWS: usize = 32;
+/// What is shown of all values of a row together.
+const ROW_BYTES: usize = 64 << 10;
+/// Tables that the page Space gets.
+const LARGEST_MAX: usize = 100;
+/// How often a read begins again that meets unfinished transactions or moves.
+const ATTEMPTS_MAX: usize = 20;
+
+/// Reads for one viewer.
+pub(super) struct TablePages {
+    pub(super) node: NodeHandle,
+    pub(super) tables: Arc<Tables>,
+    pub(super) caller: Option<Caller>,
+}
+
+impl TablePages {
+    /// Answers `tables.databases`: those that the caller may read.
+    pub(super) async fn databases(self) -> Result<Value, ReportError> {
+        let mut names = self.read(|view| database_names(view)).await?.unwrap_or_default();
+        names.retain(|name| self.check(name).is_ok());
+        Ok(json!({ "databases": names }))
+    }
+
+    /// Answers `tables.names?database=&contains=&from=`.
+    pub(super) async fn names(self, question: Question) -> Result<Value, ReportError> {
+        let name: String = question.required("database")?;
+        self.check(&name)?;
+        let wanted: String = question.optional("contains")?.unwrap_or_default();
+        let from: String = question.optional("from")?.unwrap_or_default();
+        let read = self.read(move |view| {
+            let database = StoredDatabase::open(view, &name)?;
+            let (tables, mut page) = (database.tables(), DataPage::begin());
+            for table in tables.into_iter().filter(|table| table.name >= from) {
+                if page.is_full() {
+                    return Ok(page.end(Some(table.name)));
+                }
+                if table.name.contains(&wanted) {
+                    let size = database.size(&table)?;
+                    page.push(
+                        json!({ "name": table.name, "rows": size.rows, "bytes": size.bytes }),
+                    );
+                } else {
+                    page.pass(1);
+                }
+            }
+            Ok(page.end(None))
+        });
+        Ok(read.await?.unwrap_or_else(|| DataPage::begin().end(None)))
+    }
+
+    /// Answers `tables.rows?database=&table=&contains=&from=`.
+    pub(super) async fn rows(self, question: Question) -> Result<Value, ReportError> {
+        let name: String = question.required("database")?;
+        self.check(&name)?;
+        let table: String = question.required("table")?;
+        let wanted: String = question.optional("contains")?.unwrap_or_default();
+        let from = from_hex(&question.optional::<String>("from")?.unwrap_or_default())?;
+        let missing = ReportError::Invalid(format!("database {name} has no table {table}"));
+        let read = self.read(move |view| {
+            let mut database = StoredDatabase::open(view, &name)?;
+            let found = database.tables().into_iter().find(|known| known.name == table);
+            let page = |table| rows(&mut database, &table, from.clone(), &wanted);
+            found.map(page).transpose()
+        });
+        read.await?.flatten().ok_or(missing)
+    }
+
+    /// Answers `tables.space`, for all viewers.
+    pub(super) async fn space(self) -> Result<Value, ReportError> {
+        let read = self.read(|view| {
+            let mut all = Vec::new();
+            for name in database_names(Arc::clone(&view) as _)? {
+                let database = StoredDatabase::open(Arc::clone(&view) as _, &name)?;
+                for table in database.tables() {
+                    all.push((database.size(&table)?, name.clone(), table.name));
+                }
+            }
+            all.sort_by_key(|(size, ..)| Reverse(size.bytes));
+            Ok(all)
+        });
+        let all = read.await?.unwrap_or_default();
+        let items = all.iter().take(LARGEST_MAX).map(|(size, database, table)| {
+            json!({
+                "kind": "table",
+                "name": format!("{database}.{table}"),
+                "bytes": size.bytes,
+                "count": size.rows,
+                "needs": format!("database:{database}"),
+            })
+        });
+        let items: Vec<Value> = items.collect();
+        Ok(json!({ "more": all.len() - items.len(), "items": items }))
+    }
+
+    fn check(&self, database: &str) -> Result<(), ReportError> {
+        check_read(&self.node, self.caller.as_ref(), &format!("database:{database}"))
+    }
+
+    /// Reads a snapshot on another thread. `None` if no client has used tables yet: looking at them
+    /// founds no group.
+    async fn read<T: Send + 'static>(
+        &self,
+        read: impl Fn(Arc<SnapshotView>) -> Result<T, Unread> + Send + Sync + 'static,
+    ) -> Result<Option<T>, ReportError> {
+        let groups = self.node.cluster().and_then(|core| core.groups()).map_err(unavailable)?;
+        if groups.values().all(|group| group.kind != rows::CODE) {
+            return Ok(None);
+        }
+        let (host, read): (SharedHost, _) = (Arc::new(self.node.clone()), Arc::new(read));
+        let obstacle = MetObstacle::default();
+        let view = Arc::new(self.tables.read(&host, &obstacle).await.map_err(unavailable)?);
+        for _ in 0..ATTEMPTS_MAX {
+            let (read, view) = (Arc::clone(&read), Arc::clone(&view));
+            match read_apart(move || Ok(read(view))).await? {
+                Ok(found) => return Ok(Some(found)),
+                Err(Unread::Failed(error)) => return Err(refusal(*error)),
+                Err(Unread::Unsettled) => {}
+            }
+            let met = obstacle.lock().unwrap_or_else(PoisonError::into_inner).take();
+            if let Some(met) = met {
+                self.tables.settle(&*host, met).await.map_err(unavailable)?;
+            }
+        }
+        Err(unavailable("the rows are being committed or moved: try again"))
+    }
+}
+
+fn refusal(error: Error) -> ReportError {
+    if error.code == state::INVALID_DATABASE {
+        return ReportError::Invalid(error.message.to_string());
+    }
+    unavailable(&error.message)
+}
+
+fn rows(
+    database: &mut StoredDatabase,
+    table: &StoredTable,
+    from: Vec<u8>,
+    wanted: &str,
+) -> Result<Value, Unread> {
+    let (mut page, mut next) = (DataPage::begin(), Some(from));
+    while !page.is_full()
+        && let Some(from) = next.take()
+    {
+        for found in database.rows(table, &from, FETCHED_ROWS)? {
+            let found = found?;
+            if page.is_full() {
+                next = Some(found.key.to_vec());
+                break;
+            }
+            let mut texts = found.values.iter().flatten().flatten();
+            if wanted.is_empty() || texts.any(|text| text.contains(wanted)) {
+                page.push(row(&found));
+            } else {
+                page.pass(1);
+            }
+            next = Some([&found.key[..], &[0]].concat());
+        }
+    }
+    if let Some(from) = &next
+        && database.rows(table, from, 1)?.next().is_none()
+    {
+        next = None;
+    }
+    let mut page = page.end(next.as_deref().map(to_hex));
+    page["columns"] = table.columns().collect();
+    page["total"] = database.size(table)?.rows.into();
+    Ok(page)
+}
+
+fn row(row: &StoredRow) -> Value {
+    let shown = |values: &Vec<Option<String>>| {
+        let each = (ROW_BYTES / values.len().max(1)).min(EXCERPT_BYTES);
+        let cut = |text: &String| excerpt_of(&text.as_bytes()[..text.len().min(each)], text.len());
+        values.iter().map(|value| value.as_ref().map(cut)).collect::<Vec<_>>()
+    };
+    json!({ "values": row.values.as_ref().map(shown) })
+}

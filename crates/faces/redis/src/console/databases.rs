@@ -1,0 +1,62 @@
+//! What all viewers share of Redis' databases: their sizes, and whether the available ones agree.
+
+use crate::front_end::Shared;
+use merging::limits::LOG_BYTES_MAX;
+use node::data_page::unavailable;
+use node::{NodeHandle, ReportError};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A member that has not answered for so long counts as silent.
+const SILENT_AFTER: Duration = Duration::from_secs(3);
+
+/// Answers `redis.space`: the databases with keys. Their bytes are not counted.
+pub(super) fn space(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {
+    let mut counts = BTreeMap::new();
+    if let Some(group) = shared.group.known(node) {
+        let reader = structures::Reader::open(node.engine(), group).map_err(unavailable)?;
+        let strong = commands::keyspaces(&reader).map_err(unavailable)?;
+        counts.extend((0..).zip(strong.iter().map(|keyspace| keyspace.keys)));
+    }
+    let available = shared.available.keys(node).map_err(unavailable)?;
+    counts.extend(available.into_iter().map(|(index, count)| (u16::from(index), count.keys)));
+    let items = counts.into_iter().filter(|(_, keys)| *keys > 0).map(|(index, keys)| {
+        json!({
+            "kind": "Redis database",
+            "name": index.to_string(),
+            "bytes": null,
+            "count": keys,
+            "needs": format!("database:{index}"),
+        })
+    });
+    Ok(json!({ "items": items.collect::<Vec<_>>(), "more": 0 }))
+}
+
+/// Answers `redis.findings`: a line for each available database. They share one log.
+pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {
+    let databases = node.members().borrow().available.clone();
+    let mut silent = shared.available.silences(node);
+    silent.retain(|(_, silence)| *silence >= SILENT_AFTER);
+    let silent: Vec<String> = silent.into_iter().map(|(name, _)| name).collect();
+    let log = merging::Backup::open(node.own_engine()).map_err(unavailable)?;
+    let kept_mib = log.map_or(0, |log| log.log_bytes()) as f64 / f64::from(1 << 20);
+    let (names, limit_gib) = (silent.join(", "), LOG_BYTES_MAX >> 30);
+    let (tone, state, remedy) = if silent.is_empty() {
+        ("well", "all members exchange changes".to_owned(), None)
+    } else {
+        let kept = format!("{kept_mib:.1} MiB kept for {names}, of at most {limit_gib} GiB");
+        ("warn", kept, Some(format!("Beyond the limit, {names} will have to compare all keys.")))
+    };
+    let with_keys = databases.iter().filter(|(_, database)| database.view.is_none());
+    let findings = with_keys.map(|(index, database)| {
+        json!({
+            "tone": tone,
+            "subject": "Available",
+            "cause": format!("Database {index}, w={}: {state}", database.copies),
+            "remedy": remedy,
+            "needs": format!("database:{index}"),
+        })
+    });
+    Ok(json!({ "findings": findings.collect::<Vec<_>>() }))
+}

@@ -1,0 +1,186 @@
+//! Stored Tables: tables and their rows as they are stored, for people who look at them.
+//!
+//! No statement is parsed or planned here. So nothing is written, and no function, default or view
+//! of a user runs.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rows::Span;
+use sql_types::error::{Error, state};
+use sql_types::identifier::quoted;
+use sql_types::value::datum::Datum;
+use sql_types::value::row_encoding::decode_row;
+use sql_types::value::text_form::{Forms, Style, to_text};
+use transactions::{Check, Direction, Pieces, RowView, Transaction};
+
+use crate::catalog::databases::Databases;
+use crate::catalog::{Catalog, Column, Relation, RelationKind, load, storage_prefix};
+use crate::outcome::{Fail, Result, refuse};
+
+/// Longer rows are not decoded.
+const ROW_BYTES_MAX: usize = 32 << 20;
+
+/// Why tables cannot be read.
+#[derive(Clone, Debug)]
+pub enum Unread {
+    /// End what the view has met, and read again.
+    Unsettled,
+    Failed(Box<Error>),
+}
+
+impl From<Fail> for Unread {
+    fn from(fail: Fail) -> Self {
+        match fail {
+            Fail::Error(error) => Self::Failed(error),
+            Fail::Pause(_) => Self::Unsettled,
+        }
+    }
+}
+
+/// The names of all databases.
+///
+/// # Errors
+/// See [`Unread`].
+pub fn database_names(view: Arc<dyn RowView>) -> std::result::Result<Vec<String>, Unread> {
+    let databases = Databases::load(&mut Transaction::new(view), Check::Never)?;
+    Ok(databases.all().map(|(_, name)| name.to_owned()).collect())
+}
+
+/// One database at one moment.
+pub struct StoredDatabase {
+    transaction: Transaction,
+    catalog: Arc<Catalog>,
+}
+
+/// A table, partition or materialized view.
+pub struct StoredTable {
+    /// With its schema, as a statement would name it.
+    pub name: String,
+    relation: Arc<Relation>,
+}
+
+/// The size of a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TableSize {
+    pub rows: u64,
+    /// With its indexes.
+    pub bytes: u64,
+}
+
+/// A row in PostgreSQL's text forms, with times in UTC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredRow {
+    /// Its place in the table.
+    pub key: Bytes,
+    /// `None` if the row is too long to be shown. A value that is `None` is NULL.
+    pub values: Option<Vec<Option<String>>>,
+}
+
+impl StoredDatabase {
+    /// Reads the catalog.
+    ///
+    /// # Errors
+    /// There is no such database, or see [`Unread`].
+    pub fn open(view: Arc<dyn RowView>, name: &str) -> std::result::Result<Self, Unread> {
+        let mut transaction = Transaction::new(view);
+        let number = match Databases::load(&mut transaction, Check::Never)?.named(name) {
+            Some(number) => number,
+            None => refuse(state::INVALID_DATABASE, format!("there is no database {name}"))?,
+        };
+        let catalog = load(&mut transaction, number, None, false)?;
+        Ok(Self { transaction, catalog })
+    }
+
+    /// All that have rows of their own, in the order of their names.
+    pub fn tables(&self) -> Vec<StoredTable> {
+        let has_rows = |relation: &&Arc<Relation>| {
+            matches!(relation.kind, RelationKind::Table | RelationKind::MaterializedView)
+                && relation.storage != 0
+                && relation.partitioning.is_none()
+        };
+        let named = |relation: &Arc<Relation>| {
+            let schema = quoted(self.catalog.schema_name(relation.schema));
+            let name = format!("{schema}.{}", quoted(&relation.name));
+            StoredTable { name, relation: Arc::clone(relation) }
+        };
+        let mut tables: Vec<_> =
+            self.catalog.relations.values().filter(has_rows).map(named).collect();
+        tables.sort_by(|one, other| one.name.cmp(&other.name));
+        tables
+    }
+
+    /// # Errors
+    /// See [`Unread`].
+    pub fn size(&self, table: &StoredTable) -> std::result::Result<TableSize, Unread> {
+        let count = |storage| self.transaction.count(storage).map_err(Fail::from);
+        let own = count(table.relation.storage)?;
+        let mut size = TableSize { rows: own.rows, bytes: own.bytes };
+        for index in table.relation.indexes.iter().filter(|index| !index.primary) {
+            size.bytes += count(index.storage)?.bytes;
+        }
+        Ok(size)
+    }
+
+    /// Up to `limit` rows in the order of the primary key, from a [`StoredRow::key`] on. Each is
+    /// decoded when it is taken.
+    ///
+    /// # Errors
+    /// See [`Unread`].
+    pub fn rows<'a>(
+        &'a mut self,
+        table: &'a StoredTable,
+        from: &[u8],
+        limit: usize,
+    ) -> std::result::Result<impl Iterator<Item = RowRead> + use<'a>, Unread> {
+        let prefix = storage_prefix(table.relation.storage);
+        let span = Span { start: [&prefix, from].concat().into(), ..Span::prefix(&prefix) };
+        let found = self.transaction.scan(&span, Direction::Ascending, limit, Check::Never);
+        let database = &*self;
+        Ok(found.map_err(Fail::from)?.into_iter().map(move |(key, stored)| {
+            let values = database.values(&table.relation, &key, &stored)?;
+            Ok(StoredRow { key: key.slice(prefix.len()..), values })
+        }))
+    }
+
+    fn values(
+        &self,
+        table: &Relation,
+        key: &[u8],
+        stored: &Bytes,
+    ) -> Result<Option<Vec<Option<String>>>> {
+        if Pieces::of(key, stored).is_some_and(|pieces| pieces.bytes() > ROW_BYTES_MAX) {
+            return Ok(None);
+        }
+        let mut values = decode_row(&self.transaction.whole(key, stored)?)?.into_iter();
+        let (style, catalog) = (Style::default(), &*self.catalog);
+        let forms = Forms { style: &style, catalog, search_path: &[], now: 0 };
+        let mut texts = Vec::new();
+        for column in &table.columns {
+            let value = values.next().map_or_else(|| older_than(column), Ok)?;
+            match value {
+                _ if column.dropped => {}
+                Datum::Null => texts.push(None),
+                value => texts.push(Some(to_text(&value, column.data_type, &forms))),
+            }
+        }
+        Ok(Some(texts))
+    }
+}
+
+/// A row, or why it cannot be read.
+pub type RowRead = std::result::Result<StoredRow, Unread>;
+
+impl StoredTable {
+    /// The names of its columns, in the order of [`StoredRow::values`].
+    pub fn columns(&self) -> impl Iterator<Item = &str> {
+        let columns = self.relation.columns.iter().filter(|column| !column.dropped);
+        columns.map(|column| column.name.as_str())
+    }
+}
+
+/// The value of a column in rows that were written before it was added.
+fn older_than(column: &Column) -> Result<Datum> {
+    let missing = column.missing.as_deref().map(decode_row).transpose()?;
+    Ok(missing.and_then(|mut values| values.pop()).unwrap_or_default())
+}
