@@ -127,12 +127,21 @@ fn eslint(context: &Context, files: &[&str]) -> Result<(), String> {
     run_to_end(eslint.args(files).current_dir(&context.root))
 }
 
+/// The scripts of all folders named `page` are served side by side, and import one another so.
 fn tsc(context: &Context, files: &[&str]) -> Result<(), String> {
-    let modules = node_tools(context)?.join("node_modules");
-    let mut tsc = Command::new(modules.join(".bin/tsc"));
+    let tools = node_tools(context)?;
+    let whole = |path: &&str| context.root.join(path);
+    let folders = by_folder(files);
+    let pages: Vec<_> = folders.keys().filter(|path| path.ends_with("/page")).map(whole).collect();
+    let files: Vec<_> = files.iter().map(whole).collect();
+    let settings = serde_json::json!({ "compilerOptions": { "rootDirs": pages }, "files": files });
+    let project = tools.join("tsconfig.json");
+    let written = std::fs::write(&project, settings.to_string());
+    written.map_err(|error| format!("{}: {error}", project.display()))?;
+    let mut tsc = Command::new(tools.join("node_modules/.bin/tsc"));
     tsc.args(["--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]);
-    tsc.args(["--target", "es2022", "--module", "preserve", "--typeRoots"]);
-    run_to_end(tsc.arg(modules.join("@types")).args(files).current_dir(&context.root))
+    tsc.args(["--target", "es2022", "--module", "preserve", "--project"]).arg(project);
+    run_to_end(tsc.current_dir(&context.root))
 }
 
 /// It looks at whole packages.
