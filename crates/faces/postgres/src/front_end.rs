@@ -3,22 +3,25 @@
 
 use crate::cancellation::{InterruptsAll, Sessions};
 use crate::connection::{Connection, Ended, now_micros};
+use crate::console;
 use crate::limits::{LOGIN_TIMEOUT, WRITTEN_BYTES_MAX, WRITTEN_PART};
 use crate::message_budget::MessageBudget;
 use crate::notifications::{self, Notifications};
 use crate::startup::{self, Arrival, Dismissal};
 use crate::statement_costs::StatementCosts;
 use crate::statement_pool::{StatementPool, THREADS};
+use crate::table_metrics::OutboxWatch;
 use memory::Pool;
 use node::{
-    Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, SecureStream,
-    Serving,
+    Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
+    Reporting, SecureStream, Serving,
 };
 use sql::state;
 use sql_tasks::SharedLocks;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
+use store::Caller;
 use table_tasks::{SpreadLimits, Tables, leader_tasks};
 use tasks::SharedHost;
 
@@ -31,7 +34,7 @@ const VERBS: [&str; 9] =
 /// Serves PostgreSQL's clients; clones share what is counted.
 #[derive(Clone)]
 pub struct PostgresFace {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// What the connections of a node have in common.
@@ -45,6 +48,7 @@ pub(crate) struct Shared {
     pub(crate) pool: StatementPool,
     pub(crate) costs: StatementCosts,
     pub(crate) calls: Arc<CallMeters>,
+    pub(crate) outbox: OutboxWatch,
     written: OnceLock<Arc<Pool>>,
     /// Indexes that the log has named as unused, with their databases.
     pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
@@ -88,6 +92,7 @@ impl PostgresFace {
             pool: StatementPool::new(threads),
             costs: StatementCosts::default(),
             calls: Arc::new(CallMeters::new(FACE, VERBS)),
+            outbox: OutboxWatch::default(),
             written: OnceLock::new(),
             started_at: now_micros(),
         };
@@ -122,6 +127,15 @@ impl Face for PostgresFace {
             std::future::pending().await
         }));
         tasks
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, &self.shared, question, caller)
     }
 }
 

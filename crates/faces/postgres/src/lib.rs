@@ -13,6 +13,7 @@ mod authentication;
 mod backup_rules;
 mod cancellation;
 mod connection;
+mod console;
 mod fair_queue;
 mod front_end;
 mod limits;
@@ -24,6 +25,7 @@ mod service;
 mod startup;
 mod statement_costs;
 mod statement_pool;
+mod table_metrics;
 mod turn;
 mod wire;
 

@@ -1,21 +1,26 @@
 //! Serves the connections of Temporal's clients. Not here: accepting them (`node::ClientPort`).
 
 use crate::calls::CALLS;
+use crate::census;
+use crate::console;
 use crate::dispatch::Dispatch;
 use crate::initial_setup::{self, InitialSetup};
 use crate::news;
 use crate::shared::Shared;
-use node::{CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Serving};
+use node::{
+    CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Question, Reporting, Serving,
+};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use store::Caller;
 
 const FACE: &str = "temporal";
 
 /// Serves Temporal's clients; clones share what is counted.
 #[derive(Clone)]
 pub struct TemporalFace {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl TemporalFace {
@@ -39,7 +44,20 @@ impl Face for TemporalFace {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pin<Box<dyn Future<Output = ()> + Send>>> {
         let shared = || Arc::clone(&self.shared);
-        vec![Box::pin(news::follow(node.clone(), shared())), Box::pin(news::report(node, shared()))]
+        vec![
+            Box::pin(news::follow(node.clone(), shared())),
+            Box::pin(news::report(node.clone(), shared())),
+            Box::pin(census::run(node, shared())),
+        ]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        _: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(node, &self.shared, question)
     }
 }
 

@@ -9,6 +9,8 @@
 #![forbid(unsafe_code)]
 
 mod calls;
+mod census;
+mod console;
 mod counted_bodies;
 mod deployments;
 mod descriptions;
@@ -29,6 +31,7 @@ mod service;
 mod shared;
 mod updates;
 mod workers;
+mod workflow_metrics;
 
 pub use front_end::TemporalFace;
 pub use initial_setup::InitialSetup;
