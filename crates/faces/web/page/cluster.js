@@ -77,7 +77,7 @@ export function open(page) {
     top,
     card("Nodes", "Rates of the last 10 seconds, worst latency of the last minute", nodes.element),
     findings,
-    el("div.columns", card("Groups", "Entries that each copy lacks", groups.element), connect(page)),
+    el("div.columns", card("Groups", "Each is one Raft log", groups.element), connect(page)),
   );
   page.poll("cluster", {}, ({ answer, node }) => {
     const rows = rowsOf(answer);
@@ -134,6 +134,7 @@ function totals({ members, groups }) {
   const led = groups.filter(({ group }) => group !== null);
   const unled = led.filter(({ leader }) => leader === null).length;
   const fullest = Math.max(...known(({ disk }) => disk && usedShare(disk)));
+  const leastFree = Math.min(...known(({ disk }) => disk && disk.free));
   const absent = members.filter(({ load }) => !load).map(({ name }) => name);
   return figures([
     {
@@ -161,7 +162,7 @@ function totals({ members, groups }) {
     {
       title: "Fullest disk",
       value: percent(fullest),
-      note: el("a", { href: "#/space" }, `${bytes(Math.min(...known((it) => it.disk?.free ?? null)))} free`),
+      note: el("a", { href: "#/space" }, `${bytes(leastFree)} free`),
       tone: diskTone(fullest),
     },
   ]);
@@ -198,7 +199,7 @@ function nodeTable() {
     tone: (row) => condition(row)[0],
     empty: "No member is known.",
     columns: [
-      { title: "Node", kind: "short", cell: ({ name, id }) => el("span.strong", { title: id }, name) },
+      { title: "Node", kind: "short", cell: (row) => el("b", { title: row.id }, row.name) },
       { title: "State", cell: (row) => state(...condition(row)) },
       { title: "Leads", cell: ({ leads }) => leads.map(tag) },
       { title: "Restart now?", cell: restartCell },
@@ -218,7 +219,7 @@ function copyState({ name, voter, lag, caught_up }) {
   const title = voter ? name : `${name} (learner)`;
   if (caught_up === null) return state("idle", `${title} unknown`);
   if (caught_up) return state("well", title);
-  return state("warn", lag ? `${title} lacks ${plural(lag, "entry", "entries")}` : `${title} waits`);
+  return state("warn", `${title} ${lag ? `lacks ${plural(lag, "entry", "entries")}` : "waits"}`);
 }
 
 /** @returns {Table<Group>} */

@@ -6,9 +6,9 @@
 
 /**
  * @typedef {Node | string | number | null | undefined | false} Child
- * @typedef {Child | Child[]} Content
+ * @typedef {Child | (Child | Child[])[]} Content
  * @typedef {"well" | "warn" | "bad" | "idle"} Tone
- * @typedef {Record<string, string | number | boolean | null | undefined | EventListener>} Attributes
+ * @typedef {Record<string, string | number | boolean | null | undefined | Function>} Attributes
  */
 
 /**
@@ -43,7 +43,7 @@ export function fill(parent, ...content) {
   old.forEach((node, n) => node.isEqualNode(fresh[n]) || node.replaceWith(fresh[n]));
 }
 
-/** A titled section. @type {(title: string, note: Content, ...content: Content[]) => HTMLElement} */
+/** A section. @type {(title: string, note: Content, ...content: Content[]) => HTMLElement} */
 export function card(title, note, ...content) {
   return el("section.card", el("header", el("h2", title), note && el("p", note)), ...content);
 }
@@ -114,7 +114,8 @@ export function sparkline(values, label, tone = "well") {
   const d = `M${points.join("L")}`;
   const area = () => svg("path.area", { d: `${d}V20H${points[0][0]}z` });
   const paths = points.length > 1 ? [area(), svg("path", { d })] : [];
-  return svg(`svg.spark.${tone}`, { viewBox: "0 0 96 20", role: "img", "aria-label": label }, paths);
+  const attributes = { viewBox: "0 0 96 20", role: "img", "aria-label": label };
+  return svg(`svg.spark.${tone}`, attributes, paths);
 }
 
 /**

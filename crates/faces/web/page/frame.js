@@ -34,6 +34,7 @@ const [nav, account, main] = ["nav", ".session", "main"].map((selector) => {
 let session = null;
 /** @type {Page | null} */
 let current = null;
+let shownPath = "";
 
 /** What a page's module works with. */
 export class Page {
@@ -161,6 +162,8 @@ function showLogin(reason) {
 /** @param {Entry} entry */
 const pathOf = ({ name, tab }) => (tab ? `${name}/${tab.toLowerCase()}` : name);
 
+const controls = () => [...main.querySelectorAll(/** @type {"input"} */ ("button, input, select"))];
+
 /** Shows the page that the address names, or else the first one. */
 async function route() {
   if (!session) return;
@@ -177,6 +180,9 @@ async function route() {
   current?.leave();
   const page = (current = new Page(session, pathOf(entry), new URLSearchParams(query.join("?"))));
   const hadFocus = main.contains(document.activeElement);
+  const place = controls().findIndex((control) => control === document.activeElement);
+  const isSame = shownPath === pathOf(entry);
+  shownPath = pathOf(entry);
   main.replaceChildren(el("h1.unseen", entry.title), page.notices, page.root);
   if (tabs.length > 0) page.notices.before(el("nav.tabs", { "aria-label": entry.title }, tabs));
   if (hadFocus) main.focus({ preventScroll: true });
@@ -185,7 +191,10 @@ async function route() {
   try {
     const module = await import(`./${entry.module}`);
     page.root.removeAttribute("aria-busy");
-    if (page === current) await module.open(page);
+    if (page !== current) return;
+    await module.open(page);
+    // A control that has opened its page anew keeps the focus.
+    if (isSame && document.activeElement === main) controls()[place]?.focus();
   } catch (error) {
     fill(page.notices, notice("bad", sentence(/** @type {Error} */ (error).message)));
   }

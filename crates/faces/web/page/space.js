@@ -13,7 +13,7 @@ import { bytes, count, duration, percent } from "./format.js";
  *
  * @typedef {object} Space
  * @property {string} member
- * @property {{total: number, free: number, reserve: number} | null} disk
+ * @property {{total: number, free: number, short_below: number, reserve: number} | null} disk
  * @property {number} state
  * @property {number} log
  * @property {number} quota
@@ -38,7 +38,7 @@ export function open(page) {
   page.root.append(
     top,
     card("Nodes", "The state holds the data; the log holds recent changes", nodes.element),
-    card("Largest users", "Sizes of one copy", items.element, more),
+    card("What uses the space", "Sizes of one copy", items.element, more),
   );
   page.poll("disk", {}, ({ answers }) => {
     const rows = answers.map(({ member, answer }) => ({ member, ...answer }));
@@ -101,7 +101,11 @@ function totals(rows) {
     { title: "State", value: bytes(sum(rows.map(({ state }) => state))), note },
     { title: "Log", value: bytes(sum(rows.map(({ log }) => log))), note },
     { title: "Least free", value: bytes(least?.free), note: least && `at ${least.member}` },
-    { title: "Reserve", value: bytes(least?.reserve), note: "with less free, all writes are refused" },
+    {
+      title: "Writes are refused below",
+      value: bytes(least?.short_below),
+      note: `free, and all of them below ${bytes(least?.reserve)}`,
+    },
   ]);
 }
 
@@ -115,11 +119,12 @@ function nodeTable() {
   };
   /** @param {Space} space */
   const lasts = (space) => {
-    if (!space.forecast && !space.is_full) return "–";
-    return space.is_full ? "full" : timeLeft(space) > FAR_MS ? "over a year" : duration(timeLeft(space));
+    if (space.is_full) return "full";
+    if (!space.forecast) return "–";
+    return timeLeft(space) > FAR_MS ? "over a year" : duration(timeLeft(space));
   };
   /** @param {Space} space */
-  const stored = ({ state, quota }) => (quota ? `${bytes(state)} of ${bytes(quota)}` : bytes(state));
+  const stored = ({ state, quota }) => bytes(state) + (quota ? ` of ${bytes(quota)}` : "");
   return new Table({
     label: "Space of the nodes",
     key: ({ member }) => member,
@@ -145,7 +150,7 @@ function itemTable(total) {
     return item.bytes ? meter(item.bytes / total(), percent(item.bytes / total())) : "";
   };
   return new Table({
-    label: "Largest users of space",
+    label: "What uses the space",
     key: ({ kind, name }) => `${kind} ${name}`,
     empty: "Nothing is stored that you may see.",
     columns: [

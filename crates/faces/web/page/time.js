@@ -1,6 +1,6 @@
 // Time: why is it slow, and what happened at 03:12?
 //
-// The address holds the view: `span` in seconds, `at` (a date; missing: now), `protocol` and `zone`.
+// The address holds the view: `span` in seconds, `at` (a date, or now), `protocol` and `zone`.
 
 import { lines } from "./chronicle.js";
 import { Table, card, el, fill, state, verdict } from "./components.js";
@@ -13,7 +13,7 @@ import { Timeline } from "./timeline.js";
  * @property {string} member
  * @property {number} at_ms
  * @property {number} took_ms
- * @property {string} what
+ * @property {{text: string}} [what] Missing if the viewer may not see it.
  * @property {number | null} group
  * @property {[string, number][]} stages
  * @property {string | null} failure
@@ -92,7 +92,7 @@ class TimePage {
       this.#pick(null);
       this.#slider.focus();
     });
-    this.#protocols.addEventListener("change", () => go({ protocol: this.#protocols.value || null }));
+    this.#protocols.onchange = () => go({ protocol: this.#protocols.value || null });
     const note = "The bars name the leader of each group. Click or slide to look at a moment.";
     const bar = el("div.controls.spread", this.#moment, this.#release);
     this.elements = [
@@ -123,13 +123,15 @@ class TimePage {
     const leftOut = Math.max(...excerpts.map((one) => one.events_left_out));
     this.#leftOut.hidden = leftOut === 0;
     fill(this.#leftOut, `${plural(leftOut, "earlier event")} not shown. Choose a shorter time.`);
-    const detail = `From ${clock(axis.from, zone)} on, as told to ${node}.`;
+    const detail = `From ${clock(axis.from, zone)} on, as ${node} has gathered it.`;
     fill(this.#top, headline(this.#slowRequests(), zone, detail));
     this.#pick(this.#cursor);
   }
 
   #slowRequests() {
-    const all = this.#excerpts.flatMap(({ slow, member }) => slow.map((one) => ({ ...one, member })));
+    const all = this.#excerpts.flatMap(({ slow, member }) => {
+      return slow.map((request) => ({ ...request, member }));
+    });
     return all.sort((one, other) => other.at_ms - one.at_ms);
   }
 
@@ -171,19 +173,20 @@ class TimePage {
     ];
     /** @param {{member: string}} row */
     const key = ({ member }) => el(`span.key.${hueOf(member, this.#members)}`, member);
+    const columns = series.map(([title, name, format]) => {
+      const cell = (/** @type {any} */ row) => format(row[name]);
+      return { title, kind: /** @type {const} */ ("number"), cell };
+    });
     return new Table({
       label: "Values at this moment",
       key: ({ member }) => member,
       empty: "",
-      columns: [{ title: "Node", kind: "short", cell: key }, ...series.map(([title, name, format]) => {
-        const cell = (/** @type {any} */ row) => format(row[name]);
-        return { title, kind: /** @type {const} */ ("number"), cell };
-      })],
+      columns: [{ title: "Node", kind: "short", cell: key }, ...columns],
     });
   }
 }
 
-/** @type {(view: View, protocols: HTMLElement, go: (change: Partial<View>) => void) => HTMLElement} */
+/** @type {(view: View, protocols: HTMLElement, go: (change: Partial<View>) => void) => Node} */
 function controls({ span, at, zone }, protocols, go) {
   /** @type {(text: string, isPressed: boolean, change: Partial<View>) => HTMLElement} */
   const choice = (text, isPressed, change) => {
@@ -194,7 +197,8 @@ function controls({ span, at, zone }, protocols, go) {
     return choice(one < 3600 ? `${one / 60} min` : `${one / 3600} h`, one === span, { span: one });
   });
   const value = at && clock(at, zone).slice(-8, -3);
-  const time = /** @type {HTMLInputElement} */ (el("input", { type: "time", required: true, value }));
+  const attributes = { type: "time", required: true, value };
+  const time = /** @type {HTMLInputElement} */ (el("input", attributes));
   const jump = el("form.controls", el("label", "Around", time), el("button", "Show"));
   jump.addEventListener("submit", (event) => {
     event.preventDefault();
@@ -221,6 +225,9 @@ function lastTime(text, zone) {
   return today <= Date.now() ? today : today - 86_400e3;
 }
 
+/** @param {Slow} request */
+const described = ({ what }) => what?.text ?? "A request that you have no right to read";
+
 /** `replication 409 ms`, or nothing if the stages are not known. @param {Slow} request */
 function slowestStage({ stages }) {
   const [stage] = [...stages].sort((one, other) => other[1] - one[1]);
@@ -234,9 +241,10 @@ function headline(requests, zone, detail) {
   const stage = slowestStage(worst);
   const sentence = `The slowest request took ${duration(worst.took_ms)} at ` +
     `${clock(worst.at_ms, zone)}${stage && `, of it ${stage}`}.`;
-  const what = worst.what.length > 120 ? `${worst.what.slice(0, 120)}…` : worst.what;
+  const what = described(worst).replace(/(?<=^.{120}).+/s, "…");
   const counted = plural(requests.length, "slow request");
-  return verdict("warn", sentence, { detail: `${what}, at ${worst.member}. ${counted}. ${detail}` });
+  const more = `${what}, at ${worst.member}. ${counted}. ${detail}`;
+  return verdict("warn", sentence, { detail: more });
 }
 
 /** @type {(zone: View["zone"]) => Table<import("./chronicle.js").Line>} */
@@ -260,11 +268,11 @@ function slowTable(zone) {
     const stage = slowestStage(request);
     const notes = [stage && `of it ${stage}`, request.failure].filter(Boolean).join("; ");
     const group = request.group === null ? "" : ` in group ${request.group}`;
-    return [request.what + group, notes && el("div.faint", notes)];
+    return [described(request) + group, notes && el("div.faint", notes)];
   };
   return new Table({
     label: "Slow requests",
-    key: ({ member, took_ms, what }) => `${member} ${took_ms} ${what}`,
+    key: (request) => `${request.member} ${request.took_ms} ${described(request)}`,
     empty: "None in this time.",
     rowsAtOnce: 12,
     columns: [

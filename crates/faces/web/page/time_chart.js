@@ -60,8 +60,8 @@ export function drawingOf(excerpts, events, { axis, members, zone, pixels }) {
     });
   });
   const silent = silences(events).map(({ member, from, to }) => {
-    const until = to === Infinity ? null : column(to);
-    return { lane: null, from: column(from), to: until, look: "silence", label: `${member} silent` };
+    const [until, label] = [to === Infinity ? null : column(to), `${member} silent`];
+    return { lane: null, from: column(from), to: until, look: "silence", label };
   });
   const curves = LANES.flatMap(({ id }) => excerpts.map(({ member, series, from_ms, step_ms }) => {
     const samples = series[id].map((value, n) => ({ time: from_ms + n * step_ms, value }));
@@ -76,7 +76,8 @@ export function drawingOf(excerpts, events, { axis, members, zone, pixels }) {
   });
   for (const { group, service } of groups) {
     const isOnly = groups.filter((other) => other.service === service).length === 1;
-    lanes.push({ id: `group ${group}`, label: isOnly ? service : `${service} ${group}`, kind: "bars" });
+    const label = isOnly ? service : `${service} ${group}`;
+    lanes.push({ id: `group ${group}`, label, kind: "bars" });
   }
   return {
     axis: "time",
@@ -112,7 +113,7 @@ function scaleOf({ format, least }, values) {
   return { low: 0, high, logarithmic: false, ticks: [0, high / 2, high].map(tick) };
 }
 
-/** @type {(from: number, end: number, zone: "local" | "utc", pixels: number) => Drawing["ticks"]} */
+/** @param {number} from @param {number} end @param {"local" | "utc"} zone @param {number} pixels */
 function ticksOf(from, end, zone, pixels) {
   const wanted = ((end - from) * TICK_PIXELS) / pixels;
   const every = 1000 * (TICKS.find((seconds) => seconds * 1000 >= wanted) ?? 43_200);

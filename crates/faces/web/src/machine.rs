@@ -5,6 +5,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
+use store::Shortage;
 
 /// The file system of the data directory.
 #[derive(Clone)]
@@ -19,7 +20,9 @@ pub(crate) struct DiskSpace {
     /// What is used and what is free. The blocks that only root may use are left out, as in `df`.
     pub(crate) total: u64,
     pub(crate) free: u64,
-    /// With less than this free, the node refuses all writes.
+    /// With less than this free, the node refuses some writes …
+    pub(crate) short_below: u64,
+    /// … and with less than this, all.
     pub(crate) reserve: u64,
 }
 
@@ -32,7 +35,13 @@ impl DataDisk {
         let disk = rustix::fs::statvfs(&self.directory).ok()?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
         let used = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_mul(disk.f_frsize);
-        Some(DiskSpace { total: used.saturating_add(free), free, reserve: self.reserve_bytes })
+        let (total, reserve) = (used.saturating_add(free), self.reserve_bytes);
+        Some(DiskSpace {
+            total,
+            free,
+            short_below: Shortage::Streams.begins_below(reserve),
+            reserve,
+        })
     }
 }
 

@@ -329,7 +329,10 @@ export class Timeline {
     const moves = columns.map((column, n) => {
       if (!column) return "";
       const [least, most] = [column.least, column.most].map((it) => this.#level(lane, it));
-      return `${columns[n - 1] ? "L" : "M"}${column.x} ${least.toFixed(1)}V${most.toFixed(1)}`;
+      // A sample without neighbours would be a dot that is hard to see.
+      const dash = columns[n - 1] || columns[n + 1] ? "" : "m-2 0h4";
+      const move = columns[n - 1] ? "L" : "M";
+      return `${move}${column.x} ${least.toFixed(1)}V${most.toFixed(1)}${dash}`;
     });
     this.#svg.append(shape("path", { class: `tl-curve ${look}`, d: moves.join("") }));
   }

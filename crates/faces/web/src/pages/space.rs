@@ -22,7 +22,7 @@ pub(super) struct Space {
     log: u64,
     /// Zero: none is set.
     quota: u64,
-    /// Whether it refuses all writes for lack of space.
+    /// Whether it refuses some writes for lack of space.
     is_full: bool,
     /// The size of the state by minute, from the first that is known.
     trend: Vec<Option<f64>>,
@@ -36,7 +36,7 @@ struct Forecast {
     /// Bytes a day. The disk's use includes what other programs write.
     disk_growth: f64,
     state_growth: f64,
-    /// The time until the reserve or the quota is reached; `None` if neither comes nearer.
+    /// The time until the disk or the quota refuses writes; `None` if neither comes nearer.
     full_in_ms: Option<f64>,
 }
 
@@ -56,7 +56,7 @@ pub(super) async fn answer(
     let (free, trend) = (read("free"), read("state"));
     let (disk, state, quota) = (disk.space(), node.engine_bytes(), node.quota_bytes());
     let room = Room {
-        on_disk: disk.map(|disk| disk.free.saturating_sub(disk.reserve)),
+        on_disk: disk.map(|disk| disk.free.saturating_sub(disk.short_below)),
         in_quota: (quota > 0).then(|| quota.saturating_sub(state)),
     };
     Ok(Space {
@@ -64,7 +64,7 @@ pub(super) async fn answer(
         state,
         log: status.log_bytes,
         quota,
-        is_full: status.short_of_space.contains(&node.member_id()),
+        is_full: room.on_disk == Some(0) || status.short_of_space.contains(&node.member_id()),
         forecast: forecast(&free, &trend, room),
         trend,
     })

@@ -45,11 +45,17 @@ struct DatedEvent {
 struct DatedRequest {
     at_ms: i64,
     took_ms: f64,
-    what: String,
+    what: Description,
     group: Option<u32>,
     stages: Vec<(&'static str, f64)>,
     failure: Option<String>,
-    /// The node does not know whose names a description holds.
+}
+
+/// A viewer without the rights still learns that a request was slow.
+#[derive(Serialize)]
+struct Description {
+    text: String,
+    /// The node does not know whose names the text holds.
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<[&'static str; 2]>,
 }
@@ -118,14 +124,14 @@ fn window(question: &Question, calendar: Calendar) -> Result<Window, ReportError
 impl DatedRequest {
     fn of(request: &SlowRequest, calendar: Calendar) -> DatedRequest {
         let ms = |took: Duration| took.as_micros() as f64 / 1e3;
+        let needs = request.has_names.then_some(["database:*", "write database:*"]);
         DatedRequest {
             at_ms: calendar.date_of(request.ended),
             took_ms: ms(request.took),
-            what: request.what.clone(),
+            what: Description { text: request.what.clone(), needs },
             group: request.group.map(|group| group.0),
             stages: request.stages.iter().map(|(name, took)| (*name, ms(*took))).collect(),
             failure: request.failure.clone(),
-            needs: request.has_names.then_some(["database:*", "write database:*"]),
         }
     }
 }
