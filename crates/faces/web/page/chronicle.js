@@ -3,8 +3,6 @@
 // Each member dates what it sees by its own clock. Terms order the leaders of a group, so a clock
 // that is wrong can shift a change of leaders but not reverse it.
 
-import { duration } from "./format.js";
-
 /**
  * @typedef {object} Event
  * @property {"started" | "leader" | "silent" | "heard" | "added" | "removed"} kind
@@ -121,7 +119,7 @@ function changesOfLeaders(events) {
   return together(changes, ({ leader }) => leader).map((same) => {
     const services = [...new Set(same.map(({ service }) => service))].join(", ");
     const [{ leader }, gap] = [same[0], Math.max(...same.map((change) => change.gap))];
-    const after = gap > 0 ? ` after ${duration(gap)} without a leader` : "";
+    const after = gap >= 50 ? ` after ${(gap / 1000).toFixed(1)} s without a leader` : "";
     const text = leader ? `${leader} leads ${services}${after}` : `no leader for ${services}`;
     return /** @type {Line} */ ({ ...joined(same), tone: leader ? "well" : "bad", text });
   });

@@ -106,7 +106,8 @@ function rowsOf({ members, restarts, groups, findings }) {
 /** @type {(finding: Finding) => Note} */
 function noteOf({ problem, cause, remedy }) {
   const tone = ["no_leader", "down"].includes(problem) ? "bad" : "warn";
-  return { tone, subject: PROBLEMS[problem] ?? problem, cause, remedy };
+  const word = PROBLEMS[problem] ?? problem;
+  return { tone, subject: word[0].toUpperCase() + word.slice(1), cause, remedy };
 }
 
 /** @type {(cluster: State, node: string, endpoint: string | undefined) => HTMLElement} */
@@ -251,7 +252,7 @@ function noteTable() {
     columns: [
       { title: "Subject", kind: "short", cell: ({ tone, subject }) => state(tone, subject) },
       { title: "Finding", cell: ({ cause }) => cause },
-      { title: "What to do", cell: ({ remedy }) => remedy },
+      { title: "What to do", cell: ({ remedy }) => remedy && sentence(remedy) },
     ],
   });
 }

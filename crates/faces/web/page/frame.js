@@ -162,7 +162,8 @@ function showLogin(reason) {
 /** @param {Entry} entry */
 const pathOf = ({ name, tab }) => (tab ? `${name}/${tab.toLowerCase()}` : name);
 
-const controls = () => [...main.querySelectorAll(/** @type {"input"} */ ("button, input, select"))];
+/** @type {() => HTMLElement[]} */
+const controls = () => Array.from(main.querySelectorAll("button, input, select"));
 
 /** Shows the page that the address names, or else the first one. */
 async function route() {

@@ -83,8 +83,10 @@ function headline(rows) {
     const detail = "A forecast needs three minutes of a node's history.";
     return verdict("idle", "It is too early to say how long the space will last.", { detail });
   }
+  const isForeign = forecast.disk_growth > 10 * Math.abs(forecast.state_growth);
   const detail = `In the last ${duration(forecast.seen_ms)}, the state changed by ` +
-    `${growth(forecast.state_growth)} and the whole disk by ${growth(forecast.disk_growth)}.`;
+    `${growth(forecast.state_growth)} and the whole disk by ${growth(forecast.disk_growth)}.` +
+    (isForeign ? " Most of that is the log, or files of other programs." : "");
   if (timeLeft(first) > FAR_MS) {
     return verdict("well", "The space lasts for more than a year at this rate.", { detail });
   }

@@ -29,6 +29,7 @@ import { Timeline } from "./timeline.js";
  * @property {import("./chronicle.js").Event[]} events
  * @property {number} events_left_out
  * @property {Slow[]} slow
+ * @property {boolean} is_slow_cut
  *
  * @typedef {{span: number, at: number | null, protocol: string | null, zone: "local" | "utc"}} View
  */
@@ -123,7 +124,8 @@ class TimePage {
     const leftOut = Math.max(...excerpts.map((one) => one.events_left_out));
     this.#leftOut.hidden = leftOut === 0;
     fill(this.#leftOut, `${plural(leftOut, "earlier event")} not shown. Choose a shorter time.`);
-    const detail = `From ${clock(axis.from, zone)} on, as ${node} has gathered it.`;
+    const cut = excerpts.some((one) => one.is_slow_cut) ? "Earlier ones are forgotten. " : "";
+    const detail = `${cut}From ${clock(axis.from, zone)} on, as ${node} has gathered it.`;
     fill(this.#top, headline(this.#slowRequests(), zone, detail));
     this.#pick(this.#cursor);
   }
@@ -165,7 +167,7 @@ class TimePage {
       ["Calls", "calls", rate],
       ["Errors", "errors", rate],
       ["Call p99", "p99", duration],
-      ["Commit p99", "commit", duration],
+      ["Key commit p99", "commit", duration],
       ["Sync p99", "sync", duration],
       ["Apply p99", "apply", duration],
       ["CPU", "cpu", percent],
@@ -236,7 +238,7 @@ function slowestStage({ stages }) {
 
 /** @type {(requests: Slow[], zone: View["zone"], detail: string) => HTMLElement} */
 function headline(requests, zone, detail) {
-  if (requests.length === 0) return verdict("well", "No request was slow.", { detail });
+  if (requests.length === 0) return verdict("well", "No slow request is known.", { detail });
   const worst = requests.reduce((one, other) => (other.took_ms > one.took_ms ? other : one));
   const stage = slowestStage(worst);
   const sentence = `The slowest request took ${duration(worst.took_ms)} at ` +

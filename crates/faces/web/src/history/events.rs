@@ -143,14 +143,15 @@ impl Observer {
             let members = list.members.iter().map(|listed| &listed.member);
             members.map(|one| (one.id, (shown_name(one), !one.name.is_empty()))).collect()
         };
-        // The members that a node finds at its start were not added now.
+        // The members that a node finds at its start were not added now, nor were the founders.
         let is_first = self.members.is_empty();
+        let is_founder = |id| node.identity().founders.iter().any(|(founder, _)| *founder == id);
         for (id, seen) in self.members.extract_if(.., |id, _| !listed.contains_key(id)) {
             log.silent_since.remove(&id);
             log.add(now, Event::Removed { member: seen.name });
         }
         for (id, (name, has_started)) in listed {
-            if !is_first && !self.members.contains_key(&id) {
+            if !is_first && !is_founder(id) && !self.members.contains_key(&id) {
                 log.add(now, Event::Added { member: name.clone() });
             }
             let heard = self.members.get(&id).map_or(now, |seen| seen.heard);

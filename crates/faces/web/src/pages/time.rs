@@ -5,7 +5,7 @@
 
 use super::rounded;
 use crate::history::{Calendar, Event, History, Window, second};
-use crate::limits::{EVENTS_SHOWN_MAX, MINUTES_KEPT};
+use crate::limits::{EVENTS_SHOWN_MAX, MINUTES_KEPT, SLOW_REQUESTS_MAX};
 use clocks::Monotonic;
 use node::{Question, ReportError, SlowRequest};
 use serde::Serialize;
@@ -32,6 +32,8 @@ pub(super) struct Excerpt {
     events: Vec<DatedEvent>,
     events_left_out: usize,
     slow: Vec<DatedRequest>,
+    /// Whether earlier slow requests of the window may be forgotten.
+    is_slow_cut: bool,
 }
 
 #[derive(Serialize)]
@@ -84,10 +86,11 @@ pub(super) fn answer(
         (leaders.into_iter().map(dated).collect(), events.map(dated).collect())
     };
     let events_left_out = events.drain(..events.len().saturating_sub(EVENTS_SHOWN_MAX)).count();
-    let slow = {
+    let (slow, is_slow_cut) = {
         let all = history.slow_requests();
         let within = all.iter().filter(|request| is_within(request.ended));
-        within.map(|request| DatedRequest::of(request, calendar)).collect()
+        let is_cut = all.len() == SLOW_REQUESTS_MAX && second(all[0].ended) >= window.first_second;
+        (within.map(|request| DatedRequest::of(request, calendar)).collect(), is_cut)
     };
     let all = history.series();
     let protocol = question.parameters.get("protocol");
@@ -105,6 +108,7 @@ pub(super) fn answer(
         events,
         events_left_out,
         slow,
+        is_slow_cut,
     })
 }
 
