@@ -10,6 +10,7 @@ mod batch_jobs;
 mod bench;
 mod chaos;
 mod command_line;
+mod console;
 mod dev_again;
 mod disaster_recovery;
 mod etcd_settings;

@@ -93,6 +93,24 @@ fn a_certificate_of_the_authority_is_let_in_and_named_and_others_are_not() {
 }
 
 #[test]
+fn a_waiver_lets_callers_in_unnamed_and_only_while_it_lasts() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let authority = TestAuthority::new(directory.path(), "authority");
+    let stranger = TestAuthority::new(directory.path(), "stranger");
+    let own = authority.issue("server", &wanted("server"));
+    let strict = Acceptor::Tls(acceptor(&rotation(authority.port(Purpose::Members, &own))));
+    let strange = caller(&authority, &stranger.issue("strange", &wanted("root")));
+    let meet_while = |is_waived: bool| {
+        let Acceptor::Tls(tls) = strict.waiving_certificates(move || is_waived) else {
+            panic!("it has lost TLS");
+        };
+        block_on(meet(&tls, &strange)).1
+    };
+    assert_eq!(meet_while(true), Ok(None));
+    assert!(meet_while(false).expect_err("a stranger").contains("UnknownIssuer"));
+}
+
+#[test]
 fn a_certificate_for_another_host_is_refused_by_its_caller() {
     let directory = tempfile::tempdir().expect("a directory");
     let authority = TestAuthority::new(directory.path(), "authority");
