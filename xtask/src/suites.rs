@@ -147,6 +147,7 @@ pub(crate) const DEEP: [(&str, Suite); 18] = [
     ("batch", Suite { steps: deep::BATCH, profile: "release" }),
     ("healing", Suite { steps: deep::HEALING, profile: "release" }),
     ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
+    ("console", Suite { steps: client_suites::console::DEEP, profile: "release" }),
     ("neighbours", Suite { steps: deep::NEIGHBOURS, profile: "release" }),
     ("docs", Suite { steps: deep::DOCS, profile: "release" }),
     ("package", Suite { steps: deep::PACKAGE, profile: "dist" }),

@@ -4,6 +4,8 @@
 //! the build of `etcd-client` needs `protoc`. It gets the endpoints and prints a line for each
 //! check: `ok <name>` or `FAIL <name>: <why>`. With `--etcd-binary`, it runs against etcd.
 
+pub(super) mod console;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
