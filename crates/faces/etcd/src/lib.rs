@@ -50,6 +50,7 @@ pub mod wire;
 #[cfg(test)]
 mod tests;
 
+pub use call_meters::LONG_POLLS;
 pub use connection_settings::connection_builder;
 pub use front_end::EtcdFace;
 pub use key_pages::CONSOLE;

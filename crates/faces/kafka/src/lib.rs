@@ -27,6 +27,7 @@ mod groups;
 mod in_sync;
 mod limits;
 mod live_brokers;
+mod long_polls;
 mod metadata_service;
 mod operator_service;
 mod records;
@@ -40,4 +41,5 @@ mod transactions;
 mod upkeep;
 mod wire;
 
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};
