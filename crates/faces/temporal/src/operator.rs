@@ -8,7 +8,7 @@ use etcd_api::quorate::{
     ActivityFlow, DescribeQueueRequest, DescribeQueueResponse, ListWorkflowsRequest,
     ListWorkflowsResponse, OpenWorkflow, QueueLimits,
 };
-use node::NodeHandle;
+use node::{NodeHandle, wall_now};
 use prost::Message;
 use std::sync::Arc;
 use structures::Reader;
@@ -79,6 +79,7 @@ fn listed(
         request.stuck,
         limit,
         open_breakers,
+        wall_now().0,
     );
     let (found, has_more) = found.map_err(of_read)?;
     let shown = |one: operator_reading::OpenWorkflow| OpenWorkflow {

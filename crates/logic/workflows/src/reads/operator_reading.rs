@@ -96,7 +96,7 @@ pub fn limited_queues(reader: &Reader, namespace: &str) -> Result<Vec<QueueLimit
     Ok(queues)
 }
 
-/// Open workflows, the latest first, and whether there may be more.
+/// Open workflows at the date `now_ms`, the latest first, and whether there may be more.
 ///
 /// # Errors
 /// If there is no such namespace.
@@ -106,8 +106,9 @@ pub fn open_workflows(
     only_stuck: bool,
     limit: usize,
     open_breakers: &OpenBreakers,
+    now_ms: u64,
 ) -> Result<(Vec<OpenWorkflow>, bool)> {
-    let runs = OpenRuns::of(reader, namespace, 0)?;
+    let runs = OpenRuns::of(reader, namespace, now_ms)?;
     let mut found = Vec::new();
     for name in runs.names(&Bytes::new()) {
         if frame::fuel_left() < READ_FUEL / 4 {

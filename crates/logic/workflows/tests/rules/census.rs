@@ -9,7 +9,7 @@ use temporal_api::workflowservice::v1::*;
 use workflows::Call;
 use workflows::census::{Census, CensusTaker};
 use workflows::limits::{CENSUS_QUEUES, CENSUS_STEP_RUNS, CENSUS_STUCK_NAMED};
-use workflows::operator_reading::{Obstacle, OpenBreakers};
+use workflows::operator_reading::{Obstacle, OpenBreakers, open_workflows};
 
 /// A whole census so many seconds after the last decision, and the most runs that a step counted.
 fn census(server: &Server, later: u64) -> (Census, u64) {
@@ -47,6 +47,9 @@ fn a_task_without_a_worker_gets_stuck_although_nothing_is_decided() {
     let (early, late) = (census(&server, 59).0, census(&server, 61).0);
     assert_eq!((early.open, early.stuck, early.queues["q"].length.workflow_tasks), (1, 0, 1));
     assert_eq!((late.stuck, late.queues["q"].without_worker), (1, 1));
+    let now_ms = server.reader().progress().time_ms + 61_000;
+    let listed = open_workflows(&server.reader(), "default", true, 9, &OpenBreakers::new(), now_ms);
+    assert_eq!(listed, Ok((late.stuck_workflows, false)));
 }
 
 #[test]

@@ -272,7 +272,8 @@ fn end_all(server: &mut Server) {
     server.ask(Call::DeleteSchedule, &schedule, Ask::default());
     let poll = asks("q", TaskQueueKind::Normal);
     for round in 0..10 {
-        let open = open_workflows(&server.reader(), "default", false, 1000, &OpenBreakers::new());
+        let open =
+            open_workflows(&server.reader(), "default", false, 1000, &OpenBreakers::new(), 0);
         for one in open.expect("there is such a namespace").0 {
             server.ask(Call::Signal, &signal(&one.id, &format!("end {round}")), Ask::default());
         }
@@ -317,7 +318,7 @@ fn all_workflows_can_be_ended_and_nothing_stays_of_them() {
             }
         }
         end_all(&mut server);
-        let open = open_workflows(&server.reader(), "default", false, 9, &OpenBreakers::new());
+        let open = open_workflows(&server.reader(), "default", false, 9, &OpenBreakers::new(), 0);
         assert_eq!(open, Ok((Vec::new(), false)), "seed {seed}");
         server.pass(4 * 24 * 3600);
         (0..20).for_each(|_| server.pass(0));

@@ -132,6 +132,6 @@ fn the_list_for_operators_names_an_open_breaker() {
     order(&mut server, "a", steps(1));
     let open = OpenBreakers::from([("q".to_owned(), ["Pay".to_owned()].into())]);
     let stuck =
-        open_workflows(&server.reader(), "default", true, 9, &open).expect("it is listed").0;
+        open_workflows(&server.reader(), "default", true, 9, &open, 0).expect("it is listed").0;
     assert_eq!(stuck[0].waits_for, "the open breaker of queue q for activity Pay");
 }
