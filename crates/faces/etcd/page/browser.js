@@ -16,7 +16,9 @@ import { bytes, count, plural } from "./format.js";
  */
 
 /** Longer values are folded. */
-const PREVIEW_LENGTH = 100;
+const PREVIEW_LENGTH = 80;
+/** Shorter ones stay on one line. */
+const BRIEF_LENGTH = 40;
 
 /**
  * A stored value, or the word for a missing one.
@@ -26,7 +28,8 @@ export function excerpt(it, none = "null") {
   if (!it) return el("span.faint", none);
   const isCut = it.shown < it.bytes;
   if (!isCut && it.text.length <= PREVIEW_LENGTH && !it.text.includes("\n")) {
-    return el("span.excerpt", it.text, it.is_binary && [" ", tag("binary")]);
+    const name = it.text.length < BRIEF_LENGTH ? "span.excerpt.brief" : "span.excerpt";
+    return el(name, it.text, it.is_binary && [" ", tag("binary")]);
   }
   const size = isCut ? `first ${bytes(it.shown)} of ${bytes(it.bytes)}` : bytes(it.bytes);
   const preview = el("span.preview", `${it.text.slice(0, PREVIEW_LENGTH)}… `);
@@ -59,7 +62,8 @@ export function searchForm(page, fields, kept, copied) {
   const form = /** @type {HTMLFormElement} */ (el("form.controls", { role: "search" }, ...parts));
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    const filled = [...new FormData(form)].filter(([, value]) => value !== "");
+    const all = [...new FormData(form)].map(([name, value]) => [name, String(value)]);
+    const filled = all.filter(([, value]) => value !== "");
     page.go({ ...kept, ...Object.fromEntries(filled) });
   });
   return form;
@@ -109,11 +113,11 @@ export async function browse(page, options) {
     [read, from] = [read + found.read, found.next ?? ""];
     const isSearch = read > rows.length;
     const shown = isSearch
-      ? `${count(rows.length)} of ${plural(read, noun)} read`
+      ? `Found ${count(rows.length)} among ${plural(read, noun)}`
       : plural(read, noun);
     const rest = from
-      ? `. ${isSearch ? "The search stopped early." : "There are more."}`
-      : ", and no more.";
+      ? `. ${isSearch ? "The rest is not searched yet." : "There are more."}`
+      : " in all.";
     fill(status, options.summary?.(found) ?? shown + rest);
     fill(more, isSearch ? "Search further" : "Show more");
     more.hidden = !from;

@@ -150,7 +150,7 @@ function judged(row, trends) {
   const is = (tone, word) => ({ ...row, inflow, read, tone, word });
   if (row.lag_ms < BEHIND_MS) return is("well", "keeps up");
   if (trends.spanMs(keyOf(row)) < JUDGED_AFTER_MS) return is("warn", "behind");
-  if (read === 0) return is("bad", "reads nothing");
+  if (read === 0) return is("bad", "stands still");
   if (gain <= 0) return is("bad", "falls behind");
   return is("warn", `catches up in ${duration((1000 * row.lag) / gain)}`);
 }
@@ -170,10 +170,11 @@ function verdictOn(page, topics, consumers) {
   if (worst?.lag_ms >= BEHIND_MS) {
     const trend = worst.word === "behind" ? "" : `, and ${worst.word}`;
     const rates = worst.read === null ? "" : `; ${rate(worst.inflow)} in, ${rate(worst.read)} read`;
-    const { group, topic, lag_ms } = worst;
+    const { group, topic, partition, lag_ms } = worst;
+    const where = partition === undefined ? "" : ` in partition ${partition}`;
     const sentence = `${group} on ${topic} is ${duration(lag_ms)} behind${trend}.`;
     return verdict(worst.tone, sentence, {
-      detail: `${plural(worst.lag, "record")} unread${rates}.`,
+      detail: `${plural(worst.lag, "record")} unread${where}${rates}.`,
       command: `quorate groups describe ${endpoints} -- ${quoted(worst.group)}`,
     });
   }

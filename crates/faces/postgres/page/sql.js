@@ -37,9 +37,9 @@ const isLate = (it) => {
 export function psql(address, database, statement) {
   const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/) ?? ["", address, "5432"];
   // With -d, psql would read a name with = in it as settings of the connection.
-  const named = database === "postgres" ? "" : `PGDATABASE=${quoted(database)} `;
-  const known = named ? "" : "postgres ";
-  return `${named}psql -h ${quoted(host)} -p ${port} ${known}-c ${quoted(statement)}`;
+  const rest = `-h ${quoted(host)} -p ${port} -c ${quoted(statement)}`;
+  const isPlain = /^\w+$/.test(database);
+  return isPlain ? `psql -d ${database} ${rest}` : `PGDATABASE=${quoted(database)} psql ${rest}`;
 }
 
 /** @param {Page} page */
@@ -64,7 +64,7 @@ export function open(page) {
       .sort((one, other) => other.transaction_ms - one.transaction_ms);
     const rows = found.map((it) => ({ ...it, share: it.total_ms / all.total_ms }));
     const seesAll = answers.some(({ answer }) => answer.statements);
-    fill(top, verdictOn(busy, rows, seesAll), summary(answers, seesAll && all));
+    fill(top, verdicts(busy, rows, seesAll), summary(answers, seesAll && all));
     sessions.update(busy);
     statements.update(rows);
     costly.hidden = !seesAll;
@@ -124,33 +124,33 @@ function summary(answers, all) {
   ]);
 }
 
-/** @type {(busy: Session[], statements: any[], seesAll: boolean) => Node} */
-function verdictOn(busy, statements, seesAll) {
-  const waiting = busy.filter((it) => it.state === "waiting" && isLate(it)).length;
-  const oldest =
-    busy.find((it) => it.state !== "waiting" && (isLate(it) || waiting > 0)) ?? busy.find(isLate);
-  if (oldest) {
-    const { user, member, address, database, pid, transaction_ms } = oldest;
-    const sentence = `${user} at ${member}: ${oldest.state} for ${duration(oldest.state_ms)}.`;
-    const others = waiting > 0 ? ` Sessions that wait for a lock: ${count(waiting)}.` : "";
-    return verdict("warn", sentence, {
-      detail: `Its transaction is the oldest, open for ${duration(transaction_ms)}.${others}`,
-      command: address ? psql(address, database, `select pg_terminate_backend(${pid})`) : undefined,
-    });
-  }
-  const [first] = statements;
+/** @type {(busy: Session[], statements: any[], seesAll: boolean) => (Node | undefined)[]} */
+function verdicts(busy, [first], seesAll) {
+  const held = verdictOnSessions(busy);
   if (!first) {
-    const detail =
-      !seesAll &&
-      "You see your own sessions. Others' and statements need the right to write database:*.";
-    return verdict(seesAll ? "idle" : "well", "No session holds others up.", { detail });
+    const own = "You see your own sessions. The rest needs the right to write database:*.";
+    return [held ?? verdict("well", "No session holds others up.", { detail: !seesAll && own })];
   }
   const mean = first.total_ms / first.calls;
   const costs = `takes ${percent(first.share)} of all time, ${duration(mean)} a call`;
   const detail = el("code", first.text.slice(0, 200));
-  if (mean >= SLOW_MS) return verdict("warn", `A slow statement ${costs}.`, { detail });
-  return verdict("well", `No session holds others up. The costliest statement ${costs}.`, {
-    detail,
+  if (mean >= SLOW_MS) return [held, verdict("warn", `A slow statement ${costs}.`, { detail })];
+  const sentence = `No session holds others up. The costliest statement ${costs}.`;
+  return [held ?? verdict("well", sentence, { detail })];
+}
+
+/** Names the session that most likely holds others up. @param {Session[]} busy */
+function verdictOnSessions(busy) {
+  const waiting = busy.filter((it) => it.state === "waiting" && isLate(it)).length;
+  const running = busy.filter((it) => it.state !== "waiting");
+  const oldest = running.find((it) => waiting > 0 || isLate(it)) ?? busy.find(isLate);
+  if (!oldest) return undefined;
+  const { user, member, address, database, pid, transaction_ms } = oldest;
+  const sentence = `${user} at ${member}: ${oldest.state} for ${duration(oldest.state_ms)}.`;
+  const others = waiting > 0 ? ` Sessions that wait for a lock: ${count(waiting)}.` : "";
+  return verdict("warn", sentence, {
+    detail: `Its transaction is open for ${duration(transaction_ms)}.${others}`,
+    command: address ? psql(address, database, `select pg_terminate_backend(${pid})`) : undefined,
   });
 }
 

@@ -134,7 +134,7 @@ const showQueue = (page, namespace, queue) => {
 
 /**
  * A link into Temporal's own UI, if there is one.
- * @type {(page: Page, text: string, ...path: string[]) => Content}
+ * @type {(page: Page, text: string, ...path: string[]) => Node | "" | undefined}
  */
 function uiLink(page, text, ...path) {
   const base = page.session.temporal_ui?.replace(/\/+$/, "");
@@ -169,7 +169,7 @@ function stuckTable(page) {
         kind: "number",
         cell: (it) => duration(Math.max(0, Date.now() - it.started_ms)),
       },
-      { title: "History", kind: "short", cell: history },
+      { title: page.session.temporal_ui ? "History" : "Command", kind: "short", cell: history },
     ],
   });
 }
@@ -193,9 +193,11 @@ function queueTable() {
   ];
   /** @type {(it: any) => Node} */
   const activity = (it) => {
-    const failed = percent(it.failed_percent / 100);
-    const text = `${it.type}: ${failed} failed, ${count(it.in_flight)} in flight`;
-    return el("div", text, it.is_open && ", breaker open");
+    // A breaker forgets the attempts that have opened it.
+    const isKnown = it.failed_percent > 0 || !it.is_open;
+    const failed = isKnown && `${percent(it.failed_percent / 100)} failed`;
+    const parts = [it.is_open && "breaker open", failed, `${count(it.in_flight)} in flight`];
+    return el("div", `${it.type}: ${parts.filter(Boolean).join(", ")}`);
   };
   return new Table({
     label: "Task queues",

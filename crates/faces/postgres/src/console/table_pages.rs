@@ -129,7 +129,7 @@ impl TablePages {
             let (read, view) = (Arc::clone(&read), Arc::clone(&view));
             match read_apart(move || Ok(read(view))).await? {
                 Ok(found) => return Ok(Some(found)),
-                Err(Unread::Failed(error)) => return Err(refusal(*error)),
+                Err(Unread::Failed(error)) => return Err(refusal(&error)),
                 Err(Unread::Unsettled) => {}
             }
             let met = obstacle.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -141,9 +141,9 @@ impl TablePages {
     }
 }
 
-fn refusal(error: Error) -> ReportError {
+fn refusal(error: &Error) -> ReportError {
     if error.code == state::INVALID_DATABASE {
-        return ReportError::Invalid(error.message.to_string());
+        return ReportError::Invalid(error.message.clone());
     }
     unavailable(&error.message)
 }

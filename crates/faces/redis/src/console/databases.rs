@@ -40,12 +40,16 @@ pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, Repo
     silent.retain(|(_, silence)| *silence >= SILENT_AFTER);
     let silent: Vec<String> = silent.into_iter().map(|(name, _)| name).collect();
     let log = merging::Backup::open(node.own_engine()).map_err(unavailable)?;
-    let kept_mib = log.map_or(0, |log| log.log_bytes()) as f64 / f64::from(1 << 20);
+    let kept_kib = log.map_or(0, |log| log.log_bytes()).div_ceil(1 << 10);
+    let kept = match kept_kib >> 10 {
+        0 => format!("{kept_kib} KiB"),
+        kept_mib => format!("{kept_mib} MiB"),
+    };
     let (names, limit_gib) = (silent.join(", "), LOG_BYTES_MAX >> 30);
     let (tone, state, remedy) = if silent.is_empty() {
         ("well", "all members exchange changes".to_owned(), None)
     } else {
-        let kept = format!("{kept_mib:.1} MiB kept for {names}, of at most {limit_gib} GiB");
+        let kept = format!("{kept} kept for {names}, of at most {limit_gib} GiB");
         ("warn", kept, Some(format!("Beyond the limit, {names} will have to compare all keys.")))
     };
     let with_keys = databases.iter().filter(|(_, database)| database.view.is_none());
