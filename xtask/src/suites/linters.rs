@@ -1,4 +1,5 @@
-//! The usual linter of each language other than Rust, and its type checker.
+//! The usual linter of each language other than Rust, its type checker, and the unit
+//! tests of pages' scripts.
 //!
 //! Linters look at tests too; type checkers do not. A tool is installed only if it has a file to
 //! look at. The scripts in `xtask/linters/unchecked.txt` are older than this step.
@@ -25,11 +26,12 @@ struct Tool {
 
 const JAVASCRIPT: &[&str] = &[".js", ".mjs", ".cjs"];
 
-const TOOLS: [Tool; 6] = [
+const TOOLS: [Tool; 7] = [
     Tool { name: "ruff", endings: &[".py"], skips_tests: false, run: ruff },
     Tool { name: "mypy", endings: &[".py"], skips_tests: true, run: mypy },
     Tool { name: "eslint", endings: JAVASCRIPT, skips_tests: false, run: eslint },
     Tool { name: "tsc", endings: JAVASCRIPT, skips_tests: true, run: tsc },
+    Tool { name: "node --test", endings: &[".test.mjs"], skips_tests: false, run: node_tests },
     Tool { name: "go vet", endings: &[".go"], skips_tests: false, run: go_vet },
     Tool { name: "shellcheck", endings: &[".sh"], skips_tests: false, run: shellcheck },
 ];
@@ -142,6 +144,12 @@ fn tsc(context: &Context, files: &[&str]) -> Result<(), String> {
     tsc.args(["--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]);
     tsc.args(["--target", "es2022", "--module", "preserve", "--project"]).arg(project);
     run_to_end(tsc.current_dir(&context.root))
+}
+
+/// Tests of scripts that need no browser.
+fn node_tests(context: &Context, files: &[&str]) -> Result<(), String> {
+    ensure_installed("node", "nodejs")?;
+    run_to_end(Command::new("node").arg("--test").args(files).current_dir(&context.root))
 }
 
 /// It looks at whole packages.
