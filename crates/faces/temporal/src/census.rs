@@ -9,9 +9,9 @@ use crate::limits::{
     BREAKERS_ASKED, CENSUS_INTERVAL, CENSUS_REST_FACTOR, FIRST_CENSUS_AFTER, LEADER_PATIENCE,
     WATCHED_CENSUS_INTERVAL,
 };
+use crate::operator;
 use crate::refusals::of_read;
 use crate::shared::Shared;
-use crate::{news, operator};
 use clocks::GroupId;
 use node::{NodeHandle, processor_time, wall_now};
 use std::collections::BTreeMap;
@@ -43,9 +43,13 @@ pub(crate) struct Counted {
 
 /// Runs until it is dropped.
 pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
-    let Some(group) = news::founded(&node, &shared).await else { return };
     let censuses = &shared.censuses;
-    let mut is_wanted = timeout(FIRST_CENSUS_AFTER, censuses.wanted.notified()).await.is_ok();
+    let (group, mut is_wanted) = loop {
+        let is_wanted = timeout(FIRST_CENSUS_AFTER, censuses.wanted.notified()).await.is_ok();
+        if let Some(group) = shared.group.known(&node) {
+            break (group, is_wanted);
+        }
+    };
     loop {
         if !is_wanted && !node.engine().holds(group) {
             censuses.latest.send_modify(BTreeMap::clear);

@@ -43,7 +43,7 @@ pub(crate) async fn follow(node: NodeHandle, shared: Arc<Shared>) {
 }
 
 /// Waits until the cluster has the group.
-pub(crate) async fn founded(node: &NodeHandle, shared: &Shared) -> Option<GroupId> {
+async fn founded(node: &NodeHandle, shared: &Shared) -> Option<GroupId> {
     while !node.is_stopping() {
         if let Some(group) = shared.group.known(node) {
             return Some(group);
