@@ -23,6 +23,7 @@ mod plain_clients;
 mod real_processes;
 mod released_data;
 mod running;
+mod service_pages;
 mod slow_requests;
 mod sql_locks;
 mod sql_migrations;

@@ -14,9 +14,14 @@ pub(crate) type Answer = std::result::Result<Vec<String>, String>;
 
 impl SqlSession {
     pub(crate) fn open(address: &str) -> Result<SqlSession> {
+        SqlSession::open_in(address, "postgres")
+    }
+
+    pub(crate) fn open_in(address: &str, database: &str) -> Result<SqlSession> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(PATIENCE))?;
-        let login = [&(3_u32 << 16).to_be_bytes()[..], b"user\0postgres\0\0"].concat();
+        let settings = format!("user\0postgres\0database\0{database}\0\0");
+        let login = [&(3_u32 << 16).to_be_bytes()[..], settings.as_bytes()].concat();
         stream.write_all(&(login.len() as u32 + 4).to_be_bytes())?;
         stream.write_all(&login)?;
         let mut session = SqlSession { stream };
