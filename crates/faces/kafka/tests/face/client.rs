@@ -13,7 +13,7 @@ use kafka_protocol::records::{
     Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use keyspace::command::{AuthCommand, Command};
-use node::{Node, Settings};
+use node::{Node, Question, Settings};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -74,6 +74,24 @@ impl Server {
             .filter(|line| !line.ends_with(" 0"))
             .map(|line| line.replace(['"', '}'], ""))
             .collect()
+    }
+
+    /// The values that the console shows of a topic, from its start.
+    pub(crate) fn shown_values(&self, topic: &str) -> Vec<String> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.expect("a runtime");
+        let mut question = Question::named("topics.records");
+        let parameters = [("topic", topic), ("offset", "0")];
+        question.parameters = parameters.map(|(name, value)| (name.into(), value.into())).into();
+        let mut values = Vec::new();
+        loop {
+            let asked = runtime.block_on(self.node.handle().ask_here(question.clone(), None));
+            let page = asked.expect("it is readable").answers.remove(0).answer;
+            let rows = page["rows"].as_array().into_iter().flatten();
+            values.extend(rows.filter_map(|row| Some(row["value"]["text"].as_str()?.to_owned())));
+            let Some(next) = page["next"].as_str() else { return values };
+            question.parameters.insert("from".to_owned(), next.to_owned());
+        }
     }
 
     pub(crate) fn connect(&self) -> Client {

@@ -313,3 +313,18 @@ fn a_transaction_that_takes_too_long_is_aborted() {
     }
     assert_eq!(end(&mut client, own, true), ResponseError::ProducerFenced.code());
 }
+
+#[test]
+fn the_console_shows_neither_aborted_nor_open_transactions() {
+    let server = Server::start();
+    let mut client = server.with_topic("orders", 1);
+    for (value, ending) in [("aborted", Some(false)), ("committed", Some(true)), ("open", None)] {
+        let own = begin(&mut client);
+        assert_eq!(add_partition(&mut client, own, "orders"), 0);
+        assert_eq!(client.produce(produce("orders", batch(own, &[value]))).error_code, 0);
+        if let Some(is_commit) = ending {
+            assert_eq!(end(&mut client, own, is_commit), 0);
+        }
+    }
+    assert_eq!(server.shown_values("orders"), ["committed"]);
+}
