@@ -80,7 +80,8 @@ struct Room {
 fn forecast(free: &[Option<f64>], state: &[Option<f64>], room: Room) -> Option<Forecast> {
     const DAY_MINUTES: f64 = 24.0 * 60.0;
     let (disk_growth, state_growth) = (-slope(free)?, slope(state)?);
-    let limits = [(room.on_disk, disk_growth), (room.in_quota, state_growth)];
+    // Other programs may free space for a while, but not for ever.
+    let limits = [(room.on_disk, disk_growth.max(state_growth)), (room.in_quota, state_growth)];
     let growing = limits.into_iter().filter(|(_, growth)| *growth > 0.0);
     let minutes = growing.filter_map(|(room, growth)| Some(room? as f64 / growth));
     Some(Forecast {
@@ -119,6 +120,7 @@ mod tests {
         let (free, state) = ([1020.0, 1010.0, 1000.0], [0.0, 5.0, 10.0]);
         assert_eq!(minutes_left(&free, &state, None), Some(100.0));
         assert_eq!(minutes_left(&free, &state, Some(50)), Some(10.0));
+        assert_eq!(minutes_left(&[0.0, 500.0, 1000.0], &state, None), Some(200.0), "others delete");
         assert_eq!(minutes_left(&free[..2], &state[..2], None), None, "too early to say");
     }
 
