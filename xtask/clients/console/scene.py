@@ -11,6 +11,7 @@ import threading
 import time
 from collections.abc import Callable
 from datetime import timedelta
+from typing import Self
 
 import confluent_kafka
 import psycopg
@@ -60,7 +61,7 @@ class Scene:
         self.nodes: dict[str, dict] = {}
         self.password = ""
 
-    def __enter__(self) -> "Scene":
+    def __enter__(self) -> Self:
         for line in map(json.loads, self.dev.stdout or []):
             if "ready" in line:
                 self.password = (self.directory / "root-password").read_text().strip()
@@ -166,7 +167,7 @@ class Scene:
                 sql.execute("update stock set n = n + %s where id = %s", [1, 1 + turn % 40])
                 keys.incr("visits")
                 if turn % 8 == 1:
-                    sql.execute(SLOW_STATEMENT)
+                    sql.execute(SLOW_STATEMENT, prepare=False)
             except (psycopg.Error, redis.RedisError):
                 time.sleep(1)
 
