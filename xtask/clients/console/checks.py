@@ -177,7 +177,8 @@ class Checks:
     def without_a_majority_cluster_and_time_answer_and_name_their_node(self) -> None:
         self.scene.kill("n2")
         tab = self.roots_tab()
-        tab.open("cluster", "No majority: writes wait; start n2, n3", "As n1 sees it")
+        tab.open("cluster", "No majority: writes wait; start n2, n3", "As n1 sees it",
+                 "runs, without a majority")
         tab.page.screenshot(path=self.pictures / "cluster-without-majority.png", full_page=True)
         tab.open("time", "as n1 has gathered it", "lacks n2, n3", "n2 fell silent", "no leader for")
         tab.page.screenshot(path=self.pictures / "time-without-majority.png", full_page=True)

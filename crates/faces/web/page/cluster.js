@@ -35,7 +35,7 @@ import { bytes, count, duration, percent, plural, quoted, rate, sentence } from 
  * @typedef {{problem: string, members: string[], cause: string, remedy: string}} Finding
  * @typedef {{may_restart: "yes" | "no" | "unknown", reason: string}} Restart
  * @typedef {{tone: Tone, subject: string, cause: string, remedy?: string}} Note
- * @typedef {Member & {restart: Restart, leads: string[], findings: Finding[]}} Row
+ * @typedef {Member & {restart: Restart, leads: string[], waits: boolean, findings: Finding[]}} Row
  *
  * @typedef {object} State
  * @property {Member[]} members
@@ -99,7 +99,11 @@ function rowsOf({ members, restarts, groups, findings }) {
     const led = groups.filter(({ leader }) => leader === member.name);
     const own = findings.filter((finding) => finding.members.includes(member.name));
     const leads = [...new Set(led.map(({ service }) => service))];
-    return { ...member, restart: restarts[place], leads, findings: own };
+    const copies = groups.flatMap(({ group, members }) => {
+      return members.filter(({ name }) => group !== null && name === member.name);
+    });
+    const waits = copies.length > 0 && copies.every(({ caught_up }) => caught_up === false);
+    return { ...member, restart: restarts[place], leads, waits, findings: own };
   });
 }
 
@@ -170,11 +174,12 @@ function totals({ members, groups }) {
 }
 
 /** @type {(row: Row) => [Tone, string]} */
-function condition({ contact, silent_ms, reason, findings, is_voter }) {
+function condition({ contact, silent_ms, reason, findings, waits, is_voter }) {
   if (contact === "silent") return ["bad", silent_ms ? `silent ${duration(silent_ms)}` : "silent"];
   if (contact === "joining") return ["warn", "has not joined"];
   if (contact === "unknown") return ["warn", `unknown: ${reason}`];
   if (findings.length > 0) return ["warn", PROBLEMS[findings[0].problem] ?? findings[0].problem];
+  if (waits) return ["warn", "runs, without a majority"];
   return ["well", is_voter ? "serves" : "learns"];
 }
 
