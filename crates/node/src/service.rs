@@ -5,7 +5,7 @@
 //! named here.
 
 use crate::backup::backup_rules::BackupRules;
-use crate::{Face, LeaderlessState, NodeHandle};
+use crate::{ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
 use std::sync::Arc;
@@ -29,6 +29,7 @@ pub struct Service {
     /// What it keeps beside its groups.
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,
+    pub console: ConsolePart,
 }
 
 impl Service {
@@ -84,11 +85,8 @@ impl NodeHandle {
     }
 
     /// The name of the service that a group belongs to.
-    pub(crate) fn service_of(
-        &self,
-        group: GroupId,
-        founded: Option<&FoundedGroup>,
-    ) -> &'static str {
+    #[must_use]
+    pub fn service_of(&self, group: GroupId, founded: Option<&FoundedGroup>) -> &'static str {
         let owner = founded.and_then(|founded| self.owner_of(founded));
         owner.map_or_else(|| self.contents_of(group, founded), |service| service.name)
     }

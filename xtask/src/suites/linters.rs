@@ -1,4 +1,5 @@
-//! The usual linter of each language other than Rust, and its type checker.
+//! The usual linter of each language other than Rust, its type checker, and the unit
+//! tests of pages' scripts.
 //!
 //! Linters look at tests too; type checkers do not. A tool is installed only if it has a file to
 //! look at. The scripts in `xtask/linters/unchecked.txt` are older than this step.
@@ -25,11 +26,12 @@ struct Tool {
 
 const JAVASCRIPT: &[&str] = &[".js", ".mjs", ".cjs"];
 
-const TOOLS: [Tool; 6] = [
+const TOOLS: [Tool; 7] = [
     Tool { name: "ruff", endings: &[".py"], skips_tests: false, run: ruff },
     Tool { name: "mypy", endings: &[".py"], skips_tests: true, run: mypy },
     Tool { name: "eslint", endings: JAVASCRIPT, skips_tests: false, run: eslint },
     Tool { name: "tsc", endings: JAVASCRIPT, skips_tests: true, run: tsc },
+    Tool { name: "node --test", endings: &[".test.mjs"], skips_tests: false, run: node_tests },
     Tool { name: "go vet", endings: &[".go"], skips_tests: false, run: go_vet },
     Tool { name: "shellcheck", endings: &[".sh"], skips_tests: false, run: shellcheck },
 ];
@@ -127,12 +129,27 @@ fn eslint(context: &Context, files: &[&str]) -> Result<(), String> {
     run_to_end(eslint.args(files).current_dir(&context.root))
 }
 
+/// The scripts of all folders named `page` are served side by side, and import one another so.
 fn tsc(context: &Context, files: &[&str]) -> Result<(), String> {
-    let modules = node_tools(context)?.join("node_modules");
-    let mut tsc = Command::new(modules.join(".bin/tsc"));
+    let tools = node_tools(context)?;
+    let whole = |path: &&str| context.root.join(path);
+    let folders = by_folder(files);
+    let pages: Vec<_> = folders.keys().filter(|path| path.ends_with("/page")).map(whole).collect();
+    let files: Vec<_> = files.iter().map(whole).collect();
+    let settings = serde_json::json!({ "compilerOptions": { "rootDirs": pages }, "files": files });
+    let project = tools.join("tsconfig.json");
+    let written = std::fs::write(&project, settings.to_string());
+    written.map_err(|error| format!("{}: {error}", project.display()))?;
+    let mut tsc = Command::new(tools.join("node_modules/.bin/tsc"));
     tsc.args(["--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]);
-    tsc.args(["--target", "es2022", "--module", "preserve", "--typeRoots"]);
-    run_to_end(tsc.arg(modules.join("@types")).args(files).current_dir(&context.root))
+    tsc.args(["--target", "es2022", "--module", "preserve", "--project"]).arg(project);
+    run_to_end(tsc.current_dir(&context.root))
+}
+
+/// Tests of scripts that need no browser.
+fn node_tests(context: &Context, files: &[&str]) -> Result<(), String> {
+    ensure_installed("node", "nodejs")?;
+    run_to_end(Command::new("node").arg("--test").args(files).current_dir(&context.root))
 }
 
 /// It looks at whole packages.

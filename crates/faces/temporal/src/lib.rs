@@ -9,6 +9,8 @@
 #![forbid(unsafe_code)]
 
 mod calls;
+mod census;
+mod console;
 mod counted_bodies;
 mod deployments;
 mod descriptions;
@@ -18,6 +20,7 @@ mod histories;
 mod initial_setup;
 mod limits;
 mod login;
+mod long_polls;
 mod long_reads;
 mod news;
 mod operator;
@@ -28,7 +31,9 @@ mod service;
 mod shared;
 mod updates;
 mod workers;
+mod workflow_metrics;
 
 pub use front_end::TemporalFace;
 pub use initial_setup::InitialSetup;
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};
