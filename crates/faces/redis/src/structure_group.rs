@@ -24,7 +24,7 @@ use tokio::time::timeout;
 /// The group that holds the keys.
 pub(crate) struct StructureGroup {
     group: DecidedGroup,
-    clock: Arc<GroupClock>,
+    pub(crate) clock: Arc<GroupClock>,
     /// Turns of reads that take long.
     long_reads: Arc<Semaphore>,
 }

@@ -5,11 +5,11 @@
 use crate::front_end::Shared;
 use bytes::Bytes;
 use commands::limits::DATABASES;
-use commands::{Answer, Call, Ending};
+use commands::{Answer, Call, Ending, Surroundings};
 use node::data_page::{
     DataPage, EXCERPT_BYTES, check_read, excerpt, excerpt_of, from_hex, to_hex, unavailable,
 };
-use node::{NodeHandle, Question, ReportError};
+use node::{NodeHandle, Question, ReportError, wall_now};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -190,6 +190,7 @@ impl KeyPages {
         }
     }
 
+    /// Reads on a thread of its own, from this member's copy or another's. Nothing goes to the log.
     async fn run(&self, calls: Vec<Call>) -> Result<Vec<Answer>, ReportError> {
         if calls.is_empty() {
             return Ok(Vec::new());
@@ -201,7 +202,19 @@ impl KeyPages {
                 move |node: &NodeHandle, stop: &Arc<AtomicBool>| available.read(node, &calls, stop);
             group.answers(&self.node, true, read).await
         } else {
-            group.read(&self.node, &calls).await
+            let (id, clock) = (group.caught_up(&self.node).await, Arc::clone(&group.clock));
+            let id = id.map_err(unavailable)?;
+            let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
+                let reader = structures::Reader::open(node.engine(), id)?;
+                let beside = Surroundings {
+                    since_applied_ms: clock.since_applied_ms(node, id, &reader),
+                    wall_ms: wall_now().0,
+                    stop: Some(stop),
+                    ..Surroundings::default()
+                };
+                commands::read(&reader, &calls, &beside).map(Ok)
+            };
+            group.answers(&self.node, true, read).await
         };
         match ending.map_err(unavailable)? {
             Ending::Done(answers) => Ok(answers),
