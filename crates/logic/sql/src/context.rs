@@ -6,6 +6,7 @@
 mod key_locks;
 mod numbers;
 mod other_changes;
+mod postponed_advisory_locks;
 mod postponed_claims;
 mod reliance;
 mod savepoint;
@@ -22,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
-use rows::{Span, Timestamp};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
 use sql_types::value::datum::{Datum, Row};
@@ -42,16 +43,16 @@ use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
-use crate::catalog::{self, Catalog, Routine, TEMPORARY_SCHEMA};
+use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
 use crate::execute::{Lookups, Meter};
 use crate::limits;
 use crate::locks::{Attempt, Locks, Owner, Strength};
 use crate::notifications::Notifications;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::CommonTable;
 use crate::plpgsql::Programs;
-use crate::prepared::NamedStatement;
+use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
 use crate::settings::Settings;
 use crate::step::{Need, Notice};
@@ -112,7 +113,7 @@ pub(crate) struct Context {
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) now: i64,
     pub(crate) sequences: Sequences,
-    pub(crate) statements: BTreeMap<String, NamedStatement>,
+    pub(crate) statements: NamedStatements,
     pub(crate) notices: Vec<Notice>,
     /// What `set_config` has changed: name, value, and whether only for the transaction.
     pub(crate) changed_settings: Vec<(String, String, bool)>,
@@ -125,6 +126,7 @@ pub(crate) struct Context {
     pub(crate) temporary_rows: TemporaryRows,
     /// Loaded, and perhaps no longer current: see [`Context::catalog`].
     pub(crate) known_catalog: Arc<Catalog>,
+    known_root: KnownRoot,
     locks: Arc<dyn Locks>,
     owner: Owner,
     shared_locks: SharedLocks,
@@ -157,7 +159,7 @@ impl Context {
             settings: Settings::new(&login.user),
             now: 0,
             sequences: Sequences::default(),
-            statements: BTreeMap::new(),
+            statements: NamedStatements::default(),
             notices: Vec::new(),
             changed_settings: Vec::new(),
             programs: Programs::default(),
@@ -165,6 +167,7 @@ impl Context {
             last_temporary: 0,
             temporary_rows: TemporaryRows::default(),
             known_catalog: Arc::new(catalog),
+            known_root: KnownRoot::default(),
             locks,
             owner: Owner(login.session),
             shared_locks: SharedLocks::default(),
@@ -308,8 +311,12 @@ impl Context {
             let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
             let has_temporary =
                 self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
+            let mut known_root = self.known_root;
             let transaction = self.transaction()?;
-            self.known_catalog = catalog::load(transaction, database, Some(&known), has_temporary)?;
+            let root = known_root.read(transaction, database)?;
+            self.known_catalog =
+                catalog::reload(transaction, database, root, Some(&known), has_temporary)?;
+            self.known_root = known_root;
             self.transaction.catalog_is_current = true;
         }
         Ok(self.known_catalog.clone())
@@ -483,42 +490,43 @@ impl Context {
         if let Some(refusal) = &self.write_refusal {
             return Err(refusal.clone().into());
         }
-        let Some(written) = self.lock_here(key, strength, waits)? else { return Ok(false) };
-        self.check_seen(key, written)?;
+        if !self.lock_here(key, strength, waits)? {
+            return Ok(false);
+        }
+        if self.is_overtaken(key)? {
+            return Err(self.overtaken(key));
+        }
         Ok(true)
     }
 
-    /// Takes a lock of this node. Returns when the row with its name was written last, or `None` if
-    /// `waits` is false and others hold it.
-    fn lock_here(
-        &mut self,
-        key: &Bytes,
-        strength: Strength,
-        waits: bool,
-    ) -> Result<Option<Timestamp>> {
+    /// Takes a lock of this node. Returns false if `waits` is false and others hold it.
+    fn lock_here(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
         match self.locks.lock(self.owner, key, strength, waits) {
-            Attempt::Taken { written } => {
+            Attempt::Taken => {
                 self.hold(key);
-                Ok(Some(written))
+                Ok(true)
             }
             Attempt::Held if waits => Err(self.wait_for(key)),
-            Attempt::Held => Ok(None),
+            Attempt::Held => Ok(false),
             Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
         }
     }
 
-    /// Has the statement begin anew if a row that it locks was changed since it was read.
-    fn check_seen(&mut self, key: &Bytes, written: Timestamp) -> Result<()> {
-        if self.transaction()?.timestamp() >= written {
-            return Ok(());
-        }
+    /// Whether the row with the name of a lock was written since the transaction got its view.
+    fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
+        let seen = self.transaction()?.timestamp();
+        Ok(self.locks.is_written_after(key, seen))
+    }
+
+    /// Has the statement begin anew, because a row that it locks was changed since it was read.
+    fn overtaken(&mut self, key: &Bytes) -> Fail {
         self.statement.overtaken.push(key.clone());
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.transaction.view_is_current = false;
-            return Err(Need::View.into());
+            return Need::View.into();
         }
         let message = "could not serialize access due to concurrent update";
-        refuse(state::SERIALIZATION_FAILURE, message)
+        Error::new(state::SERIALIZATION_FAILURE, message).into()
     }
 
     /// Locks all rows that a statement writes, unless there are very many.

@@ -14,6 +14,7 @@ use sqlparser::ast::{
     SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement, Value,
 };
 
+use super::formats::Formats;
 use super::portal::{Portal, no_rows};
 use super::{Session, missing};
 use crate::context::Isolation;
@@ -393,12 +394,14 @@ impl Session {
         }
         let command = Command::Statement(Box::new(Statement::Query(query.clone())));
         let statement = Arc::new(Prepared::new(Parsed { command }, Vec::new(), self.text()));
-        let mut portal = Portal::new(statement.clone(), Arc::from([]), Vec::new());
+        let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
         portal.held = held;
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;
         portal.open(running, std::mem::take(&mut self.context.statement.run));
-        self.settle(&mut portal)?;
+        let settled = self.settle(&mut portal);
+        // A run that lacks locks is undone, which a portal would outlast.
+        self.context.claim_postponed(settled)?;
         self.portals.insert(name, Box::new(portal));
         Ok(())
     }
@@ -441,7 +444,8 @@ impl Session {
             true => Ok(()),
             false => {
                 self.context.statement.run.parameters = portal.parameters.clone();
-                self.execute(&portal.statement.clone()).and_then(|running| {
+                let running = self.execute(&portal.statement.clone());
+                self.context.claim_postponed(running).and_then(|running| {
                     portal.open(running, std::mem::take(&mut self.context.statement.run));
                     self.settle(&mut portal)
                 })
