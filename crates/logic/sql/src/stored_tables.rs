@@ -88,7 +88,7 @@ impl StoredDatabase {
             Some(number) => number,
             None => refuse(state::INVALID_DATABASE, format!("there is no database {name}"))?,
         };
-        let catalog = load(&mut transaction, number, None, false)?;
+        let catalog = load(&mut transaction, number)?;
         Ok(Self { transaction, catalog })
     }
 
