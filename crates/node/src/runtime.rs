@@ -14,6 +14,7 @@ pub(crate) mod applier_queues;
 mod appliers;
 pub(crate) mod auto_compaction;
 pub(crate) mod boot_clock;
+mod buffer_sizes;
 mod core_setup;
 mod core_threads;
 mod first_start;

@@ -1,5 +1,6 @@
 //! Makes the parts of a node's core from its settings: the opened state, and the network.
 
+use super::buffer_sizes::BufferSizes;
 use super::core_threads::Ending;
 use super::member_directory::ConsistentCoreDirectory;
 use super::{Addresses, shared_parts};
@@ -20,9 +21,7 @@ use crate::storage::repair::{Others, Renewal};
 use crate::wall_now;
 use clocks::{ClockBound, NodeId};
 use cluster::Member;
-use replica::{
-    AppliedState, Applier, ApplierScope, CoreConfig, LogEvent, ReplicaLimits, ReplicationWindow,
-};
+use replica::{AppliedState, Applier, ApplierScope, CoreConfig, LogEvent, ReplicaLimits};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, StoreLimits};
@@ -59,15 +58,17 @@ impl OpenState {
         services: &Arc<[Service]>,
     ) -> Result<OpenState, String> {
         let damage = Arc::<DamageLog>::default();
+        let buffers = BufferSizes::within(memory::available_bytes());
+        let limits = buffers.engine(config.engine);
         let open = || {
             let log = Arc::clone(&damage);
-            let engine = LsmEngine::open_reporting(&directory.state(), config.engine, log);
+            let engine = LsmEngine::open_reporting(&directory.state(), limits, log);
             let engine = Arc::new(engine.map_err(|error| error.to_string())?);
             let state: Arc<dyn Engine> = Arc::clone(&engine) as _;
             let log = Arc::clone(&damage);
             let (shared, asked) =
                 shared_parts::shared(config, identity, addresses, services, &state, log);
-            let core = core_config(config, identity, &shared.identity, services);
+            let core = core_config(config, identity, &shared.identity, services, buffers);
             let opened = open_appliers(&core, &state);
             // Names the file, if a read has failed.
             engine.locate_damage(&mut |_| true);
@@ -75,7 +76,7 @@ impl OpenState {
             Ok(OpenState { engine, shared, asked, core, appliers, applied })
         };
         let leaderless = leaderless(services);
-        Renewal { directory, others, damage: &damage, leaderless, limits: config.engine }.open(open)
+        Renewal { directory, others, damage: &damage, leaderless, limits }.open(open)
     }
 }
 
@@ -103,6 +104,7 @@ fn core_config(
     recorded: &DirectoryIdentity,
     identity: &Identity,
     services: &[Service],
+    buffers: BufferSizes,
 ) -> CoreConfig {
     CoreConfig {
         node: identity.node,
@@ -125,7 +127,7 @@ fn core_config(
         longest_lease: config.longest_lease(),
         ends_lease_with_connections: true,
         clock_bound: CLOCK_BOUND,
-        window: ReplicationWindow::default(),
+        window: buffers.window(),
         wal: WalConfig::default(),
         store: StoreLimits::default(),
         limits: ReplicaLimits {
