@@ -19,6 +19,7 @@ mod histories;
 mod initial_setup;
 mod limits;
 mod login;
+mod long_polls;
 mod long_reads;
 mod news;
 mod operator;
@@ -33,4 +34,5 @@ mod workflow_metrics;
 
 pub use front_end::TemporalFace;
 pub use initial_setup::InitialSetup;
+pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};
