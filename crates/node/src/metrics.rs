@@ -3,6 +3,9 @@
 pub(crate) mod admin;
 pub(crate) mod call_meters;
 pub(crate) mod call_traces;
+mod certificate_expiry;
+mod group_gauges;
+mod headroom_gauges;
 pub(crate) mod labelled_gauges;
 pub(crate) mod log_throttle;
 pub(crate) mod member_report;

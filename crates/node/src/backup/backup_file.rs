@@ -15,7 +15,9 @@ pub use description::{BackupDescription, GroupSnapshot};
 pub use opening::Opening;
 
 use crate::leaderless_state::{BackupPart, leaderless};
+use crate::metrics::meters::Meters;
 use crate::service::{Service, kind_of};
+use crate::wall_now;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use description::{MAGIC, PREAMBLE, VERSION};
@@ -24,6 +26,8 @@ use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use store::{SnapshotChecker, SnapshotChunk, SnapshotReader, StoreFailure};
 
 const DIGEST: usize = 32;
@@ -42,6 +46,8 @@ pub struct BackupWriter {
     next: Next,
     digest: Sha256,
     sent: u64,
+    /// Where the time of the last part is recorded.
+    meters: Option<Arc<Meters>>,
 }
 
 enum Part {
@@ -74,7 +80,12 @@ impl BackupWriter {
     fn new(snapshots: Vec<Part>, mut description: BackupDescription) -> BackupWriter {
         description.bytes = description.encode().len() as u64;
         let (next, digest) = (Next::Measure(0), Sha256::new());
-        BackupWriter { snapshots, description, next, digest, sent: 0 }
+        BackupWriter { snapshots, description, next, digest, sent: 0, meters: None }
+    }
+
+    /// Makes the backup count as this member's last one, once all of it is read.
+    pub(super) fn counted_in(self, meters: &Arc<Meters>) -> BackupWriter {
+        BackupWriter { meters: Some(Arc::clone(meters)), ..self }
     }
 
     /// Measures the next chunk. Returns whether there is another one to measure.
@@ -148,6 +159,9 @@ impl BackupWriter {
             }
             Next::Digest => {
                 self.next = Next::Nothing;
+                if let Some(meters) = &self.meters {
+                    meters.backed_up_at.store(wall_now().0 / 1000, Ordering::Relaxed);
+                }
                 Bytes::copy_from_slice(&self.digest.finalize_reset())
             }
             Next::Nothing => return Ok(None),
@@ -370,11 +384,11 @@ fn check_digest(chunks: &mut ChunkStream) -> Result<String, String> {
 /// Of a state that does not change meanwhile.
 #[cfg(test)]
 pub(crate) fn opened(
-    engine: &std::sync::Arc<dyn store::Engine>,
+    engine: &Arc<dyn store::Engine>,
     cluster: u64,
     member: clocks::NodeId,
 ) -> BackupWriter {
-    let mut opening = Opening::begin(engine, &std::sync::Arc::default()).expect("the engine works");
+    let mut opening = Opening::begin(engine, &Arc::default()).expect("the engine works");
     opening.go_on().expect("the engine works");
     let (writer, agrees) = opening.end(cluster, member).expect("the engine works");
     assert!(agrees, "nothing has changed");

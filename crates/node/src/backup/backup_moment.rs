@@ -55,6 +55,7 @@ impl NodeHandle {
         let begun = Instant::now();
         loop {
             let (writer, agrees) = self.open_backup(&heard).await?;
+            let writer = writer.counted_in(&self.shared.meters);
             if agrees {
                 return Ok(writer);
             }

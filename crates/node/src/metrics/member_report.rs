@@ -21,7 +21,7 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(2);
 /// this …
 const HEARD_WITHIN: Duration = Duration::from_millis(1250);
 /// … and down after more than this. In between, a report waits.
-const SILENT_AFTER: Duration = Duration::from_secs(3);
+pub(super) const SILENT_AFTER: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl NodeHandle {
@@ -119,9 +119,7 @@ impl NodeHandle {
     }
 
     fn shortage(&self, status: &NodeStatus) -> Shortage {
-        match self.shared.quota.shortage() {
-            // The log may have found the disk full.
-            _ if status.short_of_space.contains(&self.member_id()) => Shortage::All,
+        match self.space_shortage(status) {
             store::Shortage::None => Shortage::None,
             store::Shortage::Streams => Shortage::Streams,
             store::Shortage::Tables => Shortage::Tables,

@@ -237,6 +237,8 @@ pub struct Meters {
     pub puts: Counter,
     /// Keys that were deleted, by a client, an expired lease or otherwise.
     pub deletes: Counter,
+    /// When this member last sent a backup to its end, in seconds since the epoch; 0 if never.
+    pub(crate) backed_up_at: AtomicU64,
     /// Damage in stored files.
     pub(crate) damage: Arc<DamageLog>,
     peers: Mutex<BTreeMap<String, Arc<PeerMeters>>>,

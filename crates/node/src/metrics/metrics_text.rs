@@ -32,10 +32,15 @@ impl NodeHandle {
         let mut gauges = self.etcd_gauges();
         gauges.extend(self.keyspace_gauges());
         gauges.extend(self.own_gauges());
+        gauges.extend(self.headroom_gauges());
         gauges.extend(process_gauges());
         let mut text = self.shared.meters.render(&gauges);
         self.render_queues(&mut text);
         self.render_memory(&status, &mut text);
+        self.render_groups(&status, &mut text);
+        self.render_reachable(&mut text);
+        self.render_space(&status, &mut text);
+        self.render_certificates(&mut text);
         render_peers(&status, &mut text);
         self.render_traces(&mut text);
         for metrics in self.shared.services.iter().filter_map(|service| service.metrics.as_ref()) {
