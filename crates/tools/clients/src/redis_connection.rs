@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::client_access::{ClientAccess, Stream};
 
 /// Time limit for a connection, and for a request and its answer.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
@@ -32,7 +33,7 @@ impl Answer {
 
 #[derive(Debug)]
 pub struct RedisConnection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     received: BytesMut,
 }
 
@@ -40,11 +41,23 @@ impl RedisConnection {
     /// # Errors
     /// One sentence: the member does not answer.
     pub async fn open(address: &str) -> Result<RedisConnection, String> {
-        let connecting = timeout(ANSWERED_WITHIN, TcpStream::connect(address));
-        let stream = connecting.await.map_err(|_| "no connection in time".to_owned())?;
-        let stream = stream.map_err(|error| error.to_string())?;
-        stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        Ok(RedisConnection { stream, received: BytesMut::new() })
+        RedisConnection::open_by(&ClientAccess::default(), address).await
+    }
+
+    /// Connects with the TLS and login settings of `access`.
+    ///
+    /// # Errors
+    /// One sentence: the member does not answer, or refuses the user.
+    pub async fn open_by(access: &ClientAccess, address: &str) -> Result<RedisConnection, String> {
+        let connecting = timeout(ANSWERED_WITHIN, access.stream(address));
+        let stream = connecting.await.map_err(|_| "no connection in time".to_owned())??;
+        let mut connection = RedisConnection { stream, received: BytesMut::new() };
+        if let Some((user, password)) = access.user()
+            && let Answer::Refused(why) = connection.ask(&["AUTH", user, password]).await?
+        {
+            return Err(why);
+        }
+        Ok(connection)
     }
 
     /// Sends a command, and waits for its answer.
@@ -62,6 +75,7 @@ impl RedisConnection {
 
     async fn exchange(&mut self, request: &[u8]) -> Result<Answer, String> {
         self.stream.write_all(request).await.map_err(|error| error.to_string())?;
+        self.stream.flush().await.map_err(|error| error.to_string())?;
         loop {
             if let Some((answer, length)) = parse(&self.received)? {
                 self.received.advance(length);
