@@ -5,13 +5,20 @@ use std::path::{Path, PathBuf};
 
 use cli::arguments::DevOptions;
 use clients::local_certificates::LocalCertificates;
+use local_cluster::ForeignPageCheck;
 use local_cluster::dev_cluster::{self, DevPlan};
 use local_cluster::dev_directory;
 use local_cluster::local_member;
 use local_cluster::regions::WantedRegions;
-use node::Settings;
+use node::{Settings, Surroundings, foreign_page_objection};
 
 use crate::Failure;
+
+/// The rules of a node's ports, for a port on the loopback interface without logins.
+const FOREIGN_PAGES: ForeignPageCheck = |headers, uri| {
+    let around = Surroundings { is_local: true, is_guarded: false, advertised: &[] };
+    foreign_page_objection(headers, uri, &around)
+};
 
 /// Runs the cluster until it is told to stop.
 pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
@@ -32,6 +39,7 @@ pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
         json: options.json,
         restart: options.restart,
         secure: options.secure,
+        break_it: options.enable_faults.then_some(FOREIGN_PAGES),
     };
     crate::on_one_thread(dev_cluster::run(&plan))
 }

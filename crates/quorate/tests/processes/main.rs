@@ -8,6 +8,7 @@ mod available_views;
 mod backups;
 mod batch_jobs;
 mod bench;
+mod break_it;
 mod chaos;
 mod command_line;
 mod dev_again;

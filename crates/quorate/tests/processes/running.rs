@@ -110,6 +110,8 @@ pub(crate) struct Announced {
     /// Empty without this protocol, as the next one.
     pub(crate) postgres: String,
     pub(crate) redis: String,
+    /// Empty without `--enable-faults`.
+    pub(crate) break_it: String,
 }
 
 impl Announced {
@@ -128,6 +130,7 @@ impl Announced {
             etcd: after("\"etcd\":\""),
             postgres: optional("\"postgres\":\""),
             redis: optional("\"redis\":\""),
+            break_it: optional("\"break_it\":\""),
         }
     }
 }

@@ -184,7 +184,8 @@ pub struct DevOptions {
     /// in the data directory; the password is also shown.
     #[arg(long)]
     pub secure: bool,
-    /// Let `quorate chaos` inject faults into the nodes through their admin ports.
+    /// Serve a page that breaks the cluster, and let `quorate chaos` inject faults into the nodes
+    /// through their admin ports.
     #[arg(long, conflicts_with = "etcd_binary")]
     pub enable_faults: bool,
     /// Run the etcd servers of this binary instead of Quorate.

@@ -26,13 +26,18 @@ pub fn root_password(directory: &Path) -> Result<String, String> {
     if let Ok(password) = std::fs::read_to_string(&path) {
         return Ok(password.trim_end().to_owned());
     }
-    let cannot = |error: std::io::Error| format!("cannot draw a password: {error}");
+    let password = random_secret()?;
+    write_secret(&path, &format!("{password}\n"))?;
+    Ok(password)
+}
+
+/// 96 random bits, in hexadecimal.
+pub(crate) fn random_secret() -> Result<String, String> {
+    let cannot = |error: std::io::Error| format!("cannot read /dev/urandom: {error}");
     let mut bytes = [0; 12];
     let mut random = std::fs::File::open("/dev/urandom").map_err(cannot)?;
     random.read_exact(&mut bytes).map_err(cannot)?;
-    let password: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    write_secret(&path, &format!("{password}\n"))?;
-    Ok(password)
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// Adds the user root and turns authentication on, through the member at `address`.

@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::break_it::{BreakIt, Cast, ForeignPageCheck, Order};
 use crate::cluster_users;
 use crate::dev_directory::{self, Layout};
 use crate::dev_guide::Guide;
@@ -66,6 +67,9 @@ pub struct DevPlan {
     pub server: Server,
     /// Where the founders lie, if the cluster has regions.
     pub regions: Option<Regions>,
+    /// If set, the page that breaks the cluster is served behind this check. The members must
+    /// have `--enable-faults`.
+    pub break_it: Option<ForeignPageCheck>,
 }
 
 /// One line of the output with `--json`.
@@ -78,6 +82,9 @@ struct ReadyLine<'a> {
     data_dir: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     region: Option<String>,
+    /// The URL of the page that breaks the cluster; the same in all lines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    break_it: Option<&'a str>,
 }
 
 fn by_name<S: Serializer>(addresses: &&MemberAddresses, to: S) -> Result<S::Ok, S::Error> {
@@ -119,7 +126,8 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
     }
     let regions = plan.regions.map(|of| DevRegions::start(of, layout.offset, &mut cluster));
     let (regions, restart_at) = (regions.transpose()?, vec![None; members]);
-    let mut dev = DevCluster { plan, cluster, regions, root_password, restart_at, by_hand };
+    let mut dev =
+        DevCluster { plan, cluster, regions, root_password, restart_at, by_hand, break_it: None };
     let cannot = |error| format!("cannot listen for signals: {error}");
     let mut interrupt = signal(SignalKind::interrupt()).map_err(cannot)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(cannot)?;
@@ -250,10 +258,14 @@ struct DevCluster<'a> {
     restart_at: Vec<Option<Instant>>,
     /// The process of each member that the user started by hand.
     by_hand: Vec<Option<RunningProcess>>,
+    break_it: Option<BreakIt>,
 }
 
 impl DevCluster<'_> {
     async fn serve(&mut self) -> Result<(), String> {
+        if let Some(check) = self.plan.break_it {
+            self.break_it = Some(BreakIt::open(self.cast(), check).await?);
+        }
         for member in 0..self.cluster.len() {
             match &self.by_hand[member] {
                 None => self.start(member)?,
@@ -367,6 +379,9 @@ impl DevCluster<'_> {
                 self.note_end(member, &how)?;
             }
             self.look_for_others();
+            if let Some(order) = self.break_it.as_mut().and_then(BreakIt::order) {
+                self.obey(order).await;
+            }
             self.tell_proxies();
             self.restart_due();
             if !self.any_runs() && self.restart_at.iter().all(Option::is_none) {
@@ -374,6 +389,45 @@ impl DevCluster<'_> {
                 return Err(format!("all nodes have ended; this starts them again:\n  {again}"));
             }
         }
+    }
+
+    fn cast(&self) -> Cast {
+        let (members, guide) = (self.cluster.specs().to_vec(), self.guide());
+        let declaration = members.iter().find_map(|spec| guide.declaration(&spec.addresses));
+        Cast {
+            members,
+            access: self.cluster.access().clone(),
+            declaration,
+            console: self.console(),
+        }
+    }
+
+    /// The URL of the first console. Members that were removed are not among the specs.
+    fn console(&self) -> Option<String> {
+        let Server::Quorate { .. } = self.plan.server else { return None };
+        self.cluster.specs().iter().find_map(|spec| self.guide().console(&spec.addresses))
+    }
+
+    /// Carries out an order of the page that breaks the cluster.
+    async fn obey(&mut self, order: Order) {
+        match order {
+            Order::Kill { member, until, done } => drop(done.send(self.kill(member, until).await)),
+            Order::Revive { member } => {
+                self.restart_at[member] = self.restart_at[member].map(|_| Instant::now());
+            }
+        }
+    }
+
+    /// Kills only a child of this process, since it could start no other one again.
+    async fn kill(&mut self, member: usize, until: Instant) -> Result<(), String> {
+        let name = self.cluster.spec(member).name.clone();
+        if !self.cluster.is_running(member) {
+            return Err(format!("{name} was not started by this quorate dev, so it is not killed"));
+        }
+        self.cluster.kill(&[member]).await?;
+        self.restart_at[member] = Some(until);
+        complain(&format!("{name} was killed from the page, and is started again soon"));
+        Ok(())
     }
 
     /// Finds members that the user started or stopped by hand.
@@ -462,7 +516,8 @@ impl DevCluster<'_> {
         let region = self.regions.as_ref().and_then(|regions| regions.name_of(spec));
         if self.plan.json {
             let data_dir = data_dir.display().to_string();
-            let line = ReadyLine { name, pid, addresses, data_dir, region };
+            let break_it = self.break_it.as_ref().map(BreakIt::url);
+            let line = ReadyLine { name, pid, addresses, data_dir, region, break_it };
             say(&serde_json::to_string(&line).expect("strings are always JSON"));
         } else {
             let addresses =
@@ -506,7 +561,11 @@ impl DevCluster<'_> {
                 text.push_str(&format!("If its data is lost, replace it:\n  {join}\n"));
             }
         }
-        text + "\nCtrl-C stops the cluster."
+        let console = self.console().map(|url| format!("\nconsole: {url}"));
+        let break_it = self.break_it.as_ref().map(|page| format!("\nbreak it: {}", page.url()));
+        let pages: String = console.into_iter().chain(break_it).collect();
+        let end = if pages.is_empty() { "" } else { "\n" };
+        format!("{text}{pages}{end}\nCtrl-C stops the cluster.")
     }
 
     /// The addresses of a member that runs and, if there is a choice, does not lead: the examples
@@ -609,12 +668,13 @@ mod tests {
     #[test]
     fn a_line_of_json_has_an_address_for_every_protocol() {
         let LocalMember { name, addresses } = LocalMember::planned(1, 0).expect("a place");
-        let data_dir = "d".to_owned();
-        let line = ReadyLine { name: &name, pid: 7, addresses: &addresses, data_dir, region: None };
+        let (data_dir, region, break_it) = ("d".to_owned(), None, None);
+        let line =
+            ReadyLine { name: &name, pid: 7, addresses: &addresses, data_dir, region, break_it };
         let listeners = [
             r#""etcd":"127.0.0.1:2379","kafka":"127.0.0.1:9092","postgres":"127.0.0.1:5433""#,
             r#""redis":"127.0.0.1:6379","sentinel":"127.0.0.1:7379""#,
-            r#""temporal":"127.0.0.1:7233""#,
+            r#""temporal":"127.0.0.1:7233","web":"127.0.0.1:2385""#,
             r#""peer":"127.0.0.1:2380","admin":"127.0.0.1:2381""#,
         ]
         .join(",");

@@ -64,16 +64,24 @@ impl Guide<'_> {
                     "PGPASSWORD={password} PGSSLMODE=verify-ca PGSSLROOTCERT={authority} psql \
                      -h {host} -p {port} -U {root} -d postgres -c 'select version()'"
                 ),
-                ("redis", None) => format!("redis-cli -p {port} incr visitors"),
-                ("redis", Some((authority, password))) => format!(
-                    "redis-cli -p {port} --tls --cacert {authority} --user {root} --pass \
-                     {password} incr visitors"
-                ),
+                ("redis", _) => format!("{} incr visitors", self.redis_cli(port)),
                 ("temporal", None) => format!("temporal workflow list --address {address}"),
                 _ => return None,
             })
         };
         member.by_name().filter_map(example).collect()
+    }
+
+    /// The command that declares an available database, if this member serves Redis' clients.
+    pub(crate) fn declaration(&self, member: &MemberAddresses) -> Option<String> {
+        let (_, port) = member.redis()?.rsplit_once(':')?;
+        Some(format!("{} config set database-8 'available w=1'", self.redis_cli(port)))
+    }
+
+    /// The URL of this member's console, if it serves one.
+    pub(crate) fn console(&self, member: &MemberAddresses) -> Option<String> {
+        let scheme = if self.certificates.is_some() { "https" } else { "http" };
+        member.web().map(|address| format!("{scheme}://{address}"))
     }
 
     /// The command by which another node joins, or replaces the named one.
@@ -92,25 +100,24 @@ impl Guide<'_> {
         let tls = self.certificates.map(LocalCertificates::arguments).unwrap_or_default();
         let tls = tls.iter().map(|word| format!(" {}", shell_word(word)));
         format!(
-            "{} join --from {from}{access}{} --name {name} --data-dir {data_dir}{}{}",
+            "{} join --from {from}{access}{} --name {name} --data-dir {data_dir}{}{}{}",
             self.program(),
             replace.unwrap_or_default(),
             listeners.collect::<String>(),
-            tls.collect::<String>()
+            tls.collect::<String>(),
+            self.options()
         )
     }
 
     /// The command that starts a member again.
     pub(crate) fn start(&self, member: &MemberSpec) -> String {
-        let Server::Quorate { options, .. } = self.server else {
+        let Server::Quorate { .. } = self.server else {
             let (program, arguments) = member.command_line(self.server);
             let words = arguments.iter().map(|word| shell_word(word));
             return [shell_path(&program)].into_iter().chain(words).collect::<Vec<_>>().join(" ");
         };
-        let options = options.iter().map(|word| format!(" {}", shell_word(word)));
         let data_dir = shell_path(&member.data_dir);
-        let program = self.program();
-        format!("{program} start --data-dir {data_dir}{}", options.collect::<String>())
+        format!("{} start --data-dir {data_dir}{}", self.program(), self.options())
     }
 
     /// The command that starts the whole cluster again.
@@ -122,7 +129,21 @@ impl Guide<'_> {
             Server::Etcd { binary } => Some(format!(" --etcd-binary {}", shell_path(binary))),
         };
         let words: String = data_dir.into_iter().chain(etcd).collect();
-        format!("{} dev{words}", self.program())
+        format!("{} dev{words}{}", self.program(), self.options())
+    }
+
+    /// The options of all members. No directory records them, and `dev` has the same ones.
+    fn options(&self) -> String {
+        let Server::Quorate { options, .. } = self.server else { return String::new() };
+        options.iter().map(|word| format!(" {}", shell_word(word))).collect()
+    }
+
+    fn redis_cli(&self, port: &str) -> String {
+        let Some((files, password)) = self.certificates.zip(self.root_password) else {
+            return format!("redis-cli -p {port}");
+        };
+        let (authority, root) = (shell_path(&files.authority), cluster_users::ROOT);
+        format!("redis-cli -p {port} --tls --cacert {authority} --user {root} --pass {password}")
     }
 
     /// This program, as the shell finds it.
@@ -228,6 +249,7 @@ mod tests {
         let kcat = "echo hello | kcat -b 127.0.0.1:19092 -t greetings -P";
         let temporal = "temporal workflow list --address 127.0.0.1:17233";
         assert_eq!(examples, [kcat, "redis-cli -p 16379 incr visitors", temporal]);
+        assert_eq!(guide.console(&place.addresses).as_deref(), Some("http://127.0.0.1:12385"));
     }
 
     #[test]
@@ -247,7 +269,8 @@ mod tests {
         let server = server();
         let data_dir = Path::new("/my data");
         let guide = Guide { server: &server, data_dir, certificates: None, root_password: None };
-        assert_eq!(guide.again(), "'/my programs/quorate' dev --data-dir '/my data'");
+        let again = "'/my programs/quorate' dev --data-dir '/my data' --enable-faults";
+        assert_eq!(guide.again(), again);
         let LocalMember { addresses, .. } = LocalMember::planned(1, 0).expect("a place");
         let place = LocalMember { name: "it's mine".to_owned(), addresses };
         let join = guide.join(&report(&["leader"]), &place, Some("n 2"));
@@ -256,7 +279,7 @@ mod tests {
             r"--data-dir '/my data/it'\''s mine'",
             "--etcd 127.0.0.1:2379 --kafka 127.0.0.1:9092 --postgres 127.0.0.1:5433",
             "--redis 127.0.0.1:6379 --sentinel 127.0.0.1:7379 --temporal 127.0.0.1:7233",
-            "--peer 127.0.0.1:2380 --admin 127.0.0.1:2381",
+            "--web 127.0.0.1:2385 --peer 127.0.0.1:2380 --admin 127.0.0.1:2381 --enable-faults",
         ];
         assert_eq!(join, expected.join(" "));
         let spec = MemberSpec {

@@ -15,6 +15,7 @@ pub mod port_plan;
 pub mod regions;
 pub mod seeded_choice;
 
+mod break_it;
 mod dev_guide;
 mod dev_regions;
 mod directory_owner;
@@ -22,5 +23,6 @@ mod local_cluster;
 mod running_process;
 mod socket_owner;
 
+pub use crate::break_it::ForeignPageCheck;
 pub use crate::dev_guide::shell_word;
 pub use crate::local_cluster::LocalCluster;

@@ -61,6 +61,11 @@ impl MemberAddresses {
         self.clients.get(3).map(String::as_str).filter(|address| !address.is_empty())
     }
 
+    /// The address of the console, if the member serves it.
+    pub fn web(&self) -> Option<&str> {
+        self.by_name().find_map(|(name, address)| (name == "web").then_some(address))
+    }
+
     /// All addresses with their names, those for clients first. The names are also options of
     /// `quorate start`.
     pub fn by_name(&self) -> impl Iterator<Item = (&'static str, &str)> {

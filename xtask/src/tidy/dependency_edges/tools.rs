@@ -61,7 +61,7 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         name: "local_cluster",
         ours: &["admin", "clients", "etcd_api"],
-        external: &["rustix", "serde", "serde_json", "tokio", "tonic"],
+        external: &["axum", "rustix", "serde", "serde_json", "tokio", "tokio-stream", "tonic"],
         development: &[],
     },
     Row {
