@@ -18,7 +18,7 @@ import threading
 import time
 import urllib.request
 
-from nodes import Cluster, until
+from nodes import Cluster, memory_group, until
 from report import run
 
 PLACE = (sys.argv[1], sys.argv[2], int(sys.argv[3]))
@@ -27,22 +27,6 @@ SECONDS, PAUSE = 8, 0.02
 # Of a hundred calls, one may take longer.
 LONGEST = 0.1
 CORES = os.cpu_count()
-
-
-@contextlib.contextmanager
-def memory_group():
-    """A control group with the limit, in either version."""
-    root = pathlib.Path("/sys/fs/cgroup")
-    is_second = (root / "cgroup.controllers").exists()
-    group = (root if is_second else root / "memory") / f"quorate-neighbours-{os.getpid()}"
-    group.mkdir()
-    name = "memory.max" if is_second else "memory.limit_in_bytes"
-    try:
-        (group / name).write_text(str(LIMIT_BYTES))
-        yield group
-    finally:
-        until(lambda: not (group / "cgroup.procs").read_text(), 30, "the group is in use")
-        group.rmdir()
 
 
 def address(node, face):
@@ -238,7 +222,8 @@ def taken(node):
 
 
 def main():
-    with memory_group() as group, Cluster(*PLACE, 1, group=group) as cluster:
+    with (memory_group("neighbours", LIMIT_BYTES) as group,
+          Cluster(*PLACE, 1, group=group) as cluster):
         node = cluster.nodes[0]
         with urllib.request.urlopen(f"http://{node.at['admin']}/metrics", timeout=10) as answer:
             answer.read()

@@ -20,9 +20,9 @@ import time
 from collections.abc import Callable, Iterator
 from multiprocessing.sharedctypes import SynchronizedArray
 
-from checks import PLACE, address, memory_group, taken
+from checks import LIMIT_BYTES, PLACE, address, taken
 from largest_calls import LARGEST
-from nodes import Cluster, Node, until
+from nodes import Cluster, Node, memory_group, until
 from report import run
 
 Call = list[bytes]
@@ -212,7 +212,8 @@ def chosen(names: list[str], wanted: list[str]) -> list[str]:
 
 
 def main() -> None:
-    with memory_group() as group, Cluster(*PLACE, 1, group=group) as cluster:
+    with (memory_group("neighbours", LIMIT_BYTES) as group,
+          Cluster(*PLACE, 1, group=group) as cluster):
         node = cluster.nodes[0]
         listed = ask(address(node, "redis"), words("command list")).decode().split("\r\n")[2::2]
         names = chosen(sorted({name.split("|")[0] for name in listed if name}), sys.argv[4:])

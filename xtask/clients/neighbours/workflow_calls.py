@@ -22,10 +22,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import grpc
-from checks import memory_group
+from checks import LIMIT_BYTES
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
-from nodes import HOST, Cluster, Node
+from nodes import HOST, Cluster, Node, memory_group
 from report import run
 from temporalio.api import operatorservice, workflowservice
 
@@ -451,7 +451,7 @@ def main() -> None:
                 a_run_with_large_activities, the_longest_history):
         asks[ask.__name__] = ask
     address = f"{HOST}:{int(first_port) + 19}"
-    with (memory_group() as group,
+    with (memory_group("neighbours", LIMIT_BYTES) as group,
           Cluster(binary, directory, int(first_port), 1, "--temporal", address,
                   group=group) as cluster):
         node = cluster.nodes[0]

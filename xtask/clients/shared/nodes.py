@@ -1,6 +1,7 @@
 """A cluster whose nodes can be killed, paused and restored one by one, and can have small disks."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -33,6 +34,22 @@ def until(is_so, seconds, what):
             pass
         time.sleep(0.2)
     raise AssertionError(f"after {seconds:.0f} s, {what}")
+
+
+@contextlib.contextmanager
+def memory_group(name, limit_bytes):
+    """A control group with the limit, in either version. Takes root."""
+    root = pathlib.Path("/sys/fs/cgroup")
+    is_second = (root / "cgroup.controllers").exists()
+    group = (root if is_second else root / "memory") / f"quorate-{name}-{os.getpid()}"
+    group.mkdir()
+    setting = "memory.max" if is_second else "memory.limit_in_bytes"
+    try:
+        (group / setting).write_text(str(limit_bytes))
+        yield group
+    finally:
+        until(lambda: not (group / "cgroup.procs").read_text(), 30, "the group is in use")
+        group.rmdir()
 
 
 class Node:

@@ -3,6 +3,7 @@
 //! The API server is built from Go's modules (`xtask/clients/kubernetes`), which takes about 15
 //! minutes the first time.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use super::Context;
@@ -17,13 +18,19 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
     }
 }
 
-fn check(context: &Context, tally: &mut Tally) -> Result<(), String> {
+/// Builds the API server, and returns its path.
+pub(super) fn api_server(context: &Context) -> Result<PathBuf, String> {
     ensure_installed("openssl", "openssl")?;
     let sources = context.root.join("xtask/clients/kubernetes");
     let server = context.target.join("ci").join("kube-apiserver");
     let mut build = Command::new("go");
     build.args(["build", "-trimpath", "-ldflags", "-s -w", "-o"]).arg(&server).arg(".");
     run_to_end(build.current_dir(&sources))?;
+    Ok(server)
+}
+
+fn check(context: &Context, tally: &mut Tally) -> Result<(), String> {
+    let (sources, server) = (context.root.join("xtask/clients/kubernetes"), api_server(context)?);
     let cluster = ClientCluster::start(context, "kubernetes-data")?;
     let mut checks = Command::new("python3");
     checks.env("PYTHONPATH", shared_modules(context));
