@@ -10,6 +10,7 @@ mod completions;
 mod dev;
 mod failover;
 mod home_directory;
+mod huge_pages;
 mod join;
 mod key_history;
 mod keys;
@@ -121,6 +122,9 @@ fn main() -> ExitCode {
 
 /// `notes` are about flags of etcd that are ignored.
 fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
+    if matches!(task, Task::Start(_) | Task::Join(_)) {
+        huge_pages::avoid_if_memory_is_short();
+    }
     match task {
         Task::Start(options) => start::run(*options, notes),
         Task::Join(options) => join::run(*options),
