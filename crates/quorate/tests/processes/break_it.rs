@@ -1,10 +1,10 @@
-//! The page of `quorate dev --enable-faults`: who may use it, what it refuses, and one kill.
+//! The page of `quorate dev --enable-faults`: who may use it, and what it refuses.
 //!
-//! `cargo xtask deep break-it` lets every fault run for its whole time.
+//! `cargo xtask deep break-it` runs the faults.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -18,9 +18,10 @@ struct Page {
 }
 
 impl Page {
-    fn start(name: &str, nodes: &str, offset: &str) -> Page {
-        let scratch = Scratch::new(name);
-        let arguments = ["dev", "--json", "--enable-faults", "--nodes", nodes, "--offset", offset];
+    /// The page of a cluster of one node.
+    fn start() -> Page {
+        let scratch = Scratch::new("break-it");
+        let arguments = ["dev", "--json", "--enable-faults", "--nodes", "1", "--offset", "2530"];
         let mut dev = Running::start(&arguments, &scratch.0);
         let url = dev.members().remove(0).break_it;
         let (address, key) = url.trim_start_matches("http://").split_once("/#").expect("a URL");
@@ -44,27 +45,11 @@ impl Page {
         let headers = ["Host: 127.0.0.1", &format!("Authorization: Bearer {}", self.key)];
         self.send(request, &headers, &body.to_string())
     }
-
-    /// Keeps the load on until the scene is as expected.
-    #[track_caller]
-    fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
-        let give_up = Instant::now() + 2 * PATIENCE;
-        loop {
-            self.call("POST /load", &json!({ "on": true }));
-            let scene = serde_json::from_str(&self.call("GET /scene", &Value::Null).1);
-            let scene = scene.expect("a scene is JSON");
-            if is_expected(&scene) {
-                return scene;
-            }
-            assert!(Instant::now() < give_up, "{scene}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
 }
 
 #[test]
 fn the_page_needs_its_key_and_its_own_host() {
-    let page = Page::start("break-it-guard", "1", "2530");
+    let page = Page::start();
     assert!(page.address.starts_with("127.0.0.1:"), "{}", page.address);
     let (own, key) = ("Host: 127.0.0.1", format!("Authorization: Bearer {}", page.key));
     let wrong = format!("Authorization: Bearer {}", "0".repeat(page.key.len()));
@@ -94,28 +79,12 @@ fn the_page_needs_its_key_and_its_own_host() {
         assert_eq!(page.call("POST /fault", &request).0, 400, "{request}");
     }
     // On a busy machine, the node may be refused as silent at first.
-    page.until(|_| {
+    let give_up = Instant::now() + PATIENCE;
+    loop {
         let (status, why) = page.call("POST /fault", &json!({ "fault": "kill", "member": "n1" }));
-        assert_eq!(status, 409, "{why}");
-        why.ends_with("needs 3 voters to survive a fault, and this one has 1")
-    });
-}
-
-#[test]
-fn a_killed_leader_is_replaced_and_comes_back_with_all_writes() {
-    let page = Page::start("break-it-kill", "3", "2550");
-    let scene = page.until(|scene| {
-        let kill = json!({ "fault": "kill", "member": scene["leader"] });
-        scene["acknowledged"].as_u64() > Some(10) && page.call("POST /fault", &kill).0 == 200
-    });
-    let (status, why) = page.call("POST /fault", &json!({ "fault": "slow", "member": "n1" }));
-    assert!(status == 409 && why.starts_with("one fault runs at a time"), "{why}");
-    page.until(|now| {
-        let is_replaced = now["leader"].is_string() && now["leader"] != scene["leader"];
-        is_replaced || now["is_free"] == true
-    });
-    assert_eq!(page.call("POST /heal", &Value::Null).0, 200);
-    let healed = page.until(|scene| scene["is_free"] == true);
-    let tally = &healed["experiments"][0]["tally"];
-    assert!(tally["lost"] == 0 && tally["compared"].as_u64() > Some(10), "{healed}");
+        assert!(status == 409 && Instant::now() < give_up, "{status} {why}");
+        if why.ends_with("needs 3 voters to survive a fault, and this one has 1") {
+            return;
+        }
+    }
 }

@@ -14,6 +14,9 @@ use etcd_api::etcdserverpb::auth_client::AuthClient;
 use etcd_api::etcdserverpb::{AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest};
 use tonic::Status;
 
+/// Lies in the directory of the cluster.
+pub(crate) const ROOT_PASSWORD_FILE: &str = "root-password";
+
 /// Time limit of one step.
 const STEP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
@@ -22,7 +25,7 @@ const STEP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 /// # Errors
 /// One sentence about the file.
 pub fn root_password(directory: &Path) -> Result<String, String> {
-    let path = directory.join("root-password");
+    let path = directory.join(ROOT_PASSWORD_FILE);
     if let Ok(password) = std::fs::read_to_string(&path) {
         return Ok(password.trim_end().to_owned());
     }

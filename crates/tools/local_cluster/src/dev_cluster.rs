@@ -296,12 +296,18 @@ impl DevCluster<'_> {
     /// The status once every running member has told the cluster its name and its addresses, which
     /// it does as soon as there is a leader.
     async fn status(&self) -> Result<StatusReport, String> {
-        let (endpoints, give_up) = (self.endpoints(), Instant::now() + NAMES_TIMEOUT);
+        let (endpoints, begun) = (self.endpoints(), Instant::now());
         loop {
-            let report = status_report::collect(self.cluster.access(), &endpoints).await?;
-            let known = report.members.iter().filter(|member| member.runs()).count();
-            if known >= endpoints.len() || Instant::now() > give_up {
-                return Ok(report);
+            match status_report::collect(self.cluster.access(), &endpoints).await {
+                Ok(report) => {
+                    let known = report.members.iter().filter(|member| member.runs()).count();
+                    if known >= endpoints.len() || begun.elapsed() > NAMES_TIMEOUT {
+                        return Ok(report);
+                    }
+                }
+                // On a busy machine, a login can take longer than a status may.
+                Err(_) if begun.elapsed() < READY_TIMEOUT => {}
+                Err(why) => return Err(why),
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
         }

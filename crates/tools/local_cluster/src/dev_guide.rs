@@ -64,7 +64,9 @@ impl Guide<'_> {
                     "PGPASSWORD={password} PGSSLMODE=verify-ca PGSSLROOTCERT={authority} psql \
                      -h {host} -p {port} -U {root} -d postgres -c 'select version()'"
                 ),
-                ("redis", _) => format!("{} incr visitors", self.redis_cli(port)),
+                ("redis", _) => {
+                    format!("{} incr visitors", self.redis_cli(port, self.root_password))
+                }
                 ("temporal", None) => format!("temporal workflow list --address {address}"),
                 _ => return None,
             })
@@ -75,7 +77,13 @@ impl Guide<'_> {
     /// The command that declares an available database, if this member serves Redis' clients.
     pub(crate) fn declaration(&self, member: &MemberAddresses) -> Option<String> {
         let (_, port) = member.redis()?.rsplit_once(':')?;
-        Some(format!("{} config set database-8 'available w=1'", self.redis_cli(port)))
+        // A page shows the command, so it does not hold the password.
+        let file = self.data_dir.join(cluster_users::ROOT_PASSWORD_FILE);
+        let password = format!("\"$(cat {})\"", shell_path(&std::path::absolute(file).ok()?));
+        Some(format!(
+            "{} config set database-8 'available w=1'",
+            self.redis_cli(port, Some(&password))
+        ))
     }
 
     /// The URL of this member's console, if it serves one.
@@ -138,8 +146,8 @@ impl Guide<'_> {
         options.iter().map(|word| format!(" {}", shell_word(word))).collect()
     }
 
-    fn redis_cli(&self, port: &str) -> String {
-        let Some((files, password)) = self.certificates.zip(self.root_password) else {
+    fn redis_cli(&self, port: &str, password: Option<&str>) -> String {
+        let Some((files, password)) = self.certificates.zip(password) else {
             return format!("redis-cli -p {port}");
         };
         let (authority, root) = (shell_path(&files.authority), cluster_users::ROOT);

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::{Tally, Write};
 use super::limits::{
-    BUCKET_MS, BUCKETS, EXPERIMENTS_MAX, LEDGER_WRITES, LOAD_MS, ROLES_MAX, UNWATCHED_MS,
+    BUCKET_MS, BUCKETS, CERTAIN_FAULT_MS, EXPERIMENTS_MAX, LEDGER_WRITES, LOAD_MS, ROLES_MAX,
+    UNWATCHED_MS,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -218,7 +219,8 @@ impl Board {
         let Some(experiment) = self.running() else { return };
         let effect = &mut experiment.effects[lane as usize];
         effect.pause_ms = effect.pause_ms.max(before.map_or(0, |before| now - before));
-        if sent >= experiment.began && experiment.ended.is_none() {
+        let lasts = experiment.ended.is_none() && now < experiment.began + CERTAIN_FAULT_MS;
+        if sent >= experiment.began && lasts {
             let served = effect.served.entry(member).or_default();
             served.writes += 1;
             served.total_ms += now - sent;

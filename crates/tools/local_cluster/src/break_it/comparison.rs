@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::ledger::{Holdings, Tally, Write};
-use super::limits::{KEYS, PREFIX, REQUEST_TIMEOUT, TICK};
+use super::limits::{KEYS, PREFIX, READ_TIMEOUT, REQUEST_TIMEOUT, TICK};
 use super::load::key;
 use super::stage::Stage;
 use crate::fault_endpoint::has_caught_up;
@@ -87,7 +87,7 @@ async fn watch(
     drop(requests.try_send(request(RequestUnion::CreateRequest(create))));
     let mut answers = client.watch_client().watch(ReceiverStream::new(stream)).await?.into_inner();
     let mut silence = Duration::ZERO;
-    while silence < REQUEST_TIMEOUT {
+    while silence < READ_TIMEOUT {
         let Ok(answer) = timeout(TICK, answers.message()).await else {
             // The member answers this once it has sent all events.
             let progress = RequestUnion::ProgressRequest(WatchProgressRequest {});

@@ -6,6 +6,9 @@ use crate::fault_endpoint::LAPSE_AFTER;
 
 /// A fault lasts as long as the nodes keep an injected one.
 pub(super) const FAULT_MS: u64 = LAPSE_AFTER.as_secs() * 1000;
+/// A node's own clock ends its fault, a little earlier than the page's. So writes of the last
+/// moments do not count as served during the fault.
+pub(super) const CERTAIN_FAULT_MS: u64 = FAULT_MS - 2_000;
 /// What a slow disk adds to each sync.
 pub(super) const DISK_DELAY_MS: u64 = 100;
 /// A smaller cluster has no majority without one of its voters.
@@ -25,8 +28,10 @@ pub(super) const UNWATCHED_MS: u64 = 5_000;
 /// A load that starts with so many writes in a ledger begins new ledgers. So none has more than
 /// twice as many.
 pub(super) const LEDGER_WRITES: usize = WRITES_PER_SECOND as usize * (LOAD_MS / 1000) as usize;
-/// Time limit of one request to a member.
+/// Time limit of a write, and of the question for a member's role.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit of each step of a comparison.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// A shorter time between two acknowledgements is no pause.
 pub(super) const PAUSE_MS: u64 = 150;
 

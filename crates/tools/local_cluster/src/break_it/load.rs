@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use super::board::Lane;
 use super::ledger::Write;
-use super::limits::{KEYS, PREFIX, WRITES_PER_SECOND};
+use super::limits::{KEYS, PREFIX, REQUEST_TIMEOUT, WRITES_PER_SECOND};
 use super::stage::{Redis, Stage};
 
 /// The tasks end when the result is dropped.
@@ -74,12 +74,14 @@ async fn put_keys(stage: Arc<Stage>, member: usize, mut pace: Pace) {
         let stage = Arc::clone(&stage);
         puts.spawn(async move {
             let sent = stage.now();
-            match client.put(key(number).as_bytes(), number.to_string().as_bytes()).await {
-                Ok(revision) => {
+            let (key, value) = (key(number), number.to_string());
+            match timeout(REQUEST_TIMEOUT, client.put(key.as_bytes(), value.as_bytes())).await {
+                Ok(Ok(revision)) => {
                     let write = Write { number, revision };
                     stage.board().on_write(Lane::Strong, member, write, sent, stage.now());
                 }
-                Err(error) => drop(stage.failed(member, &error)),
+                Ok(Err(error)) => drop(stage.failed(member, &error)),
+                Err(_) => {}
             }
         });
     }

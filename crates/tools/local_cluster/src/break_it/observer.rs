@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use etcd_api::etcdserverpb::StatusResponse;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::board::{Role, Turn};
 use super::comparison::compare;
@@ -29,7 +29,8 @@ pub(super) async fn look(stage: &Stage, member: usize) -> Result<(), String> {
         let status = stage.client(member).await?.status().await;
         status.map_err(|error| stage.failed(member, &error))
     };
-    let status = status.await;
+    let status = timeout(REQUEST_TIMEOUT, status).await;
+    let status = status.unwrap_or_else(|_| Err("no answer in time".to_owned()));
     stage.board().on_role(member, status.as_ref().map_or(Role::Silent, role), stage.now());
     status.map(drop)
 }

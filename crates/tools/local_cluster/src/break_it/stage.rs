@@ -8,7 +8,7 @@ use clients::redis_connection::{Answer, RedisConnection};
 use tokio::sync::mpsc;
 
 use super::board::Board;
-use super::limits::REQUEST_TIMEOUT;
+use super::limits::READ_TIMEOUT;
 use super::{Cast, Order};
 use crate::member_process::MemberSpec;
 
@@ -54,7 +54,7 @@ impl Stage {
             return Ok(client);
         }
         let address = self.cast.members[member].addresses.etcd();
-        let client = MemberClient::connect_by(&self.cast.access, address, REQUEST_TIMEOUT).await?;
+        let client = MemberClient::connect_by(&self.cast.access, address, READ_TIMEOUT).await?;
         self.clients()[member] = Some(client.clone());
         Ok(client)
     }
