@@ -1,11 +1,13 @@
-# Alerts for damage in stored files. Each comment gives the reason for the threshold; adapt it to your service.
+# Alerts for disk space and damaged files. Each comment gives the reason for the threshold; adapt it to your service.
 groups:
   - name: quorate-disks
     rules:
       # The member repairs itself, but a disk that has damaged one file will damage more. The counter begins anew when
       # the node starts, also for a repair, so a start with a value above 0 counts too.
       - alert: QuorateDamageFound
-        expr: increase(quorate_damage_found_total[1d]) > 0 or quorate_damage_found_total > 0 and time() - on(instance) group_left process_start_time_seconds < 86400
+        expr: |
+          increase(quorate_damage_found_total[1d]) > 0
+          or (quorate_damage_found_total > 0 and on (instance) time() - process_start_time_seconds < 86400)
         labels:
           severity: warning
         annotations:
@@ -29,3 +31,22 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has not checked its files for 40 days"
+
+      # Six hours are enough to delete data or to enlarge the disk. Merges of tables take space and give it back, so the
+      # trend must last. Topics are the first whose writes are refused.
+      - alert: QuorateDiskFullSoon
+        expr: predict_linear(quorate_disk_free_bytes{kind="topics"}[1h], 6 * 3600) < 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "at this rate, {{ $labels.instance }} refuses writes within six hours: make room on its disk"
+
+      # Space that was freed is back within a minute. Beyond that, an operator has to act.
+      - alert: QuorateWritesRefused
+        expr: quorate_writes_refused == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no space for writes to {{ $labels.kind }}: delete data, or enlarge disk or quota"

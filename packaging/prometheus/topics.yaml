@@ -39,3 +39,28 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.group }} will miss records of {{ $labels.topic }} that are about to be deleted"
+
+      # Clients get a few errors whenever a leader moves, and repeat the call. The first line keeps a quiet cluster from
+      # alerting on one client.
+      - alert: QuorateKafkaErrors
+        expr: |
+          sum(rate(quorate_call_errors_total{protocol="kafka"}[5m])) > 0.1
+          and sum(rate(quorate_call_errors_total{protocol="kafka"}[5m]))
+            / sum(rate(quorate_call_duration_seconds_count{protocol="kafka"}[5m])) > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "more than 5 % of the calls of Kafka's clients fail"
+
+      # These calls wait for one commit, which takes milliseconds. Fetch and JoinGroup wait on purpose.
+      - alert: QuorateKafkaSlow
+        expr: |
+          histogram_quantile(0.99, sum by (le) (rate(
+            quorate_call_duration_seconds_bucket{protocol="kafka", call=~"Produce|OffsetCommit"}[5m]
+          ))) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "1 % of Kafka's writes take more than half a second"

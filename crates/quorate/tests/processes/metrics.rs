@@ -1,10 +1,10 @@
 //! The metrics of running members. A strict parser reads the text format (version 0.0.4), and the
-//! list in docs/monitoring.md must match.
+//! list in docs/monitoring.md must match, as must the alert rules and the dashboard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use clients::member_client::MemberClient;
 use local_cluster::LocalCluster;
@@ -114,51 +114,87 @@ fn documented() -> BTreeMap<String, String> {
     listed.collect()
 }
 
-/// The rules use a few forms of YAML only, so that this test can read them.
-#[test]
-fn every_alert_has_a_reason_and_uses_metrics_that_exist() {
-    let topics = include_str!("../../../../packaging/prometheus/topics.yaml");
-    check_alerts("quorate-topics", topics, 4);
-    check_alerts("quorate-disks", include_str!("../../../../packaging/prometheus/disks.yaml"), 3);
+fn packaged(path: &str) -> String {
+    let path = format!("{}/../../packaging/{path}", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn check_alerts(group: &str, rules: &str, least: usize) {
-    let documented = documented();
-    let mut alerts = rules.split("\n      - alert: ");
-    let head = alerts.next().expect("a head");
-    assert!(head.contains(&format!("\ngroups:\n  - name: {group}\n    rules:\n")), "{head}");
-    let (mut before, mut count) = (head, 0);
-    for alert in alerts {
-        let reason = before.rsplit("\n\n").next().expect("text").trim_start();
-        let reason = reason.rsplit("rules:\n").next().expect("text").trim_start();
-        assert!(reason.starts_with("# "), "no reason before {alert}");
-        let (name, fields) = alert.split_once('\n').expect("an alert has fields");
-        assert!(name.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{name}");
-        let mut keys = Vec::new();
-        for line in fields.lines().filter(|line| !line.trim().is_empty()) {
-            let text = line.trim_start();
-            if text.starts_with('#') {
-                continue;
-            }
-            let (key, value) = text.split_once(':').expect("a field");
-            match line.len() - text.len() {
-                8 => keys.push(key),
-                10 => assert!(!value.trim().is_empty(), "{line}"),
-                _ => panic!("{line:?} is not indented like the others"),
-            }
-            if key == "expr" {
-                let words = value.split(|byte: char| !byte.is_ascii_alphanumeric() && byte != '_');
-                let metrics: Vec<&str> =
-                    words.filter(|word| word.starts_with("quorate_")).collect();
-                assert!(!metrics.is_empty(), "{line}");
-                assert!(metrics.iter().all(|name| documented.contains_key(*name)), "{line}");
-            }
+/// The names of the files with alert rules.
+fn rule_files() -> Vec<String> {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/prometheus");
+    let files = std::fs::read_dir(folder).expect("a folder").flatten();
+    let names = files.map(|file| file.file_name().to_string_lossy().into_owned());
+    names.filter(|name| name != "tests").collect()
+}
+
+/// The files use a few forms of YAML only, so that this test can read them. `cargo xtask deep
+/// alerts` runs the cases.
+#[test]
+fn every_alert_has_a_reason_and_cases_that_fire_and_stay_quiet() {
+    for file in rule_files() {
+        let rules = packaged(&format!("prometheus/{file}"));
+        let cases = packaged(&format!("prometheus/tests/{file}"));
+        let lines: Vec<&str> = rules.lines().map(str::trim).collect();
+        let alerts =
+            lines.windows(2).filter_map(|it| Some((it[0], it[1].strip_prefix("- alert: ")?)));
+        assert!(alerts.clone().count() >= 2, "{file}");
+        for (before, name) in alerts {
+            assert!(before.starts_with("# "), "{name} has no reason");
+            let quiet = format!("{{alertname: {name}, ");
+            let is_quiet = |line: &str| line.contains(&quiet) && line.ends_with("exp_alerts: []}");
+            assert!(cases.lines().any(is_quiet), "no case keeps {name} quiet");
+            assert!(cases.contains(&format!("- alertname: {name}\n")), "no case fires {name}");
         }
-        keys.retain(|key| *key != "for");
-        assert_eq!(keys, ["expr", "labels", "annotations"], "{name}");
-        (before, count) = (alert, count + 1);
     }
-    assert!(count >= least, "{count}");
+}
+
+/// The metrics that the alert rules and the dashboard query.
+fn queried() -> BTreeSet<String> {
+    let rules = rule_files().into_iter().map(|file| packaged(&format!("prometheus/{file}")));
+    let text: String = rules.chain([packaged("grafana/quorate.json")]).collect();
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    let prefixes = ["quorate_", "etcd_", "process_", "grpc_server_"];
+    let metrics = words.filter(|word| prefixes.iter().any(|prefix| word.starts_with(prefix)));
+    metrics.map(str::to_owned).collect()
+}
+
+fn check_queried(families: &BTreeMap<String, Family>) {
+    let queried = queried();
+    assert!(queried.len() > 40, "{queried:?}");
+    for name in queried {
+        let series = ["_bucket", "_sum", "_count"].iter().filter_map(|end| name.strip_suffix(end));
+        let mut whole = series.filter_map(|name| families.get(name));
+        let is_served = families.get(&name).is_some_and(|family| family.kind != "histogram")
+            || whole.any(|family| family.kind == "histogram");
+        assert!(is_served, "an alert or the dashboard queries {name}, which is not served");
+    }
+}
+
+/// A backup counts at the member that sent it.
+async fn check_backup_time(cluster: &LocalCluster) {
+    let name = "quorate_backup_timestamp_seconds";
+    let time =
+        |member: usize| total(&parse(&scrape(&cluster.spec(member).addresses.admin)), name, name);
+    let client = MemberClient::connect(&cluster.endpoints()[0], PATIENCE).await;
+    let begun = UNIX_EPOCH.elapsed().expect("it is later").as_secs_f64();
+    client.expect("it listens").snapshot().await.expect("a backup");
+    assert!(time(0) >= begun.floor() && time(1) == 0.0, "{} and {}", time(0), time(1));
+}
+
+/// Waits until the member hears from exactly one of the two others.
+fn await_one_unreachable(admin: &str, lost: &str) {
+    let give_up = Instant::now() + PATIENCE;
+    loop {
+        let families = parse(&scrape(admin));
+        let samples = families["quorate_peer_reachable"].samples.iter();
+        let silent = samples.filter(|(_, value)| **value == 0.0);
+        let silent: Vec<_> = silent.map(|((_, labels), _)| labels["peer"].as_str()).collect();
+        if silent == [lost] {
+            return;
+        }
+        assert!(Instant::now() < give_up, "{silent:?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 /// Head and body of an answer that is a success.
@@ -189,7 +225,7 @@ fn total(families: &BTreeMap<String, Family>, family: &str, sample: &str) -> f64
 async fn write_something(cluster: &LocalCluster) {
     for address in cluster.endpoints() {
         let client = MemberClient::connect(&address, PATIENCE).await.expect("it listens");
-        let (lease, _) = client.grant_lease(60).await.expect("a lease");
+        let (lease, _) = client.grant_lease(3600).await.expect("a lease");
         for number in 0..20 {
             let key = format!("k{number}");
             client.put_leased(key.as_bytes(), b"value", lease).await.expect("a put");
@@ -230,6 +266,10 @@ fn a_scrape_is_well_formed_and_has_what_is_documented() {
             }
             assert!(Instant::now() < give_up, "one tells how far both others are: {followed:?}");
         }
+        check_queried(&parse(&scrape(&admin)));
+        check_backup_time(&cluster).await;
+        cluster.kill(&[2]).await.expect("killed");
+        await_one_unreachable(&admin, "n3");
         cluster.stop().await.expect("stopped");
     });
     // Left behind by a test that panics: the log says why.

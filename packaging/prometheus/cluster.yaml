@@ -1,0 +1,124 @@
+# Alerts for members, groups and their resources. Each comment gives the reason for the threshold; adapt it to your service.
+groups:
+  - name: quorate-cluster
+    rules:
+      # A restart takes seconds, and a pod moves within a minute or two. Meanwhile one more failure stops writes.
+      - alert: QuorateMemberDown
+        expr: max by (peer) (quorate_peer_reachable) == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "no member hears from {{ $labels.peer }}: start it, and restart no other one"
+
+      # The member runs, but one link is down. Groups go on, and survive no further failure of the wrong member.
+      - alert: QuorateLinkDown
+        expr: quorate_peer_reachable == 0 and on (peer) quorate_peer_reachable == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not hear from {{ $labels.peer }}, but others do: check the network"
+
+      # If all members are down, or the only one, no other rule has data.
+      - alert: QuorateScrapeFails
+        expr: up{job="quorate"} == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus"
+
+      # An election takes about a second. Without a leader, the group's data can be neither written nor read.
+      - alert: QuorateGroupWithoutLeader
+        expr: max by (group, holds) (quorate_group_has_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "group {{ $labels.group }} ({{ $labels.holds }}) has no leader: quorate status names the members to start"
+
+      # In a rolling restart of a group's three members, each may hand over the lead and get it back: six terms. More
+      # point to a slow disk or a network that loses packets.
+      - alert: QuorateFrequentElections
+        expr: max by (group, holds) (changes(quorate_group_term[30m])) > 6
+        labels:
+          severity: warning
+        annotations:
+          summary: "group {{ $labels.group }} ({{ $labels.holds }}) has had {{ $value }} elections in half an hour"
+
+      # A follower that keeps up lacks only what is on its way. One that lags for minutes does not help to commit.
+      # Members that are down have their own alert.
+      - alert: QuorateFollowerBehind
+        expr: quorate_peer_lag_entries * on (instance, To) group_left (peer) quorate_peer_reachable > 10000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}: check its disk"
+
+      # Each write waits for a sync, which takes a few milliseconds on an SSD. A tenth of a second is as long as the
+      # time between two heartbeats.
+      - alert: QuorateSlowSyncs
+        expr: histogram_quantile(0.99, rate(quorate_log_sync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "1 % of the syncs of {{ $labels.instance }} take more than 100 ms: check its disk"
+
+      # Clients repeat a request that a full queue has refused, so one burst does no harm. It counts for five minutes.
+      - alert: QuorateOverloaded
+        expr: rate(quorate_requests_overloaded_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing requests because its queues are full"
+
+      # Near the limit, new connections are refused.
+      - alert: QuorateOpenFiles
+        expr: process_open_fds{job="quorate"} / process_max_fds > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open: raise LimitNOFILE"
+
+      # At the limit, queries and large answers are refused. One large query comes close for a moment only.
+      - alert: QuorateClientsMemory
+        expr: quorate_memory_bytes{part="clients"} / ignoring (part) quorate_clients_memory_limit_bytes > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the clients of {{ $labels.instance }} take {{ $value | humanizePercentage }} of clients-mib"
+
+      # At the limit, the kernel kills the node.
+      - alert: QuorateMemoryNearLimit
+        expr: process_resident_memory_bytes / quorate_memory_limit_bytes > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory: give it more, or lower cache-mib"
+
+      # Tools that renew certificates of 90 days do so 30 days before the end. With 14 days left, that has failed, or
+      # the node cannot use the new files.
+      - alert: QuorateCertificateExpires
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "the certificate that {{ $labels.instance }} shows to {{ $labels.port }} expires in less than 14 days"
+
+      # A daily backup gets two hours to spare. A member forgets the time of its last one when it restarts, so the rule
+      # looks back. It is quiet for the first 26 hours of a cluster.
+      - alert: QuorateNoBackup
+        expr: |
+          time() - max(max_over_time(quorate_backup_timestamp_seconds[26h])) > 26 * 3600
+          and count(last_over_time(quorate_backup_timestamp_seconds[1d] offset 26h))
+        labels:
+          severity: warning
+        annotations:
+          summary: "no member has sent a backup for a day: run quorate snapshot save"

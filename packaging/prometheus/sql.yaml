@@ -1,0 +1,46 @@
+# Alerts for tables and their outbox. Each comment gives the reason for the threshold; adapt it to your service.
+groups:
+  - name: quorate-sql
+    rules:
+      # Conflicts and violated constraints count too, and applications expect some. The first line keeps a quiet cluster
+      # from alerting on one client.
+      - alert: QuorateSqlErrors
+        expr: |
+          sum(rate(quorate_call_errors_total{protocol="postgres"}[5m])) > 0.1
+          and sum(rate(quorate_call_errors_total{protocol="postgres"}[5m]))
+            / sum(rate(quorate_call_duration_seconds_count{protocol="postgres"}[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "more than 10 % of the SQL statements fail"
+
+      # A write waits for one commit, or for a lock. A query may take long for a good reason.
+      - alert: QuorateSqlSlow
+        expr: |
+          histogram_quantile(0.99, sum by (le) (rate(
+            quorate_call_duration_seconds_bucket{protocol="postgres", call=~"insert|update|delete|commit"}[5m]
+          ))) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "1 % of the writes to tables take more than half a second"
+
+      # An open transaction keeps its locks, and keeps old versions of rows on the disk. After five minutes, its client
+      # has probably forgotten it.
+      - alert: QuorateLongTransaction
+        expr: quorate_sql_oldest_transaction_seconds > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "a transaction at {{ $labels.instance }} is open for {{ $value | humanizeDuration }}: see pg_stat_activity"
+
+      # The outbox delivers within a second, and after an election within a few. An effect that waits for minutes has a
+      # receiver without a leader or without space.
+      - alert: QuorateEffectsWait
+        expr: max by (target) (quorate_effects_oldest_seconds) > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "effects of committed transactions have waited {{ $value | humanizeDuration }} for {{ $labels.target }}"

@@ -1,0 +1,178 @@
+# For promtool test rules. Each alert stays quiet in a case close to its threshold, and then fires.
+rule_files: [../cluster.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: quorate_peer_reachable{instance="n1",peer="n3"}
+        values: 1 0 0 1x7 0x10
+      - series: quorate_peer_reachable{instance="n2",peer="n3"}
+        values: 1 0x20
+    alert_rule_test:
+      - {alertname: QuorateMemberDown, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateMemberDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, peer: n3}
+            exp_annotations: {summary: "no member hears from n3: start it, and restart no other one"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_peer_reachable{instance="n1",peer="n3"}
+        values: 0x20
+      - series: quorate_peer_reachable{instance="n2",peer="n3"}
+        values: 0x10 1x10
+    alert_rule_test:
+      - {alertname: QuorateLinkDown, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateLinkDown
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, peer: n3}
+            exp_annotations: {summary: "n1 does not hear from n3, but others do: check the network"}
+
+  - interval: 1m
+    input_series:
+      - series: up{job="quorate",instance="n1"}
+        values: 1 0 0 1x7 0x10
+      - series: up{job="other",instance="x"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: QuorateScrapeFails, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateScrapeFails
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, instance: n1}
+            exp_annotations: {summary: "n1 does not answer Prometheus"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_group_has_leader{instance="n1",group="16",holds="tables"}
+        values: 1x10 0x10
+      - series: quorate_group_has_leader{instance="n2",group="16",holds="tables"}
+        values: 0x21
+    alert_rule_test:
+      - {alertname: QuorateGroupWithoutLeader, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateGroupWithoutLeader
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, group: "16", holds: tables}
+            exp_annotations: {summary: "group 16 (tables) has no leader: quorate status names the members to start"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_group_term{instance="n1",group="1",holds="keys"}
+        values: 1+1x6 7x3 8x10
+    alert_rule_test:
+      - {alertname: QuorateFrequentElections, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateFrequentElections
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, group: "1", holds: keys}
+            exp_annotations: {summary: "group 1 (keys) has had 7 elections in half an hour"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_peer_lag_entries{instance="n1",group="1",To="c3"}
+        values: 50000x20
+      - series: quorate_peer_reachable{instance="n1",To="c3",peer="n3"}
+        values: 0x10 1x10
+    alert_rule_test:
+      - {alertname: QuorateFollowerBehind, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateFollowerBehind
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, group: "1", To: c3, peer: n3}
+            exp_annotations: {summary: "n3 lacks 50000 entries of group 1: check its disk"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_log_sync_duration_seconds_bucket{instance="n1",le="0.067108864"}
+        values: 0+600x20 12540+540x30
+      - series: quorate_log_sync_duration_seconds_bucket{instance="n1",le="0.268435456"}
+        values: 0+600x51
+      - series: quorate_log_sync_duration_seconds_bucket{instance="n1",le="+Inf"}
+        values: 0+600x51
+    alert_rule_test:
+      - {alertname: QuorateSlowSyncs, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateSlowSyncs
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "1 % of the syncs of n1 take more than 100 ms: check its disk"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_requests_overloaded_total{instance="n1"}
+        values: 0 0 900x18 910+10x20
+    alert_rule_test:
+      - {alertname: QuorateOverloaded, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateOverloaded
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "n1 keeps refusing requests because its queues are full"}
+
+  - interval: 1m
+    input_series:
+      - series: process_open_fds{job="quorate",instance="n1"}
+        values: 790x20 900x20
+      - series: process_max_fds{job="quorate",instance="n1"}
+        values: 1000x41
+    alert_rule_test:
+      - {alertname: QuorateOpenFiles, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateOpenFiles
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, instance: n1}
+            exp_annotations: {summary: "n1 has 90% of its files open: raise LimitNOFILE"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_memory_bytes{instance="n1",part="clients"}
+        values: 99 99 79x18 90x10
+      - series: quorate_clients_memory_limit_bytes{instance="n1"}
+        values: 100x31
+    alert_rule_test:
+      - {alertname: QuorateClientsMemory, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateClientsMemory
+        eval_time: 28m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "the clients of n1 take 90% of clients-mib"}
+
+  - interval: 1m
+    input_series:
+      - series: process_resident_memory_bytes{instance="n1"}
+        values: 89x20 95x10
+      - series: quorate_memory_limit_bytes{instance="n1"}
+        values: 100x31
+    alert_rule_test:
+      - {alertname: QuorateMemoryNearLimit, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateMemoryNearLimit
+        eval_time: 28m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "n1 takes 95% of its memory: give it more, or lower cache-mib"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_certificate_expiry_timestamp_seconds{instance="n1",port="members"}
+        values: 1210500x30
+    alert_rule_test:
+      - {alertname: QuorateCertificateExpires, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateCertificateExpires
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, port: members}
+            exp_annotations: {summary: "the certificate that n1 shows to members expires in less than 14 days"}
+
+  - interval: 1h
+    input_series:
+      - series: quorate_backup_timestamp_seconds{instance="n1"}
+        values: 0x9 36000x2 0x30
+    alert_rule_test:
+      - {alertname: QuorateNoBackup, eval_time: 35h, exp_alerts: []}
+      - alertname: QuorateNoBackup
+        eval_time: 37h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "no member has sent a backup for a day: run quorate snapshot save"}

@@ -1,0 +1,62 @@
+# For promtool test rules. Each alert stays quiet in a case close to its threshold, and then fires.
+rule_files: [../sql.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: quorate_call_duration_seconds_count{protocol="postgres",call="update"}
+        values: 0+600x51
+      - series: quorate_call_errors_total{protocol="postgres",call="update"}
+        values: 0+48x20 1140+180x30
+    alert_rule_test:
+      - {alertname: QuorateSqlErrors, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateSqlErrors
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "more than 10 % of the SQL statements fail"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="commit",le="0.268435456"}
+        values: 0+600x20 12540+540x30
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="commit",le="4.294967296"}
+        values: 0+600x51
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="commit",le="+Inf"}
+        values: 0+600x51
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="select",le="0.268435456"}
+        values: 0x51
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="select",le="4.294967296"}
+        values: 0+600x51
+      - series: quorate_call_duration_seconds_bucket{protocol="postgres",call="select",le="+Inf"}
+        values: 0+600x51
+    alert_rule_test:
+      - {alertname: QuorateSqlSlow, eval_time: 20m, exp_alerts: []}
+      - alertname: QuorateSqlSlow
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "1 % of the writes to tables take more than half a second"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_sql_oldest_transaction_seconds{instance="n1"}
+        values: 0+60x10
+    alert_rule_test:
+      - {alertname: QuorateLongTransaction, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateLongTransaction
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "a transaction at n1 is open for 7m 0s: see pg_stat_activity"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_effects_oldest_seconds{instance="n1",target="topics"}
+        values: 0+60x10
+    alert_rule_test:
+      - {alertname: QuorateEffectsWait, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateEffectsWait
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, target: topics}
+            exp_annotations: {summary: "effects of committed transactions have waited 7m 0s for topics"}
