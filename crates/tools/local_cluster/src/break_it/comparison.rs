@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::ledger::{Holdings, Tally, Write};
-use super::limits::{KEYS, PREFIX, READ_TIMEOUT, REQUEST_TIMEOUT, TICK};
+use super::limits::{KEYS, KEYS_PER_READ, PREFIX, READ_TIMEOUT, REQUEST_TIMEOUT, TICK};
 use super::load::key;
 use super::stage::Stage;
 use crate::fault_endpoint::has_caught_up;
@@ -121,8 +121,10 @@ async fn watch(
 async fn elements(stage: &Stage, member: usize, database: u8) -> Result<Holdings, String> {
     let mut redis = stage.redis(member, database).await?;
     let mut holdings = Holdings::default();
-    for key in (0..KEYS).map(key) {
-        let elements = redis.ask(&["SMEMBERS", &key]).await?;
+    let keys: Vec<String> = (0..KEYS).map(key).collect();
+    for keys in keys.chunks(KEYS_PER_READ) {
+        let words = ["SUNION"].into_iter().chain(keys.iter().map(String::as_str));
+        let elements = redis.ask(&words.collect::<Vec<_>>()).await?;
         holdings.numbers.extend(elements.iter().filter_map(|it| it.parse::<u64>().ok()));
     }
     Ok(holdings)

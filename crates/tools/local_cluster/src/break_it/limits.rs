@@ -19,6 +19,8 @@ pub(super) const HEALING_MS: u64 = 60_000;
 /// All keys of the load begin with this.
 pub(super) const PREFIX: &str = "quorate-demo/";
 pub(super) const KEYS: u64 = 100;
+/// Sets that one command of a comparison reads. On a busy machine, round trips take the most time.
+pub(super) const KEYS_PER_READ: usize = 20;
 /// In each lane, at all members together.
 pub(super) const WRITES_PER_SECOND: u32 = 50;
 /// The load stops after this time …
