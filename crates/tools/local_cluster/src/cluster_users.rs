@@ -14,6 +14,9 @@ use etcd_api::etcdserverpb::auth_client::AuthClient;
 use etcd_api::etcdserverpb::{AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest};
 use tonic::Status;
 
+/// Lies in the directory of the cluster.
+pub(crate) const ROOT_PASSWORD_FILE: &str = "root-password";
+
 /// Time limit of one step.
 const STEP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
@@ -22,17 +25,22 @@ const STEP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 /// # Errors
 /// One sentence about the file.
 pub fn root_password(directory: &Path) -> Result<String, String> {
-    let path = directory.join("root-password");
+    let path = directory.join(ROOT_PASSWORD_FILE);
     if let Ok(password) = std::fs::read_to_string(&path) {
         return Ok(password.trim_end().to_owned());
     }
-    let cannot = |error: std::io::Error| format!("cannot draw a password: {error}");
+    let password = random_secret()?;
+    write_secret(&path, &format!("{password}\n"))?;
+    Ok(password)
+}
+
+/// 96 random bits, in hexadecimal.
+pub(crate) fn random_secret() -> Result<String, String> {
+    let cannot = |error: std::io::Error| format!("cannot read /dev/urandom: {error}");
     let mut bytes = [0; 12];
     let mut random = std::fs::File::open("/dev/urandom").map_err(cannot)?;
     random.read_exact(&mut bytes).map_err(cannot)?;
-    let password: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    write_secret(&path, &format!("{password}\n"))?;
-    Ok(password)
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// Adds the user root and turns authentication on, through the member at `address`.
