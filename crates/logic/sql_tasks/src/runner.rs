@@ -305,6 +305,8 @@ impl SessionRunner {
         Ok((session, turn))
     }
 
+    /// The futures of all but views are boxed. They take up to 12 KiB, and would be a part of each
+    /// request's future, which is copied several times.
     async fn supply<C: Client>(
         &mut self,
         client: &mut C,
@@ -314,28 +316,28 @@ impl SessionRunner {
         match need {
             Need::Thread => self.running.is_apart = true,
             Need::View => self.provide_view(client, session).await,
-            Need::Commit(commit) => self.commit(client, session, *commit).await,
-            Need::Reserve(rows) => self.reserve_tables(client, session, rows).await,
+            Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
+            Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,
             Need::Settle => {
-                if let Err(why) = self.settle().await {
+                if let Err(why) = Box::pin(self.settle()).await {
                     session.provide_view(Arc::new(NoView(why)));
                 }
             }
             Need::Move(rows) => {
                 let moved = match client.check_right(Right::Write) {
-                    Ok(()) => self.move_rows(*rows).await,
+                    Ok(()) => Box::pin(self.move_rows(*rows)).await,
                     denied => denied,
                 };
                 session.provide_moved(moved);
             }
-            Need::LocalLock(lock) => self.wait_for(client, session, &lock).await,
-            Need::Sleep { micros } => self.sleep(client, session, micros).await,
-            Need::ClusterLocks(request) => self.lock(client, session, *request).await,
+            Need::LocalLock(lock) => Box::pin(self.wait_for(client, session, &lock)).await,
+            Need::Sleep { micros } => Box::pin(self.sleep(client, session, micros)).await,
+            Need::ClusterLocks(request) => Box::pin(self.lock(client, session, *request)).await,
             Need::CopyData => {
                 self.running.is_sent = true;
                 self.history.spoil();
                 client.send_answer(self.running.ends_at).await?;
-                client.receive_copy(session, self.running.ends_at).await?;
+                Box::pin(client.receive_copy(session, self.running.ends_at)).await?;
             }
         }
         Ok(())

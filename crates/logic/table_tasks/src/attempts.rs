@@ -115,7 +115,8 @@ impl Tables {
             let Some(obstacle) = self.send_wanted(host, attempts).await else { return };
             self.give_back(host, attempts).await;
             let give_up = *give_up.get_or_insert(host.now().after(RESERVING_PATIENCE));
-            if !self.pass(&**host, obstacle, give_up).await {
+            // Each statement makes this function's future, and few come here.
+            if !Box::pin(self.pass(&**host, obstacle, give_up)).await {
                 // A table may be locked. Then the commit waits, where a deadlock is found.
                 return lock(&attempts.reserved).rows.forget_refusals();
             }
