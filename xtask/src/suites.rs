@@ -23,6 +23,7 @@ mod kafka_clients;
 mod kubernetes;
 mod lab_steps;
 mod linters;
+mod operations_steps;
 mod outbox_steps;
 mod package_steps;
 mod page_samples;
@@ -131,7 +132,7 @@ pub(crate) struct Suite {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 18] = [
+pub(crate) const DEEP: [(&str, Suite); 21] = [
     ("core", Suite { steps: deep::CORE, profile: "release" }),
     ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
     ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),
@@ -148,6 +149,9 @@ pub(crate) const DEEP: [(&str, Suite); 18] = [
     ("healing", Suite { steps: deep::HEALING, profile: "release" }),
     ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
     ("neighbours", Suite { steps: deep::NEIGHBOURS, profile: "release" }),
+    ("break-it", Suite { steps: operations_steps::BREAK_IT, profile: "release" }),
+    ("alerts", Suite { steps: operations_steps::ALERTS, profile: "release" }),
+    ("deploy", Suite { steps: operations_steps::DEPLOY, profile: "release" }),
     ("docs", Suite { steps: deep::DOCS, profile: "release" }),
     ("package", Suite { steps: deep::PACKAGE, profile: "dist" }),
 ];

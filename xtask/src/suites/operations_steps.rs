@@ -1,0 +1,102 @@
+//! What operators get beside the binary: alert rules, the dashboard and the files in `deploy`; and
+//! the page that breaks a local cluster.
+//!
+//! The programs are in `xtask/clients/operations`. No container engine is needed.
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::client_suites::{python_program, told};
+use super::shell::{ensure_installed, installed, output, packages, run_to_end};
+use super::tally::Tally;
+use super::{Context, Step, deep, kubernetes};
+
+/// Each node takes ten ports, below those that the system hands out.
+const FIRST_PORT: &str = "4900";
+/// The offset of `quorate dev`.
+const OFFSET: &str = "2570";
+
+pub(super) const BREAK_IT: &[Step] = &[("build", deep::build), ("break-it", break_it)];
+
+pub(super) const ALERTS: &[Step] = &[("alerts", alerts)];
+
+pub(super) const DEPLOY: &[Step] = &[
+    ("build", deep::build),
+    ("compose", compose),
+    ("kustomize", kustomize),
+    ("small-nodes", small_nodes),
+];
+
+fn break_it(context: &Context, tally: &mut Tally) {
+    let result = ensure_installed("chromium", "chromium")
+        .and_then(|()| ensure_installed("node", "nodejs"))
+        .and_then(|()| ensure_installed("redis-cli", "redis-tools"))
+        .and_then(|()| {
+            let mut checks = Command::new("node");
+            checks.arg(context.root.join("xtask/clients/operations/break_it.mjs"));
+            checks.arg(context.binary()).arg(context.scratch("break-it")?).arg(OFFSET);
+            told(tally, "break it", &mut checks)
+        });
+    if let Err(why) = result {
+        tally.fail("break it: the checks run to their end", &why);
+    }
+}
+
+fn alerts(context: &Context, tally: &mut Tally) {
+    tally.check("each alert fires and stays quiet as its tests say", || {
+        let folder = context.root.join("packaging/prometheus/tests");
+        let files = std::fs::read_dir(&folder).map_err(|error| format!("{error}"))?;
+        let mut promtool = Command::new(prometheus_program(context, "promtool")?);
+        run_to_end(promtool.args(["test", "rules"]).args(files.flatten().map(|file| file.path())))
+    });
+}
+
+fn compose(context: &Context, tally: &mut Tally) {
+    let prometheus =
+        ensure_installed("ip", "iproute2").and_then(|()| prometheus_program(context, "prometheus"));
+    run(context, tally, "compose", prometheus);
+}
+
+fn kustomize(context: &Context, tally: &mut Tally) {
+    let server = ensure_installed("ip", "iproute2")
+        .and_then(|()| ensure_installed("kubectl", "kubernetes-client"))
+        .and_then(|()| {
+            installed("kube-apiserver").map_or_else(|| kubernetes::api_server(context), Ok)
+        });
+    run(context, tally, "kustomize", server);
+}
+
+fn small_nodes(context: &Context, tally: &mut Tally) {
+    run(context, tally, "small_nodes", Ok(FIRST_PORT));
+}
+
+/// `last` is the program's last argument.
+fn run(context: &Context, tally: &mut Tally, name: &str, last: Result<impl AsRef<OsStr>, String>) {
+    let result = last.and_then(|last| {
+        let mut checks = python_program(context, "operations", &format!("{name}.py"))?;
+        checks.arg(context.binary()).arg(context.scratch(&format!("deploy-{name}"))?).arg(last);
+        told(tally, name, &mut checks)
+    });
+    if let Err(why) = result {
+        tally.fail(&format!("{name}: the checks run to their end"), &why);
+    }
+}
+
+/// `prometheus` or `promtool`. Debian's package is only unpacked, since its installation would
+/// start a server.
+fn prometheus_program(context: &Context, name: &str) -> Result<PathBuf, String> {
+    let unpacked = context.target.join("ci").join(name).join("usr/bin").join(name);
+    if let Some(program) = installed(name).or_else(|| unpacked.exists().then(|| unpacked.clone())) {
+        return Ok(program);
+    }
+    let folder = context.scratch(name)?;
+    // An index that cannot be refreshed may still be good enough.
+    drop(packages(&["update"]));
+    let download =
+        |package| output(Command::new("apt-get").args(["download", package]).current_dir(&folder));
+    // Before Debian 13, the server's package has both programs.
+    download(name).or_else(|_| download("prometheus"))?;
+    output(Command::new("sh").args(["-c", "dpkg-deb --extract *.deb ."]).current_dir(&folder))?;
+    Ok(unpacked)
+}
