@@ -11,14 +11,14 @@ use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::decode_row;
-use sql_types::value::text_form::{Forms, Style, to_text};
+use sql_types::value::text_form::{Forms, Style, to_text_within};
 use transactions::{Check, Direction, Pieces, RowView, Transaction};
 
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Column, Relation, RelationKind, load, storage_prefix};
 use crate::outcome::{Fail, Result, refuse};
 
-/// Longer rows are not decoded.
+/// Rows that are longer, as stored or as text, are not shown.
 const ROW_BYTES_MAX: usize = 32 << 20;
 
 /// Why tables cannot be read.
@@ -152,19 +152,34 @@ impl StoredDatabase {
         if Pieces::of(key, stored).is_some_and(|pieces| pieces.bytes() > ROW_BYTES_MAX) {
             return Ok(None);
         }
-        let mut values = decode_row(&self.transaction.whole(key, stored)?)?.into_iter();
+        match self.texts(table, &self.transaction.whole(key, stored)?) {
+            Err(Fail::Error(error))
+                if [state::PROGRAM_LIMIT, state::OUT_OF_MEMORY].contains(&error.code) =>
+            {
+                Ok(None)
+            }
+            texts => texts.map(Some),
+        }
+    }
+
+    fn texts(&self, table: &Relation, row: &[u8]) -> Result<Vec<Option<String>>> {
+        let mut values = decode_row(row)?.into_iter();
         let (style, catalog) = (Style::default(), &*self.catalog);
         let forms = Forms { style: &style, catalog, search_path: &[], now: 0 };
-        let mut texts = Vec::new();
+        let (mut texts, mut room) = (Vec::new(), ROW_BYTES_MAX);
         for column in &table.columns {
             let value = values.next().map_or_else(|| older_than(column), Ok)?;
             match value {
                 _ if column.dropped => {}
                 Datum::Null => texts.push(None),
-                value => texts.push(Some(to_text(&value, column.data_type, &forms))),
+                value => {
+                    let text = to_text_within(&value, column.data_type, &forms, room)?;
+                    room = room.saturating_sub(text.len());
+                    texts.push(Some(text));
+                }
             }
         }
-        Ok(Some(texts))
+        Ok(texts)
     }
 }
 

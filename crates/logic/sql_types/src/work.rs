@@ -222,6 +222,15 @@ pub(crate) fn check_memory() -> Result<(), Error> {
     Ok(())
 }
 
+/// For each part of a text that is being written, and has `length` bytes so far.
+pub fn check_written(length: usize, most: usize) -> Result<(), Error> {
+    if length > most {
+        let message = format!("the text of a value or row is longer than {most} bytes");
+        return Err(Error::new(state::PROGRAM_LIMIT, message));
+    }
+    if length < LARGE_UNITS * BYTES_PER_UNIT { Ok(()) } else { check_memory() }
+}
+
 /// What a row takes, about.
 pub fn bytes_of(row: &[Datum]) -> usize {
     let heap = |value: &Datum| match value {

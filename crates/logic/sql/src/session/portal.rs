@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::limits::TEXT_BYTES;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::{binary_form, text_form};
-use sql_types::work::bytes_of;
+use sql_types::work::{bytes_of, check_written};
 use sqlparser::ast::Statement;
 
 use super::formats::Formats;
@@ -345,7 +346,7 @@ impl Session {
             };
             self.context.work.reserve_for(&row, limits::OUTPUT_TIMES)?;
             portal.sent += 1;
-            let row = self.encode(&row, columns, portal);
+            let row = self.encode(&row, columns, portal)?;
             bytes += row.bytes();
             self.steps.push_back(Step::Row(row));
         }
@@ -360,7 +361,7 @@ impl Session {
         row
     }
 
-    fn encode(&self, row: &[Datum], columns: &[OutputColumn], portal: &Portal) -> DataRow {
+    fn encode(&self, row: &[Datum], columns: &[OutputColumn], portal: &Portal) -> Result<DataRow> {
         let forms = self.context.forms();
         let mut encoded = DataRow::default();
         for (position, (value, column)) in row.iter().zip(columns).enumerate() {
@@ -368,12 +369,21 @@ impl Session {
                 encoded.push_null();
                 continue;
             }
-            encoded.push(|out| match portal.formats.at(position) {
-                Format::Text => text_form::output(value, column.data_type, &forms, out),
-                Format::Binary => binary_form::write(value, column.data_type, &forms, out),
+            let (data_type, mut written) = (column.data_type, Ok(()));
+            encoded.push(|out| {
+                written = match portal.formats.at(position) {
+                    Format::Text => {
+                        text_form::output_within(value, data_type, &forms, TEXT_BYTES, out)
+                    }
+                    Format::Binary => {
+                        binary_form::write(value, data_type, &forms, out);
+                        check_written(out.len(), TEXT_BYTES)
+                    }
+                };
             });
+            written?;
         }
-        encoded
+        Ok(encoded)
     }
 
     fn run_copy(&mut self, portal: &mut Portal) -> Result<bool> {

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
-use crate::value::data_type::{element_of, oid::*};
+use crate::value::array_text::check_array_bytes;
+use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::{Array, Datum};
 use crate::value::json::Json;
+use crate::value::text_form::string_bytes;
 use crate::work::Result;
 
 use super::operator::elements;
@@ -148,6 +150,8 @@ fn filled(arguments: &[Datum], signature: &Signature) -> Result<Datum> {
     let Some(count) = count.and_then(|count| usize::try_from(count).ok()) else {
         return refuse(state::PROGRAM_LIMIT, "array size exceeds the maximum allowed");
     };
+    let each = string_bytes(&arguments[0], DataType::plain(element));
+    check_array_bytes(each.saturating_mul(count))?;
     if count == 0 || lengths.is_empty() {
         return Ok(Datum::array(element, Vec::new()));
     }

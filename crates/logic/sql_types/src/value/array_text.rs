@@ -4,10 +4,19 @@ use std::sync::Arc;
 
 use super::data_type::{DataType, element_of, oid};
 use super::datum::{Array, Datum, Record};
-use super::text_form::{Forms, input, to_text};
+use super::text_form::{self, Forms, input, to_text};
 use crate::error::{Error, state};
 use crate::limits;
 use crate::work::check_memory;
+
+/// Refuses to make an array whose strings have so many bytes.
+pub(crate) fn check_array_bytes(bytes: usize) -> Result<(), Error> {
+    if bytes > limits::VALUE_BYTES {
+        let message = format!("array size exceeds the maximum allowed ({})", limits::VALUE_BYTES);
+        return Err(Error::new(state::PROGRAM_LIMIT, message));
+    }
+    Ok(())
+}
 
 fn malformed(text: &str, detail: &str) -> Error {
     Error::new(state::INVALID_TEXT, format!("malformed array literal: \"{text}\"")).detail(detail)
@@ -163,13 +172,19 @@ impl Reader<'_, '_> {
     }
 }
 
-pub(crate) fn write(array: &Array, data_type: DataType, forms: &Forms<'_>, out: &mut Vec<u8>) {
+pub(super) fn write<E>(
+    array: &Array,
+    data_type: DataType,
+    forms: &Forms<'_>,
+    check: &impl Fn(usize) -> Result<(), E>,
+    out: &mut Vec<u8>,
+) -> Result<(), E> {
     let element = DataType { oid: array.element, modifier: data_type.modifier };
     if matches!(data_type.oid, oid::INT2VECTOR | oid::OIDVECTOR) {
         let words: Vec<String> =
             array.values.iter().map(|value| to_text(value, element, forms)).collect();
         out.extend_from_slice(words.join(" ").as_bytes());
-        return;
+        return Ok(());
     }
     if array.dimensions.iter().any(|&(_, lower)| lower != 1) {
         for (length, lower) in &array.dimensions {
@@ -180,33 +195,34 @@ pub(crate) fn write(array: &Array, data_type: DataType, forms: &Forms<'_>, out: 
     }
     if array.values.is_empty() {
         out.extend_from_slice(b"{}");
-        return;
+        return Ok(());
     }
     let mut values = array.values.iter();
-    write_level(&array.dimensions, &mut values, element, forms, out);
+    write_level(&array.dimensions, &mut values, element, forms, check, out)
 }
 
-fn write_level(
+fn write_level<E>(
     dimensions: &[(i32, i32)],
     values: &mut std::slice::Iter<'_, Datum>,
     element: DataType,
     forms: &Forms<'_>,
+    check: &impl Fn(usize) -> Result<(), E>,
     out: &mut Vec<u8>,
-) {
-    let Some((&(length, _), inner)) = dimensions.split_first() else { return };
+) -> Result<(), E> {
+    let Some((&(length, _), inner)) = dimensions.split_first() else { return Ok(()) };
     out.push(b'{');
     for position in 0..length {
         if position > 0 {
             out.push(b',');
         }
         if !inner.is_empty() {
-            write_level(inner, values, element, forms, out);
+            write_level(inner, values, element, forms, check, out)?;
             continue;
         }
         match values.next() {
             None | Some(Datum::Null) => out.extend_from_slice(b"NULL"),
             Some(value) => {
-                let text = to_text(value, element, forms);
+                let text = part(value, element, forms, check, out)?;
                 let plain = !text.is_empty()
                     && !text.eq_ignore_ascii_case("null")
                     && !text.contains(|letter: char| {
@@ -217,6 +233,22 @@ fn write_level(
         }
     }
     out.push(b'}');
+    Ok(())
+}
+
+/// The text of an element or field. It is made at the end of `out`, so that `check` sees the sum.
+fn part<E>(
+    value: &Datum,
+    data_type: DataType,
+    forms: &Forms<'_>,
+    check: &impl Fn(usize) -> Result<(), E>,
+    out: &mut Vec<u8>,
+) -> Result<String, E> {
+    let start = out.len();
+    text_form::write(value, data_type, forms, check, out)?;
+    let text = String::from_utf8_lossy(&out[start..]).into_owned();
+    out.truncate(start);
+    Ok(text)
 }
 
 /// Reads `(1,"a b",)`. An empty field is NULL.
@@ -276,7 +308,12 @@ fn write_quoted(text: &str, plain: bool, quote_escape: &str, out: &mut Vec<u8>) 
     out.extend_from_slice(format!("\"{escaped}\"").as_bytes());
 }
 
-pub(crate) fn write_record(record: &Record, forms: &Forms<'_>, out: &mut Vec<u8>) {
+pub(super) fn write_record<E>(
+    record: &Record,
+    forms: &Forms<'_>,
+    check: &impl Fn(usize) -> Result<(), E>,
+    out: &mut Vec<u8>,
+) -> Result<(), E> {
     out.push(b'(');
     for (position, (value, (_, data_type))) in
         record.values.iter().zip(record.fields.iter()).enumerate()
@@ -287,7 +324,7 @@ pub(crate) fn write_record(record: &Record, forms: &Forms<'_>, out: &mut Vec<u8>
         if value.is_null() {
             continue;
         }
-        let text = to_text(value, *data_type, forms);
+        let text = part(value, *data_type, forms, check, out)?;
         let plain = !text.is_empty()
             && !text.contains(|letter: char| {
                 matches!(letter, '(' | ')' | ',' | '"' | '\\') || letter.is_whitespace()
@@ -295,4 +332,5 @@ pub(crate) fn write_record(record: &Record, forms: &Forms<'_>, out: &mut Vec<u8>
         write_quoted(&text, plain, "\"", out);
     }
     out.push(b')');
+    Ok(())
 }

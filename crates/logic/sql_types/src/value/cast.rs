@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::array_text::check_array_bytes;
 use super::bits;
 use super::data_type::{
     DataType, category, display_name, element_of, is_integer, is_textual, numeric_modifier, oid,
@@ -13,9 +14,10 @@ use super::interval::Interval;
 use super::interval_text::Range;
 use super::json::Json;
 use super::numeric::Numeric;
-use super::text_form::{Forms, input, to_text};
+use super::text_form::{Forms, input, string_bytes, to_text_within};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
+use crate::limits;
 
 /// Where a cast happens without being written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,7 +172,7 @@ pub fn cast(
         (oid::INET, other) if is_textual(other) => super::network::full_text(&value),
         (_, other) if is_textual(other) => {
             let plain = DataType { oid: from.oid, modifier: from.modifier };
-            Datum::text(to_text(&value, plain, forms))
+            Datum::text(to_text_within(&value, plain, forms, limits::TEXT_BYTES)?)
         }
         (other, _) if is_textual(other) => return input(value.as_text(), to, forms),
         _ => value,
@@ -246,11 +248,11 @@ fn cast_array(
 ) -> Result<Datum, Error> {
     let from = DataType::plain(array.element);
     let values = array.values.iter().map(|value| cast(value.clone(), from, to, how, forms));
-    Ok(Datum::Array(Arc::new(Array {
-        element: to.oid,
-        dimensions: array.dimensions.clone(),
-        values: values.collect::<Result<_, _>>()?,
-    })))
+    let values: Vec<Datum> = values.collect::<Result<_, _>>()?;
+    let bytes = values.iter().map(|value| string_bytes(value, to));
+    check_array_bytes(bytes.fold(0, usize::saturating_add))?;
+    let dimensions = array.dimensions.clone();
+    Ok(Datum::Array(Arc::new(Array { element: to.oid, dimensions, values })))
 }
 
 fn from_json(

@@ -13,6 +13,7 @@ use super::interval::Interval;
 use super::json::Json;
 use super::numeric::Numeric;
 use crate::error::{Error, state};
+use crate::work::check_memory;
 
 const NULL: u8 = 0;
 const FALSE: u8 = 1;
@@ -29,6 +30,9 @@ const RECORD: u8 = 11;
 const FOLDED: u8 = 12;
 /// A numeric that the older form does not hold, as text.
 const WIDE_NUMERIC: u8 = 13;
+
+/// Shorter arrays are read even if memory is short.
+const UNCHECKED_ELEMENTS: usize = 1 << 16;
 
 pub fn encode_row(row: &[Datum]) -> Bytes {
     let bytes = |value: &Datum| match value {
@@ -201,7 +205,17 @@ impl<'a> Reader<'a> {
     fn values(&mut self, depth: usize) -> Option<Vec<Datum>> {
         let count =
             usize::try_from(self.number()?).ok().filter(|&count| count <= self.rest.len())?;
-        (0..count).map(|_| self.value(depth + 1)).collect()
+        // An element takes a byte in the row, and many more in memory.
+        let element = |position| {
+            if position >= UNCHECKED_ELEMENTS
+                && let Err(error) = check_memory()
+            {
+                self.failure = Some(error);
+                return None;
+            }
+            self.value(depth + 1)
+        };
+        (0..count).map(element).collect()
     }
 
     /// Passes a value, and returns NULL in its place.

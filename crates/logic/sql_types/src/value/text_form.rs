@@ -1,5 +1,6 @@
 //! Text form: what clients write for a value, and what they are shown.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::array_text;
@@ -17,6 +18,7 @@ use super::time_zone::Zone;
 use super::type_catalog::TypeCatalog;
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
+use crate::work::check_written;
 
 /// The settings that forms depend on.
 #[derive(Clone, Debug)]
@@ -317,6 +319,28 @@ fn read_zoned_time(text: &str, forms: &Forms<'_>) -> Result<Datum, Error> {
 
 /// Writes a value as clients are shown it. NULL writes nothing.
 pub fn output(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Vec<u8>) {
+    let Ok(()) = write(value, data_type, forms, &|_| Ok::<(), Infallible>(()), out);
+}
+
+/// As [`output`], but fails soon after `out` has more than `most` bytes or memory is short.
+pub fn output_within(
+    value: &Datum,
+    data_type: DataType,
+    forms: &Forms<'_>,
+    most: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), Error> {
+    write(value, data_type, forms, &|length| check_written(length, most), out)
+}
+
+/// Calls `check` with the length of `out` after each element or field, and at the end.
+pub(super) fn write<E>(
+    value: &Datum,
+    data_type: DataType,
+    forms: &Forms<'_>,
+    check: &impl Fn(usize) -> Result<(), E>,
+    out: &mut Vec<u8>,
+) -> Result<(), E> {
     match value {
         Datum::Null => {}
         Datum::Bool(value) => out.push(if *value { b't' } else { b'f' }),
@@ -325,11 +349,7 @@ pub fn output(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut V
         Datum::Numeric(value) => out.extend_from_slice(value.to_string().as_bytes()),
         Datum::Text(text) => {
             out.extend_from_slice(text.as_bytes());
-            if data_type.oid == oid::BPCHAR && data_type.modifier > 4 {
-                let length = (data_type.modifier - 4).unsigned_abs() as usize;
-                let missing = length.saturating_sub(text.chars().count());
-                out.resize(out.len() + missing, b' ');
-            }
+            out.resize(out.len() + padding(text, data_type), b' ');
         }
         Datum::Bytes(bytes) if data_type.oid == oid::UUID => write_uuid(bytes, out),
         Datum::Bytes(bytes) if matches!(data_type.oid, oid::INET | oid::CIDR) => {
@@ -352,12 +372,55 @@ pub fn output(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut V
         }
         Datum::Json(json) if data_type.oid == oid::HSTORE => super::hstore::write_text(json, out),
         Datum::Json(json) => out.extend_from_slice(json.to_string().as_bytes()),
-        Datum::Array(array) => array_text::write(array, data_type, forms, out),
+        Datum::Array(array) => array_text::write(array, data_type, forms, check, out)?,
         Datum::Record(_) if range::is_any(data_type.oid) => {
             range::write(value, data_type, forms, out);
         }
-        Datum::Record(record) => array_text::write_record(record, forms, out),
+        Datum::Record(record) => array_text::write_record(record, forms, check, out)?,
     }
+    check(out.len())
+}
+
+/// The blanks that fill up a char(n).
+fn padding(text: &str, data_type: DataType) -> usize {
+    if data_type.oid != oid::BPCHAR || data_type.modifier <= 4 {
+        return 0;
+    }
+    let length = (data_type.modifier - 4).unsigned_abs() as usize;
+    length.saturating_sub(text.chars().count())
+}
+
+/// The bytes of all strings in a value once they are written. In memory they may take far less:
+/// padding is left out, and elements can share a string.
+pub(crate) fn string_bytes(value: &Datum, data_type: DataType) -> usize {
+    match value {
+        Datum::Text(text) => text.len() + padding(text, data_type),
+        Datum::Folded(folded) => folded.text.len(),
+        Datum::Bytes(bytes) => bytes.len(),
+        Datum::Array(array) => {
+            let element = DataType { oid: array.element, modifier: data_type.modifier };
+            let each = array.values.iter().map(|value| string_bytes(value, element));
+            each.fold(0, usize::saturating_add)
+        }
+        Datum::Record(record) => {
+            let fields = record.values.iter().zip(record.fields.iter());
+            let each = fields.map(|(value, (_, data_type))| string_bytes(value, *data_type));
+            each.fold(0, usize::saturating_add)
+        }
+        _ => 0,
+    }
+}
+
+/// As [`to_text`], with the limits of [`output_within`].
+pub fn to_text_within(
+    value: &Datum,
+    data_type: DataType,
+    forms: &Forms<'_>,
+    most: usize,
+) -> Result<String, Error> {
+    let mut out = Vec::new();
+    output_within(value, data_type, forms, most, &mut out)?;
+    Ok(String::from_utf8_lossy(&out).into_owned())
 }
 
 pub fn to_text(value: &Datum, data_type: DataType, forms: &Forms<'_>) -> String {
