@@ -128,7 +128,7 @@ function summary(answers, all) {
 function verdicts(busy, [first], seesAll) {
   const held = verdictOnSessions(busy);
   if (!first) {
-    const own = "You see your own sessions. The rest needs the right to write database:*.";
+    const own = "You see your own sessions. The rest needs the right to read and write database:*.";
     return [held ?? verdict("well", "No session holds others up.", { detail: !seesAll && own })];
   }
   const mean = first.total_ms / first.calls;

@@ -1,5 +1,6 @@
 //! Pages of databases, tables and rows. They show what is stored, and run no statement.
 
+use memory::Account;
 use node::data_page::{
     DataPage, EXCERPT_BYTES, check_read, excerpt_of, from_hex, read_apart, to_hex, unavailable,
 };
@@ -17,6 +18,8 @@ use tasks::SharedHost;
 const FETCHED_ROWS: usize = 32;
 /// What is shown of all values of a row together.
 const ROW_BYTES: usize = 64 << 10;
+/// What one read may take of the memory that clients share.
+const READ_MEMORY_BYTES: usize = 256 << 20;
 /// Tables that the page Space gets.
 const LARGEST_MAX: usize = 100;
 /// How often a read begins again that meets unfinished transactions or moves.
@@ -105,7 +108,7 @@ impl TablePages {
             })
         });
         let items: Vec<Value> = items.collect();
-        Ok(json!({ "more": all.len() - items.len(), "items": items }))
+        Ok(json!({ "more": all.len() > items.len(), "items": items }))
     }
 
     fn check(&self, database: &str) -> Result<(), ReportError> {
@@ -127,7 +130,14 @@ impl TablePages {
         let view = Arc::new(self.tables.read(&host, &obstacle).await.map_err(unavailable)?);
         for _ in 0..ATTEMPTS_MAX {
             let (read, view) = (Arc::clone(&read), Arc::clone(&view));
-            match read_apart(move || Ok(read(view))).await? {
+            let mut account = Account::new(Arc::clone(self.node.memory()), READ_MEMORY_BYTES);
+            let counted = move || {
+                account.begin_turn();
+                let found = read(view);
+                account.end_turn();
+                Ok(found)
+            };
+            match read_apart(counted).await? {
                 Ok(found) => return Ok(Some(found)),
                 Err(Unread::Failed(error)) => return Err(refusal(&error)),
                 Err(Unread::Unsettled) => {}

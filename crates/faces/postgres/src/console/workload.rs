@@ -20,8 +20,8 @@ const LIST_BYTES: usize = 512 << 10;
 /// Effects that wait for so long are a finding.
 const LATE_DELIVERY: Duration = Duration::from_secs(4);
 
-/// The right to see what other users do, as in `pg_stat_activity` and `quorate_statements`.
-const ADMINISTRATOR: &str = "write database:*";
+/// The rights to see what other users do. `pg_stat_activity` needs the second, and a connection.
+const ADMINISTRATOR: [&str; 2] = ["database:*", "write database:*"];
 
 /// Answers `sql`.
 pub(super) fn of_member(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {

@@ -30,7 +30,7 @@ pub(super) fn space(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportE
             "needs": format!("database:{index}"),
         })
     });
-    Ok(json!({ "items": items.collect::<Vec<_>>(), "more": 0 }))
+    Ok(json!({ "items": items.collect::<Vec<_>>(), "more": false }))
 }
 
 /// Answers `redis.findings`: a line for each available database. They share one log.
