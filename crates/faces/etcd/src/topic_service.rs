@@ -1,5 +1,5 @@
 //! The Topics service: what operators see of Kafka's topics and consumer groups. A user sees the
-//! topics that it may read or write.
+//! topics that it may read or write, and the groups that Kafka's protocol opens to it.
 
 use super::admission::Admitted;
 use super::refusal;
@@ -12,7 +12,9 @@ use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle};
 use store::{Caller, StoreFailure};
 use tonic::{Request, Response, Status};
-use topic_reports::{ConsumerPosition, PartitionReport, TopicInspector, TopicReport};
+use topic_reports::{
+    ConsumerGroupReport, ConsumerPosition, PartitionReport, TopicInspector, TopicReport,
+};
 
 pub(super) struct TopicService {
     handle: NodeHandle,
@@ -42,6 +44,20 @@ fn may_see(handle: &NodeHandle, caller: Option<&Caller>, topic: &str) -> bool {
     may(PermissionKind::Read) || may(PermissionKind::Write)
 }
 
+/// Removes the positions that a user may not see. A group that is granted to a role belongs to this
+/// role's users. Any other one is open to the users who may read all its topics.
+fn hide_positions(
+    group: &mut ConsumerGroupReport,
+    is_reserved: impl Fn(&str) -> bool,
+    may_read: impl Fn(&str) -> bool,
+) {
+    let own = format!("group:{}", group.name);
+    let is_readable = |position: &ConsumerPosition| may_read(&format!("topic:{}", position.topic));
+    let is_open =
+        if is_reserved(&own) { may_read(&own) } else { group.positions.iter().all(is_readable) };
+    group.positions.retain(|position| is_open && is_readable(position));
+}
+
 #[tonic::async_trait]
 impl Topics for TopicService {
     async fn describe(
@@ -66,8 +82,12 @@ impl Topics for TopicService {
         let names = request.into_inner().names;
         let groups = self.read(move |inspector| {
             let is_wanted = |name: &str| names.is_empty() || names.iter().any(|one| one == name);
-            let may_show = |topic: &str| may_see(&handle, caller.as_ref(), topic);
-            let mut groups = inspector.consumer_groups(is_wanted, may_show, node::wall_now().0)?;
+            let may_read =
+                |what: &str| handle.may_use(caller.as_ref(), what, PermissionKind::Read).is_ok();
+            let mut groups = inspector.consumer_groups(is_wanted, |_| true, node::wall_now().0)?;
+            for group in &mut groups {
+                hide_positions(group, |own| handle.accounts().is_reserved(own), may_read);
+            }
             // Of the others, the user learns nothing.
             groups.retain(|group| !group.positions.is_empty());
             Ok(groups)
@@ -103,4 +123,27 @@ fn partition(report: &PartitionReport) -> Partition {
 fn position(position: ConsumerPosition) -> Position {
     let ConsumerPosition { topic, partition, committed, end, lag, lag_ms } = position;
     Position { topic, partition, committed, end, lag, lag_ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_needs_its_grant_or_all_its_topics() {
+        let seen = |is_reserved: bool, rights: &[&str]| {
+            let at = |topic: &str| {
+                let topic = topic.to_owned();
+                ConsumerPosition { topic, partition: 0, committed: 0, end: 0, lag: 0, lag_ms: 0 }
+            };
+            let positions = vec![at("a"), at("b")];
+            let mut group = ConsumerGroupReport { name: "g".to_owned(), positions };
+            hide_positions(&mut group, |_| is_reserved, |what| rights.contains(&what));
+            group.positions.into_iter().map(|position| position.topic).collect::<String>()
+        };
+        assert_eq!(seen(false, &["topic:a", "topic:b"]), "ab");
+        assert_eq!(seen(false, &["topic:a"]), "");
+        assert_eq!(seen(true, &["topic:a", "topic:b"]), "");
+        assert_eq!(seen(true, &["topic:a", "group:g"]), "a");
+    }
 }

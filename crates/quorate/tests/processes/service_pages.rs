@@ -158,6 +158,7 @@ fn data_comes_in_bounded_pages_that_together_have_everything_once() {
     each_type_of_redis_is_paged(&site, &names);
     a_long_value_shows_its_beginning(&site);
     a_table_name_is_no_statement(&site);
+    padding_is_bounded(&site);
 }
 
 fn looking_founds_no_group(site: &Site) {
@@ -212,6 +213,24 @@ fn a_table_name_is_no_statement(site: &Site) {
     assert_eq!(rows("public.items%3Bdrop%20table%20long"), 400);
 }
 
+/// Trap: a row of a few kilobytes can have a text of many gigabytes.
+fn padding_is_bounded(site: &Site) {
+    site.sql(
+        "create table padded (a char(10485760)[]);
+         insert into padded select array_fill('x'::text, array[20])",
+    );
+    let page = site.viewer.answer("tables.rows?database=postgres&table=public.padded");
+    assert_eq!(page["rows"], json!([{ "values": null }]));
+    let mut session = SqlSession::open(&site.members[0].postgres).expect("the node listens");
+    for statement in [
+        "insert into padded select array_fill('x'::text, array[30])",
+        "select cardinality(array_fill(repeat('x', 1000000), array[300]))",
+    ] {
+        let refused = session.ask(statement).expect("the node answers").expect_err(statement);
+        assert!(format!("{refused:?}").contains("54000"), "{refused:?}");
+    }
+}
+
 /// Questions whose answers name something of each team.
 const QUESTIONS: [&str; 7] = [
     "topics",
@@ -243,6 +262,8 @@ fn a_user_sees_only_what_the_rights_cover() {
     open.ask("begin; select 1 as theirs").expect("the node answers").expect("it is sound");
     let lines = "user add root:secret,user add ann:secret,user add postgres:secret,role add app,\
                  user add eve:secret,role add auditor,role grant auditor database:* read,\
+                 user add joe:secret,role add loader,role grant loader database:* write,\
+                 user grant-role joe loader,\
                  user grant-role eve auditor,user grant-role ann app,\
                  role grant app key:mine/* read,role grant app key:mine/k read,\
                  role grant app topic:mine read,role grant app database:mine read,\
@@ -268,6 +289,10 @@ fn a_user_sees_only_what_the_rights_cover() {
     denied.split(' ').for_each(|question| assert_eq!(ann.status(question), 403, "{question}"));
     // As in `pg_stat_activity`, the right to read all databases does not show what others do.
     assert!(!eve.answer("sql").to_string().contains("theirs"));
+    assert!(!site.viewer.logged_in("joe").answer("sql").to_string().contains("theirs"));
+    for question in ["topics.space", "tables.space"] {
+        assert_eq!(ann.answer(question)["more"], false, "a number would count hidden ones");
+    }
     let own = owner.answer("sql");
     assert_eq!(own["sessions"][0]["state"], "idle in transaction");
     assert_eq!(own["statements"], Value::Null);

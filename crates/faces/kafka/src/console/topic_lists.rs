@@ -8,7 +8,9 @@ use node::{NodeHandle, Question, ReportError, wall_now};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use topic_reports::{ConsumerPosition, PartitionReport, TopicInspector, TopicReport};
+use topic_reports::{
+    ConsumerGroupReport, ConsumerPosition, PartitionReport, TopicInspector, TopicReport,
+};
 
 /// Answers `topics?contains=`: the first topics by name, and the consumers that lag most.
 pub(super) fn overview(node: &NodeHandle, question: &Question) -> Result<Value, ReportError> {
@@ -19,12 +21,13 @@ pub(super) fn overview(node: &NodeHandle, question: &Question) -> Result<Value, 
     let topics = inspector.topics(|name| first.contains(name)).map_err(unavailable)?;
     let (topics, lacks_topics) = first_rows(topics.iter().map(topic), LISTED_BYTES);
 
-    let groups = inspector.consumer_groups(|_| true, |name| name.contains(&wanted), wall_now().0);
+    let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0);
     let groups = groups.map_err(unavailable)?;
     let mut consumers = Vec::new();
     for group in &groups {
         let by_topic = group.positions.chunk_by(|one, other| one.topic == other.topic);
-        consumers.extend(by_topic.map(|positions| (&*group.name, positions)));
+        let by_topic = by_topic.filter(|positions| positions[0].topic.contains(&wanted));
+        consumers.extend(by_topic.map(|positions| (group, positions)));
     }
     consumers.sort_by_key(|(_, positions)| Reverse(positions.iter().map(|one| one.lag_ms).max()));
     let consumers =
@@ -47,11 +50,12 @@ pub(super) fn partitions(node: &NodeHandle, question: &Question) -> Result<Value
     let partitions = partitions.map(|(index, report)| partition(index, report, &names));
     let (partitions, lacks_partitions) = first_rows(partitions, LISTED_BYTES);
 
-    let groups = inspector.consumer_groups(|_| true, |topic| topic == name, wall_now().0);
+    let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0);
     let groups = groups.map_err(unavailable)?;
     let mut positions = Vec::new();
     for group in &groups {
-        positions.extend(group.positions.iter().map(|position| (&*group.name, position)));
+        let here = group.positions.iter().filter(|position| position.topic == name);
+        positions.extend(here.map(|position| (group, position)));
     }
     positions.sort_by_key(|(_, position)| Reverse(position.lag));
     let positions = positions.into_iter().map(|(group, position)| {
@@ -83,7 +87,7 @@ pub(super) fn space(node: &NodeHandle) -> Result<Value, ReportError> {
         })
     };
     let items: Vec<Value> = topics.iter().take(LISTED_LARGEST).map(item).collect();
-    Ok(json!({ "items": items, "more": topics.len().saturating_sub(LISTED_LARGEST) }))
+    Ok(json!({ "items": items, "more": topics.len() > LISTED_LARGEST }))
 }
 
 /// Answers `topics.findings`: the partitions that are moving.
@@ -144,19 +148,30 @@ fn partition(index: usize, report: &PartitionReport, names: &BTreeMap<NodeId, St
 }
 
 /// A group's positions in one topic, summed up. There is at least one.
-fn consumer(node: &NodeHandle, group: &str, positions: &[ConsumerPosition]) -> Value {
+fn consumer(
+    node: &NodeHandle,
+    group: &ConsumerGroupReport,
+    positions: &[ConsumerPosition],
+) -> Value {
     let topic = &positions[0].topic;
     let sum =
         |of: fn(&ConsumerPosition) -> u64| positions.iter().map(of).fold(0, u64::saturating_add);
-    // A group that is granted to a role belongs to this role's users.
-    let own = Some(format!("group:{group}")).filter(|own| node.accounts().is_reserved(own));
+    // A group that is granted to a role belongs to this role's users. Any other one is open to the
+    // users who may read all its topics.
+    let own = format!("group:{}", group.name);
+    let needs = if node.accounts().is_reserved(&own) {
+        vec![own, format!("topic:{topic}")]
+    } else {
+        let by_topic = group.positions.chunk_by(|one, other| one.topic == other.topic);
+        by_topic.map(|positions| format!("topic:{}", positions[0].topic)).collect()
+    };
     json!({
-        "group": group,
+        "group": group.name,
         "topic": topic,
         "lag": sum(|position| position.lag),
         "lag_ms": positions.iter().map(|position| position.lag_ms).max(),
         "committed": sum(|position| position.committed),
         "end": sum(|position| position.end),
-        "needs": own.into_iter().chain([format!("topic:{topic}")]).collect::<Vec<_>>(),
+        "needs": needs,
     })
 }
