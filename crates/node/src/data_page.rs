@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::fmt::{Display, Write};
 use std::time::{Duration, Instant};
 use store::Caller;
+use tokio::sync::Semaphore;
 
 /// Rows of one page.
 pub const PAGE_ROWS: usize = 100;
@@ -17,6 +18,8 @@ const PAGE_BYTES: usize = 1 << 20;
 const PAGE_TIME: Duration = Duration::from_millis(200);
 /// What is shown of a value.
 pub const EXCERPT_BYTES: usize = 4 << 10;
+/// Reads of this process that run, or are queued for a thread.
+const READS_MAX: usize = 16;
 
 /// The rows of a page so far.
 #[derive(Debug)]
@@ -146,14 +149,21 @@ pub fn check_read(
     allowed.map_err(|_| ReportError::Denied(format!("this needs the right to read {resource}")))
 }
 
-/// Reads on a thread that answers no other question.
+/// Reads on a thread that answers no other question. A read that has begun keeps its permit until
+/// it ends, even if the viewer has gone; one that still waits for a permit is dropped.
 ///
 /// # Errors
 /// Those of the read.
 pub async fn read_apart<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, ReportError> + Send + 'static,
 ) -> Result<T, ReportError> {
-    tokio::task::spawn_blocking(read).await.map_err(unavailable)?
+    static PERMITS: Semaphore = Semaphore::const_new(READS_MAX);
+    let permit = PERMITS.acquire().await.map_err(unavailable)?;
+    let reading = tokio::task::spawn_blocking(move || {
+        let _held = permit;
+        read()
+    });
+    reading.await.map_err(unavailable)?
 }
 
 /// A read has failed, and may succeed later.
@@ -191,6 +201,24 @@ mod tests {
         assert_eq!(rows(early, json!("x".repeat(PAGE_BYTES / 4))), 4);
         assert_eq!(rows(late, json!(1)), 1);
         assert_eq!(first_rows([json!(10), json!(20), json!(3)], 3), (vec![json!(10)], true));
+    }
+
+    #[test]
+    fn abandoned_reads_do_not_pile_up() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let _entered = runtime.enter();
+        let gate = std::sync::Arc::new(std::sync::RwLock::new(()));
+        let closed = gate.write().expect("no thread died");
+        for _ in 0..4 * READS_MAX {
+            let gate = std::sync::Arc::clone(&gate);
+            let reading = std::pin::pin!(read_apart(move || Ok(gate.read().is_ok())));
+            let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+            assert!(reading.poll(&mut context).is_pending());
+        }
+        let kept = std::sync::Arc::strong_count(&gate) - 1;
+        drop(closed);
+        assert!(kept <= READS_MAX, "{kept} reads are kept");
+        assert_eq!(runtime.block_on(read_apart(|| Ok(7))), Ok(7));
     }
 
     #[test]
