@@ -20,6 +20,8 @@ use crate::step::Need;
 pub(super) struct PostponedAdvisoryLocks {
     /// For those that the run has assumed.
     request: Option<LockRequest>,
+    /// Those of them that the run holds for the session, as the client counts them.
+    of_session: Vec<Bytes>,
     /// Those of earlier requests, after each of which the view was renewed.
     asked: BTreeSet<Bytes>,
 }
@@ -67,15 +69,21 @@ impl Context {
             && self.claim_of(key) == Claim::Ours
     }
 
-    pub(super) fn has_assumed(&self, key: &Bytes) -> bool {
-        let request = self.statement.postponed_claims.advisory.request.as_ref();
-        request.is_some_and(|request| request.keys.iter().rev().any(|own| own == key))
+    pub(super) fn assumed_session_locks(&mut self) -> &mut Vec<Bytes> {
+        &mut self.statement.postponed_claims.advisory.of_session
+    }
+
+    /// The run is undone without a request for the locks that it has assumed.
+    pub(super) fn forget_assumed(&mut self) {
+        self.assumed_session_locks().clear();
+        self.statement.postponed_claims.advisory.request = None;
     }
 
     /// Undoes the run if it has assumed locks, and asks for them.
-    pub(super) fn claim_assumed(&mut self) -> Result<()> {
+    pub(crate) fn claim_assumed(&mut self) -> Result<()> {
         let locks = &mut self.statement.postponed_claims.advisory;
         let Some(mut request) = locks.request.take() else { return Ok(()) };
+        locks.of_session.clear();
         let mut keys = BTreeSet::new();
         request.keys.retain(|key| keys.insert(key.clone()));
         locks.asked.append(&mut keys);
@@ -90,7 +98,7 @@ impl Context {
             result
         {
             // The host has to serve these, and the next run assumes the locks again.
-            self.statement.postponed_claims.advisory.request = None;
+            self.forget_assumed();
         }
         self.claim_assumed()
     }

@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use sql_types::error::state;
 use transactions::{Patience, is_advisory};
 
 use super::postponed_advisory_locks::PostponedAdvisoryLocks;
@@ -54,6 +55,16 @@ impl Context {
     /// Must follow each run of a statement.
     pub(crate) fn claim_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
         let wanted = std::mem::take(&mut self.statement.postponed_claims.wanted);
+        // Other errors may come from a lock that the run lacks. These would be lost in a new run.
+        if let Err(Fail::Error(error)) = &result
+            && [state::QUERY_CANCELED, state::ADMIN_SHUTDOWN].contains(&error.code)
+        {
+            self.forget_assumed();
+            if !wanted.is_empty() {
+                self.free_unclaimed();
+            }
+            return result;
+        }
         self.end_assuming(&result)?;
         if wanted.is_empty() || matches!(result, Err(Fail::Pause(_))) {
             return result;

@@ -111,7 +111,10 @@ impl Context {
         }
         let grant = is_advisory(key).then(|| self.claim_advisory(key, strength, waits));
         let is_new = match grant.transpose()? {
-            Some(Grant::Assumed) => return Ok(true),
+            Some(Grant::Assumed) => {
+                self.assumed_session_locks().extend(session.then(|| key.clone()));
+                return Ok(true);
+            }
             Some(Grant::Refused) => return Ok(false),
             Some(Grant::Given) => true,
             Some(Grant::GivenBeforeView) | None => false,
@@ -142,7 +145,9 @@ impl Context {
     pub(crate) fn unlock_advisory(&mut self, key: &Bytes) -> bool {
         let held = &mut self.session_locks.held;
         let Some(place) = held.iter().rposition(|held| held == key) else {
-            return self.has_assumed(key);
+            let assumed = self.assumed_session_locks();
+            let place = assumed.iter().rposition(|assumed| assumed == key);
+            return place.map(|place| assumed.remove(place)).is_some();
         };
         held.remove(place);
         match self.postpones() {
@@ -150,6 +155,16 @@ impl Context {
             false => self.free_unused(vec![key.clone()]),
         }
         true
+    }
+
+    /// As a statement does it, whose run may still be undone.
+    pub(crate) fn unlock_all_advisory(&mut self) {
+        if !self.postpones() {
+            return self.free_session_locks();
+        }
+        self.assumed_session_locks().clear();
+        let locks = &mut self.session_locks;
+        locks.kept.append(&mut locks.held);
     }
 
     pub(crate) fn free_session_locks(&mut self) {

@@ -245,7 +245,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_advisory_unlock", &[INT4, INT4], BOOL, |c, a, _| unlock(c, a)).volatile(),
     function("pg_advisory_unlock_shared", &[INT8], BOOL, |c, a, _| unlock(c, a)).volatile(),
     function("pg_advisory_unlock_all", &[], VOID, |c, _, _| {
-        c.free_session_locks();
+        c.unlock_all_advisory();
         Ok(Datum::text(""))
     })
     .volatile(),
@@ -265,6 +265,7 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
         let message = "only the author of a function may stop sessions by it";
         Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message))
     })?;
+    context.claim_assumed()?;
     let process = process.as_int().and_then(|id| i32::try_from(id).ok()).unwrap_or(0);
     let is_there = context.outside.stop(process, ends_session)?;
     if !is_there {

@@ -35,10 +35,12 @@ fn a_function_that_takes_locks_one_by_one_runs_a_few_times() {
         ("perform pg_try_advisory_lock(i)", "0"),
         ("perform pg_advisory_lock(i); assert pg_advisory_unlock(i)", "100"),
         ("perform pg_advisory_lock(1); assert pg_advisory_unlock(1)", "100"),
+        ("perform pg_advisory_lock(i); perform pg_advisory_unlock_all() where i = 100", "100"),
+        ("perform pg_advisory_lock(i); while pg_advisory_unlock(i) loop end loop", "100"),
     ] {
         let (mut client, mut other) = two_nodes(statement);
         let (answer, reads) = client.measure("begin; select take()");
-        assert_eq!(answer, "BEGIN\ntake\n100\n");
+        assert!(answer.ends_with("take\n100\n"), "{statement}: {answer}");
         assert!(reads.rows < 300, "{statement}: {reads:?}");
         assert_eq!(free_locks(&mut other), free, "{statement}");
         client.measure("commit; select pg_advisory_unlock_all()");
@@ -61,6 +63,17 @@ fn a_refused_lock_keeps_the_function_from_those_behind_it() {
     other.measure("select pg_advisory_lock(60)");
     assert_eq!(client.measure("begin; select take()").0, "BEGIN\ntake\n59\n");
     assert_eq!(free_locks(&mut other), "41");
+}
+
+#[test]
+fn a_branch_behind_a_refused_lock_frees_nothing() {
+    let (mut client, mut other) = two_nodes(
+        "exit when not pg_try_advisory_xact_lock(i); perform pg_advisory_unlock_all() where i = 60",
+    );
+    client.measure("select pg_advisory_lock(500)");
+    other.measure("select pg_advisory_lock(60)");
+    assert_eq!(client.measure("select take()").0, "take\n59\n");
+    assert_eq!(other.measure("select pg_try_advisory_lock(500) as got").0, "got\nf\n");
 }
 
 #[test]
