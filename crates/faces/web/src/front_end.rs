@@ -4,6 +4,7 @@ use crate::limits::{
     CLOSING_TIMEOUT, CONNECTION_AGE_MAX, HEADER_BYTES_MAX, REQUEST_TIMEOUT, STREAMS_MAX,
 };
 use crate::login::Logins;
+use crate::reply_memory::ReplyMemory;
 use crate::routes;
 use crate::shared_answers::SharedAnswers;
 use axum::Router;
@@ -24,6 +25,7 @@ pub(crate) struct Port {
     pub(crate) advertised: Option<String>,
     pub(crate) logins: Logins,
     pub(crate) answers: SharedAnswers,
+    pub(crate) replies: ReplyMemory,
 }
 
 /// One browser's connection.
@@ -39,7 +41,13 @@ pub(crate) struct Visit {
 impl Port {
     pub(crate) fn new(config: WebConfig, advertised: Option<&str>) -> Port {
         let advertised = advertised.map(|address| format!("http://{address}"));
-        Port { config, advertised, logins: Logins::default(), answers: SharedAnswers::default() }
+        Port {
+            config,
+            advertised,
+            logins: Logins::default(),
+            answers: SharedAnswers::default(),
+            replies: ReplyMemory::default(),
+        }
     }
 }
 
@@ -66,6 +74,8 @@ async fn converse(visit: Visit, stream: SecureStream) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
+        // Otherwise a body may be copied to a buffer that `reply_memory` does not count.
+        .writev(true)
         .timer(TokioTimer::new())
         .header_read_timeout(REQUEST_TIMEOUT)
         .max_buf_size(HEADER_BYTES_MAX as usize);

@@ -23,6 +23,7 @@ mod machine;
 mod pages;
 mod query;
 mod refusal;
+mod reply_memory;
 mod routes;
 mod service;
 mod shared_answers;

@@ -23,6 +23,11 @@ pub(crate) const CONNECTION_AGE_MAX: Duration = Duration::from_secs(600);
 /// The time that requests in progress have then.
 pub(crate) const CLOSING_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// From this size on, a reply counts as clients' memory until it is sent.
+pub(crate) const LARGE_REPLY_BYTES: usize = 64 << 10;
+/// All large replies that are not sent yet.
+pub(crate) const REPLIES_BYTES_MAX: usize = 32 << 20;
+
 /// Different questions whose answers are kept for other viewers.
 pub(crate) const SHARED_ANSWERS_MAX: usize = 32;
 /// A failure is shared this long at most.

@@ -1,5 +1,6 @@
 //! Refusal: why a request is not served, by what the browser does next.
 
+use axum::body::Bytes;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use node::ReportError;
@@ -49,6 +50,13 @@ impl IntoResponse for Refusal {
 
 /// A response with this body.
 pub(crate) fn json(body: &impl Serialize) -> Response {
-    let text = serde_json::to_vec(body).expect("all keys are texts");
+    json_response(json_text(body).into())
+}
+
+pub(crate) fn json_text(body: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(body).expect("all keys are texts")
+}
+
+pub(crate) fn json_response(text: Bytes) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }

@@ -3,7 +3,7 @@
 //! Invariant: a request reaches a handler only through a row of [`ROUTES`].
 
 use crate::front_end::Visit;
-use crate::refusal::{Refusal, json};
+use crate::refusal::{Refusal, json, json_response, json_text};
 use crate::visibility::{Rights, Viewer, Visible};
 use crate::{files, guard, login, query};
 use axum::extract::{Request, State};
@@ -127,5 +127,6 @@ async fn report(
             port.answers.get(question, shared_for, asking).await?
         }
     };
-    Ok(json(&Visible::answers(&answers, &Viewer { node, caller: caller.as_ref() })))
+    let text = json_text(&Visible::answers(&answers, &Viewer { node, caller: caller.as_ref() }));
+    port.replies.hold(node.memory(), text).map(json_response)
 }

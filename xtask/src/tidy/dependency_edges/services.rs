@@ -293,7 +293,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "web",
-        ours: &["clocks", "diagnosis", "keyspace", "node", "store"],
+        ours: &["clocks", "diagnosis", "keyspace", "memory", "node", "store"],
         external: &["axum", "hyper-util", "rustix", "serde", "serde_json", "tokio", "tracing"],
         development: &[],
     },
