@@ -104,6 +104,18 @@ impl Question {
         Question { name: name.to_owned(), parameters: BTreeMap::new() }
     }
 
+    /// Checks that the question has only these parameters. A shared question calls this before it
+    /// works, since each unknown parameter would make it work again.
+    ///
+    /// # Errors
+    /// It has another one.
+    pub fn takes_only(&self, known: &[&str]) -> Result<(), ReportError> {
+        let unknown = self.parameters.keys().find(|name| !known.contains(&name.as_str()));
+        unknown.map_or(Ok(()), |name| {
+            Err(ReportError::Invalid(format!("{} has no parameter {name:?}", self.name)))
+        })
+    }
+
     /// The value of an optional parameter.
     ///
     /// # Errors

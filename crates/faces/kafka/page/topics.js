@@ -57,7 +57,7 @@ function showAll(page) {
     card("Consumer groups", "by their committed offsets", consumers.element),
     card("Topics", "", form, topics.element),
   );
-  page.poll("topics", Object.fromEntries(page.query), ({ answer, answers }) => {
+  page.poll("topics", { contains: page.query.get("contains") || null }, ({ answer, answers }) => {
     growth.add(answers[0].at_ms, answer.topics, (row) => row.name);
     reading.add(answers[0].at_ms, answer.consumers, keyOf);
     const rows = answer.consumers.map((/** @type {Position} */ row) => judged(row, reading));

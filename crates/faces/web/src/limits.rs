@@ -28,7 +28,7 @@ pub(crate) const LARGE_REPLY_BYTES: usize = 64 << 10;
 /// All large replies that are not sent yet.
 pub(crate) const REPLIES_BYTES_MAX: usize = 32 << 20;
 
-/// Different questions whose answers are kept for other viewers.
+/// Different questions with parameters whose answers are kept for other viewers.
 pub(crate) const SHARED_ANSWERS_MAX: usize = 32;
 /// A failure is shared this long at most.
 pub(crate) const FAILURE_SHARED: Duration = Duration::from_secs(1);

@@ -48,6 +48,7 @@ impl OwnPages {
         node: NodeHandle,
         question: Question,
     ) -> Result<Value, ReportError> {
+        question.takes_only(if question.name == HISTORY { time::PARAMETERS } else { &[] })?;
         let history = self.history.as_deref();
         match question.name.as_str() {
             CLUSTER => cluster::of_all(&node, history).await.map(value),

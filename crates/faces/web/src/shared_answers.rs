@@ -3,6 +3,9 @@
 //!
 //! Invariant: at most one answer to a question is being made. It is made to its end even if its
 //! first viewer leaves. Answers are kept unfiltered; `visibility` filters them for each viewer.
+//!
+//! Only questions with parameters compete for places. The others are as few as the services
+//! declare, so one viewer's searches cannot take the page Cluster from the rest.
 
 use crate::limits::{FAILURE_SHARED, SHARED_ANSWERS_MAX};
 use node::{Answers, Question, ReportError};
@@ -45,8 +48,9 @@ impl SharedAnswers {
         if let Some(slot) = slots.get(&question) {
             return Ok(slot.clone());
         }
-        if slots.len() >= SHARED_ANSWERS_MAX {
-            let made = slots.iter().filter_map(|(question, slot)| Some((expiry(slot)?, question)));
+        let placed = slots.iter().filter(|(question, _)| !question.parameters.is_empty());
+        if !question.parameters.is_empty() && placed.clone().count() >= SHARED_ANSWERS_MAX {
+            let made = placed.filter_map(|(question, slot)| Some((expiry(slot)?, question)));
             let first = made.min().map(|(_, question)| question.clone()).ok_or_else(|| {
                 let sentence = format!("{SHARED_ANSWERS_MAX} questions are open; ask again");
                 ReportError::Unavailable(sentence)
@@ -114,12 +118,21 @@ mod tests {
     #[tokio::test]
     async fn at_the_limit_only_finished_answers_make_room() {
         let shared = SharedAnswers::default();
-        let open = |name: &str| shared.slot(Question::named(name), || begin(HOUR, pending()));
-        shared.get(Question::named("finished"), HOUR, made_by("n1")).await.expect("answered");
+        let search = |text: &str| Question {
+            parameters: [("contains".to_owned(), text.to_owned())].into(),
+            ..Question::named("topics")
+        };
+        let open = |text: &str| shared.slot(search(text), || begin(HOUR, pending()));
+        shared.get(Question::named("disk"), HOUR, made_by("first")).await.expect("answered");
+        shared.get(search("finished"), HOUR, made_by("n1")).await.expect("answered");
         for number in 0..SHARED_ANSWERS_MAX {
             assert!(open(&number.to_string()).is_ok(), "{number}");
         }
         assert!(matches!(open("one more"), Err(ReportError::Unavailable(_))));
         assert!(open("0").is_ok(), "a viewer may join an open question");
+        for (name, maker) in [("disk", "first"), ("cluster", "second")] {
+            let plain = shared.get(Question::named(name), HOUR, made_by("second")).await;
+            assert_eq!(plain.expect("it needs no place").node, maker);
+        }
     }
 }

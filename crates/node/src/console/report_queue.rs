@@ -18,6 +18,8 @@ use tokio::time::timeout;
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(8);
 /// Reports in progress, and questions that wait for the thread.
 const REPORTS_MAX: usize = 64;
+/// Further reports for shared questions without parameters, which no viewer can multiply.
+const RESERVED_REPORTS: usize = 32;
 
 /// Empty until the thread has started.
 pub(crate) type ReportQueue = OnceLock<mpsc::Sender<Asked>>;
@@ -66,7 +68,9 @@ impl Reporters {
         let mut running = JoinSet::new();
         while let Some(Asked { question, caller, mut answer }) = asked.recv().await {
             while running.try_join_next().is_some() {}
-            if running.len() >= REPORTS_MAX {
+            let is_plain =
+                question.parameters.is_empty() && matches!(caller, Some(Caller::Cluster));
+            if running.len() >= REPORTS_MAX + if is_plain { RESERVED_REPORTS } else { 0 } {
                 // The asker may have gone.
                 drop(answer.send(Err(busy())));
                 continue;

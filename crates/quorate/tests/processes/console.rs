@@ -133,6 +133,8 @@ fn foreign_pages_and_bad_requests_are_refused() {
         ("GET /api/report/history?until_ms=-9223372036854775808", 400),
         ("GET /api/report/history?until_ms=9223372036854775807", 200),
         ("GET /api/report/history?protocol=%ff", 400),
+        ("GET /api/report/history?unknown=1", 400),
+        ("GET /api/report/cluster?span_s=1", 400),
     ] {
         assert_eq!(tab.status(line), status, "{line}");
     }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(super) const PARAMETERS: &[&str] = &["span_s", "until_ms", "protocol"];
 const DEFAULT_SPAN_S: u64 = 900;
 /// The series that each protocol has, and those of the whole node.
 const OF_PROTOCOL: [&str; 3] = ["p99", "calls", "errors"];
