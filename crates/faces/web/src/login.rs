@@ -67,6 +67,7 @@ impl Logins {
         if !accounts.is_enabled() {
             return Err(Refusal::Invalid("authentication is off, so no login is needed".into()));
         }
+        check_accounts_are_current(node)?;
         // The time of a login does not reveal whether the user exists.
         let unknown = |_| (ScramVerifier::of_unknown_user(&name, Mechanism::Sha256), 0);
         let (verifier, revision) = node.verifier(&name, Mechanism::Sha256).unwrap_or_else(unknown);
@@ -97,12 +98,21 @@ pub(crate) fn caller(node: &NodeHandle, headers: &HeaderMap) -> Result<Option<Ca
     if !accounts.is_enabled() {
         return Ok(None);
     }
+    check_accounts_are_current(node)?;
     let said = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let sealed = said.and_then(|said| said.strip_prefix("Bearer ")).ok_or(NO_TOKEN)?;
     let token = Token::open(accounts.secret(), sealed, wall_now()).ok_or(VOID_TOKEN)?;
     let caller = node.proved(&token.user, token.revision);
     accounts.standing(Some(&caller)).map_err(|_| VOID_TOKEN)?;
     Ok(Some(caller))
+}
+
+fn check_accounts_are_current(node: &NodeHandle) -> Result<(), Refusal> {
+    if node.has_old_rights() {
+        let sentence = "this node is damaged and cannot check logins; use another node's console";
+        return Err(Refusal::Unavailable(sentence.to_owned()));
+    }
+    Ok(())
 }
 
 async fn credentials(body: Body) -> Result<Credentials, Refusal> {

@@ -93,7 +93,7 @@ impl Access for NodeHandle {
         kind: PermissionKind,
     ) -> Result<(), AuthError> {
         let accounts = self.accounts();
-        if accounts.is_enabled() && self.meters().damage.has_old_rights.load(Ordering::Acquire) {
+        if accounts.is_enabled() && self.has_old_rights() {
             return Err(AuthError::PermissionDenied);
         }
         accounts.may_use(caller, resource, kind)
@@ -101,6 +101,13 @@ impl Access for NodeHandle {
 }
 
 impl NodeHandle {
+    /// Whether damage keeps changes of users and rights from this member. It then cannot tell
+    /// whether a password or a login still holds.
+    #[must_use]
+    pub fn has_old_rights(&self) -> bool {
+        self.meters().damage.has_old_rights.load(Ordering::Acquire)
+    }
+
     /// Whether this user still needs SCRAM verifiers, and every member can store them.
     #[must_use]
     pub fn lacks_verifiers(&self, user: &str) -> bool {
