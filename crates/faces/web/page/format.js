@@ -68,12 +68,13 @@ export const sentence = (phrase) => {
 
 /**
  * A word for a command that a user copies into a shell. Control characters are written as escapes,
- * because a terminal obeys them even within quotes.
+ * because a terminal obeys them even within quotes. Backslashes stand outside the quotes, because
+ * fish reads them as escapes there.
  * @type {(word: string) => string}
  */
 export const quoted = (word) => {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
-  if (!/\p{Cc}/u.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  if (!/\p{Cc}/u.test(word)) return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
   const escape = (/** @type {string} */ letter) => {
     const bytes = [...new TextEncoder().encode(letter)];
     return bytes.map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
