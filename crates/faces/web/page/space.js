@@ -1,15 +1,16 @@
 // Space: who uses it, and how long will it last?
 
-import { Table, card, el, figures, fill, meter, sparkline, tag, verdict } from "./components.js";
+import {
+  Table, card, el, figures, fill, meter, notice, sparkline, tag, verdict,
+} from "./components.js";
 import { bytes, count, duration, percent } from "./format.js";
 
 /**
  * Sizes are bytes, and growth is bytes a day.
  * @typedef {object} Forecast
  * @property {number} seen_ms
- * @property {number} disk_growth
  * @property {number} state_growth
- * @property {number | null} full_in_ms
+ * @property {{kind: string, room: number, growth: number, full_in_ms: number} | null} limit
  *
  * @typedef {object} Space
  * @property {string} member
@@ -27,18 +28,20 @@ import { bytes, count, duration, percent } from "./format.js";
 const DAY_MS = 86_400e3;
 /** A disk that is full sooner is a warning; one that lasts longer is not given a date. */
 const [SOON_MS, FAR_MS] = [14 * DAY_MS, 365 * DAY_MS];
+const UNSIZED = "Shares compare only the topics and tables below. Redis, etcd's keys and " +
+  "workflows are part of the state too, but are not measured one by one, and may be larger.";
 
 /** @param {import("./frame.js").Page} page */
 export function open(page) {
   const [top, nodes, more] = [el("div.stack"), nodeTable(), el("p.faint", { hidden: true })];
-  /** By the question that has given them. @type {Map<string, {items: Item[], more: number}>} */
+  /** By the question that has given them. @type {Map<string, {items: Item[], more: boolean}>} */
   const lists = new Map();
   let total = 0;
   const items = itemTable(() => total);
   page.root.append(
     top,
     card("Nodes", "The state holds the data; the log holds recent changes", nodes.element),
-    card("What uses the space", "Sizes of one copy", items.element, more),
+    card("What uses the space", "Sizes of one copy", notice("idle", UNSIZED), items.element, more),
   );
   page.poll("disk", {}, ({ answers }) => {
     const rows = answers.map(({ member, answer }) => ({ member, ...answer }));
@@ -47,11 +50,11 @@ export function open(page) {
   });
   for (const question of page.session.questions.filter((name) => name.endsWith(".space"))) {
     page.poll(question, {}, ({ answer }) => {
-      lists.set(question, answer ?? { items: [], more: 0 });
+      lists.set(question, answer ?? { items: [], more: false });
       const all = [...lists.values()].flatMap((list) => list.items);
       total = sum(all.map((item) => item.bytes ?? 0));
       items.update(all.sort((one, other) => (other.bytes ?? -1) - (one.bytes ?? -1)));
-      more.hidden = ![...lists.values()].some((list) => list.more > 0);
+      more.hidden = ![...lists.values()].some((list) => list.more);
       fill(more, "Smaller ones are not listed.");
     });
   }
@@ -61,7 +64,9 @@ export function open(page) {
 const sum = (values) => values.reduce((a, b) => a + b, 0);
 
 /** @type {(space: Space) => number} */
-const timeLeft = ({ is_full, forecast }) => (is_full ? 0 : forecast?.full_in_ms ?? Infinity);
+const timeLeft = ({ is_full, forecast }) => {
+  return is_full ? 0 : forecast?.limit?.full_in_ms ?? Infinity;
+};
 
 /** @type {(space: Space) => import("./components.js").Tone} */
 const toneOf = (space) => (space.is_full ? "bad" : timeLeft(space) < SOON_MS ? "warn" : "well");
@@ -74,7 +79,7 @@ const growth = (perDay) => {
 /** @param {Space[]} rows */
 function headline(rows) {
   const first = rows.reduce((one, other) => (timeLeft(other) < timeLeft(one) ? other : one));
-  const forecast = first.forecast ?? rows.find((row) => row.forecast)?.forecast;
+  const { member, forecast } = first.forecast ? first : rows.find((row) => row.forecast) ?? first;
   if (first.is_full) {
     const detail = "Delete data, or enlarge its disk or quota.";
     return verdict("bad", `${first.member} is out of space, and writes are refused.`, { detail });
@@ -83,15 +88,23 @@ function headline(rows) {
     const detail = "A forecast needs three minutes of a node's history.";
     return verdict("idle", "It is too early to say how long the space will last.", { detail });
   }
-  const isForeign = forecast.disk_growth > 10 * Math.abs(forecast.state_growth);
-  const detail = `In the last ${duration(forecast.seen_ms)}, the state changed by ` +
-    `${growth(forecast.state_growth)} and the whole disk by ${growth(forecast.disk_growth)}.` +
-    (isForeign ? " Most of that is the log, or files of other programs." : "");
+  const detail = reasoning(member, forecast);
   if (timeLeft(first) > FAR_MS) {
     return verdict("well", "The space lasts for more than a year at this rate.", { detail });
   }
   const sentence = `${first.member} is full in ${duration(timeLeft(first))} at this rate.`;
   return verdict(toneOf(first), sentence, { detail });
+}
+
+/** The figures from which a forecast follows. @type {(member: string, it: Forecast) => string} */
+function reasoning(member, { seen_ms, state_growth, limit }) {
+  const seen = `the last ${duration(seen_ms)}`;
+  if (!limit) return `At ${member}, neither the state nor the disk's use has grown in ${seen}.`;
+  const left = `${member} has ${bytes(limit.room)} of its ${limit.kind} left for writes.`;
+  const used = `By ${seen}, ${bytes(limit.growth)} of that goes each day`;
+  if (limit.growth <= state_growth) return `${left} ${used} to the state.`;
+  const own = bytes(Math.max(0, state_growth));
+  return `${left} ${used}: ${own} to the state, the rest to the log or to other programs.`;
 }
 
 /** @param {Space[]} rows */
@@ -104,9 +117,9 @@ function totals(rows) {
     { title: "Log", value: bytes(sum(rows.map(({ log }) => log))), note },
     { title: "Least free", value: bytes(least?.free), note: least && `at ${least.member}` },
     {
-      title: "Writes are refused below",
-      value: bytes(least?.short_below),
-      note: `free, and all of them below ${bytes(least?.reserve)}`,
+      title: "Topics and Redis stop at",
+      value: least ? `${bytes(least.short_below)} free` : "–",
+      note: least && `all writes stop at ${bytes(least.reserve)} free`,
     },
   ]);
 }
@@ -140,6 +153,7 @@ function nodeTable() {
       { title: "State", kind: "number", cell: stored },
       { title: "Trend", kind: "short", cell: ({ trend }) => sparkline(trend, "Size of the state") },
       { title: "Growth", kind: "number", cell: ({ forecast }) => growth(forecast?.state_growth) },
+      { title: "Fills at", kind: "number", cell: (it) => growth(it.forecast?.limit?.growth) },
       { title: "Lasts", kind: "number", cell: lasts },
     ],
   });
@@ -147,6 +161,8 @@ function nodeTable() {
 
 /** @type {(total: () => number) => Table<Item>} */
 function itemTable(total) {
+  /** @param {Item} item */
+  const size = (item) => (item.bytes === null ? "not measured" : bytes(item.bytes));
   /** @param {Item} item */
   const share = (item) => {
     return item.bytes ? meter(item.bytes / total(), percent(item.bytes / total())) : "";
@@ -159,7 +175,7 @@ function itemTable(total) {
       { title: "Name", cell: ({ name }) => name },
       { title: "Kind", kind: "short", cell: ({ kind }) => tag(kind) },
       { title: "Items", kind: "number", cell: (item) => count(item.count) },
-      { title: "Size", kind: "number", cell: (item) => bytes(item.bytes) },
+      { title: "Size", kind: "number", cell: size },
       { title: "Share", kind: "short", cell: share },
     ],
   });

@@ -33,11 +33,21 @@ pub(super) struct Space {
 struct Forecast {
     /// The time that it is made from.
     seen_ms: usize,
-    /// Bytes a day. The disk's use includes what other programs write.
-    disk_growth: f64,
+    /// Bytes a day.
     state_growth: f64,
-    /// The time until the disk or the quota refuses writes; `None` if neither comes nearer.
-    full_in_ms: Option<f64>,
+    /// The limit that refuses writes first; `None` if none comes nearer.
+    limit: Option<Limit>,
+}
+
+/// The page shows both figures from which the time follows.
+#[derive(Debug, PartialEq, Serialize)]
+struct Limit {
+    /// `disk` or `quota`.
+    kind: &'static str,
+    /// The bytes that are left, and those that are used up in a day, also by other programs.
+    room: u64,
+    growth: f64,
+    full_in_ms: f64,
 }
 
 pub(super) async fn answer(
@@ -81,14 +91,19 @@ fn forecast(free: &[Option<f64>], state: &[Option<f64>], room: Room) -> Option<F
     const DAY_MINUTES: f64 = 24.0 * 60.0;
     let (disk_growth, state_growth) = (-slope(free)?, slope(state)?);
     // Other programs may free space for a while, but not for ever.
-    let limits = [(room.on_disk, disk_growth.max(state_growth)), (room.in_quota, state_growth)];
-    let growing = limits.into_iter().filter(|(_, growth)| *growth > 0.0);
-    let minutes = growing.filter_map(|(room, growth)| Some(room? as f64 / growth));
+    let limits = [
+        ("disk", room.on_disk, disk_growth.max(state_growth)),
+        ("quota", room.in_quota, state_growth),
+    ];
+    let nearing = limits.into_iter().filter_map(|(kind, room, growth)| {
+        let room = room.filter(|_| growth > 0.0)?;
+        let full_in_ms = room as f64 / growth * 60e3;
+        Some(Limit { kind, room, growth: growth * DAY_MINUTES, full_in_ms })
+    });
     Some(Forecast {
         seen_ms: (free.len() - 1) * 60_000,
-        disk_growth: disk_growth * DAY_MINUTES,
         state_growth: state_growth * DAY_MINUTES,
-        full_in_ms: minutes.reduce(f64::min).map(|minutes| minutes * 60e3),
+        limit: nearing.min_by(|one, other| one.full_in_ms.total_cmp(&other.full_in_ms)),
     })
 }
 
@@ -112,7 +127,7 @@ mod tests {
     fn minutes_left(free: &[f64], state: &[f64], in_quota: Option<u64>) -> Option<f64> {
         let known = |values: &[f64]| values.iter().copied().map(Some).collect::<Vec<_>>();
         let room = Room { on_disk: Some(1000), in_quota };
-        Some(forecast(&known(free), &known(state), room)?.full_in_ms? / 60e3)
+        Some(forecast(&known(free), &known(state), room)?.limit?.full_in_ms / 60e3)
     }
 
     #[test]
