@@ -21,7 +21,7 @@ PAGES = {
     "time": ["n3 fell silent", "pg_sleep", "lacks n3"],
     "space": ["orders", "stock", "onerror"],
     "topics": ["billing", "falls behind", HOSTILE],
-    "topics?topic=orders": ["billing"],
+    "topics?topic=orders": ["billing", "falls behind"],
     "sql": ["pg_sleep", "onerror", "lacks n3"],
     "workflows": ["pay-2", FAILURE, HOSTILE],
     "data/keys": ["/app/color", HOSTILE],

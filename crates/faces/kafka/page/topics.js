@@ -14,7 +14,7 @@ import {
   verdict,
 } from "./components.js";
 import { bytes, count, duration, plural, quoted, rate } from "./format.js";
-import { Trends } from "./trends.js";
+import { Trends, byGroup } from "./trends.js";
 
 /**
  * @typedef {import("./frame.js").Page} Page
@@ -30,6 +30,7 @@ import { Trends } from "./trends.js";
 const BEHIND_MS = 30e3;
 /** Consumers commit every five seconds: a shorter look cannot tell that one has stopped. */
 const JUDGED_AFTER_MS = 7e3;
+const UNJUDGED = "behind, no trend yet";
 const CUT = "There is more than this page can list. Search by name, or use quorate topics.";
 
 /** @type {(row: Position) => string} */
@@ -120,12 +121,15 @@ function showTopic(page, name) {
     card("Consumer groups", "by their committed offsets", consumers.element),
   );
   page.poll("topics.partitions", { topic: name }, ({ answer: { topic }, answers }) => {
-    reading.add(answers[0].at_ms, topic?.positions ?? [], keyOf);
-    const rows = topic?.positions.map((/** @type {Position} */ row) => judged(row, reading)) ?? [];
+    /** @type {Position[]} */
+    const positions = topic?.positions ?? [];
+    const groups = byGroup(positions);
+    reading.add(answers[0].at_ms, [...positions, ...groups], keyOf);
+    const [rows, sums] = [positions, groups].map((all) => all.map((row) => judged(row, reading)));
     const unknown = notice("idle", "There is no such topic, or you may not read it.");
     fill(
       top,
-      topic ? verdictOn(page, [topic], rows) : unknown,
+      topic ? verdictOn(page, [topic], sums) : unknown,
       topic?.is_cut && notice("idle", CUT),
     );
     fill(
@@ -149,7 +153,7 @@ function judged(row, trends) {
   /** @type {(tone: Tone, word: string) => Consumer} */
   const is = (tone, word) => ({ ...row, inflow, read, tone, word });
   if (row.lag_ms < BEHIND_MS) return is("well", "keeps up");
-  if (trends.spanMs(keyOf(row)) < JUDGED_AFTER_MS) return is("warn", "behind");
+  if (trends.spanMs(keyOf(row)) < JUDGED_AFTER_MS) return is("warn", UNJUDGED);
   if (read === 0) return is("bad", "stands still");
   if (gain <= 0) return is("bad", "falls behind");
   return is("warn", `catches up in ${duration((1000 * row.lag) / gain)}`);
@@ -168,13 +172,12 @@ function verdictOn(page, topics, consumers) {
   }
   const [worst] = [...consumers].sort((one, other) => other.lag_ms - one.lag_ms);
   if (worst?.lag_ms >= BEHIND_MS) {
-    const trend = worst.word === "behind" ? "" : `, and ${worst.word}`;
+    const trend = worst.word === UNJUDGED ? "; its trend shows in a moment" : `, and ${worst.word}`;
     const rates = worst.read === null ? "" : `; ${rate(worst.inflow)} in, ${rate(worst.read)} read`;
-    const { group, topic, partition, lag_ms } = worst;
-    const where = partition === undefined ? "" : ` in partition ${partition}`;
+    const { group, topic, lag_ms } = worst;
     const sentence = `${group} on ${topic} is ${duration(lag_ms)} behind${trend}.`;
     return verdict(worst.tone, sentence, {
-      detail: `${plural(worst.lag, "record")} unread${where}${rates}.`,
+      detail: `${plural(worst.lag, "record")} unread${rates}.`,
       command: `quorate groups describe ${endpoints} -- ${quoted(worst.group)}`,
     });
   }

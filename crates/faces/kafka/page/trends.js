@@ -7,6 +7,21 @@ const SAMPLES_MAX = 60;
 
 /** @typedef {Record<string, any>} Row */
 
+/**
+ * Sums up each group's positions in the partitions of one topic. Its delay is the longest one.
+ * @type {(positions: Row[]) => any[]}
+ */
+export function byGroup(positions) {
+  const groups = new Map();
+  for (const { group, topic, ...own } of positions) {
+    const all = groups.get(group) ?? { group, topic, lag: 0, lag_ms: 0, committed: 0, end: 0 };
+    for (const field of ["lag", "committed", "end"]) all[field] += own[field];
+    all.lag_ms = Math.max(all.lag_ms, own.lag_ms);
+    groups.set(group, all);
+  }
+  return [...groups.values()];
+}
+
 export class Trends {
   /** @type {Map<string, {at: number, row: Row}[]>} */
   #series = new Map();
