@@ -101,7 +101,7 @@ function summary(answers, all) {
   };
   const members = answers.map(({ member }) => member).join(", ");
   return figures([
-    { title: "Sessions", value: count(sessions()), note: `at ${members}` },
+    { title: "Open sessions", value: count(sessions()), note: `in all, counted at ${members}` },
     {
       title: "In a transaction",
       value: count(sessions() - sessions("idle")),

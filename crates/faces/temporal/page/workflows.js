@@ -174,6 +174,9 @@ function stuckTable(page) {
   });
 }
 
+/** @type {(parts: (Node | false)[]) => Content} */
+const orNone = (parts) => (parts.some(Boolean) ? parts : el("span.faint", "none"));
+
 /** @returns {Table<any>} */
 function queueTable() {
   /** @type {(queue: any) => Node} */
@@ -185,12 +188,12 @@ function queueTable() {
       : state("idle", queue.tasks > 0 ? "tasks wait" : "no poll");
   };
   /** @type {(queue: any) => Content} */
-  const limits = ({ limits: it }) => [
+  const limits = ({ limits: it }) => orNone([
     it.in_flight > 0 && tag(`${count(it.in_flight)} at once`),
     it.rate > 0 && tag(rate(it.rate)),
     it.breaker > 0 && tag(`breaker at ${it.breaker} %`),
     it.retry_budget > 0 && tag(`${it.retry_budget} % retries`),
-  ];
+  ]);
   /** @type {(it: any) => Node} */
   const activity = (it) => {
     // A breaker forgets the attempts that have opened it.
@@ -210,7 +213,7 @@ function queueTable() {
       { title: "Tasks waiting", kind: "number", cell: (it) => count(it.tasks) },
       { title: "Worker polls", kind: "number", cell: (it) => count(it.polls) },
       { title: "Limits", cell: limits },
-      { title: "Activities", cell: (it) => it.activities.map(activity) },
+      { title: "Activities", cell: (it) => orNone(it.activities.map(activity)) },
     ],
   });
 }

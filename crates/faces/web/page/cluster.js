@@ -116,9 +116,11 @@ function noteOf({ problem, cause, remedy }) {
 
 /** @type {(cluster: State, node: string, endpoint: string | undefined) => HTMLElement} */
 function headline({ verdict: said, feature_level }, node, endpoint) {
+  const leader = said.match(/, leader ([^\s,;]+)/)?.[1];
+  const leads = leader ? ` ${leader} leads the group of keys; each group has its own leader.` : "";
   const tone = said.startsWith("healthy") ? "well" : said.startsWith("no ") ? "bad" : "warn";
   return verdict(tone, sentence(said), {
-    detail: `As ${node} sees it. Feature level ${feature_level}.`,
+    detail: `As ${node} sees it.${leads} Feature level ${feature_level}.`,
     command: endpoint && `quorate status --endpoints ${quoted(endpoint)}`,
   });
 }

@@ -30,6 +30,7 @@ import { Timeline } from "./timeline.js";
  * @property {number} events_left_out
  * @property {Slow[]} slow
  * @property {boolean} is_slow_cut
+ * @property {number | null} slow_from_ms
  *
  * @typedef {{span: number, at: number | null, protocol: string | null, zone: "local" | "utc"}} View
  */
@@ -68,6 +69,7 @@ class TimePage {
   #moment = el("div.controls");
   #release = el("button", { type: "button", hidden: true }, "Show the whole time");
   #leftOut = el("p.faint", { hidden: true });
+  #slowFrom = el("span");
   #values = this.#valueTable();
   #events;
   #slow;
@@ -102,7 +104,7 @@ class TimePage {
       card("History", note, this.#chart, this.#slider, bar, this.#values.element),
       el("div.columns",
         card("Events", "", this.#events.element, this.#leftOut),
-        card("Slow requests", "Those above slow-request-ms", this.#slow.element)),
+        card("Slow requests", this.#slowFrom, this.#slow.element)),
     ];
   }
 
@@ -124,6 +126,7 @@ class TimePage {
     const leftOut = Math.max(...excerpts.map((one) => one.events_left_out));
     this.#leftOut.hidden = leftOut === 0;
     fill(this.#leftOut, `${plural(leftOut, "earlier event")} not shown. Choose a shorter time.`);
+    fill(this.#slowFrom, thresholds(excerpts));
     const cut = excerpts.some((one) => one.is_slow_cut) ? "Earlier ones are forgotten. " : "";
     const detail = `${cut}From ${clock(axis.from, zone)} on, as ${node} has gathered it.`;
     fill(this.#top, headline(this.#slowRequests(), zone, detail));
@@ -186,6 +189,13 @@ class TimePage {
       columns: [{ title: "Node", kind: "short", cell: key }, ...columns],
     });
   }
+}
+
+/** Nodes may differ in what they call slow. @param {Excerpt[]} excerpts */
+function thresholds(excerpts) {
+  const times = [...new Set(excerpts.flatMap(({ slow_from_ms }) => slow_from_ms ?? []))];
+  if (times.length === 0) return "None is noted, since slow-request-ms is 0";
+  return `Those above ${times.map(duration).join(" or ")} (slow-request-ms)`;
 }
 
 /** @type {(view: View, protocols: HTMLElement, go: (change: Partial<View>) => void) => Node} */

@@ -40,6 +40,7 @@ pub(crate) struct OwnPages {
     /// `None` without a web port.
     pub(crate) history: Option<Arc<History>>,
     pub(crate) disk: DataDisk,
+    pub(crate) slow_from: Option<Duration>,
 }
 
 impl OwnPages {
@@ -53,7 +54,7 @@ impl OwnPages {
         match question.name.as_str() {
             CLUSTER => cluster::of_all(&node, history).await.map(value),
             MEMBER => Ok(value(cluster::of_member(&node, history, &self.disk).await)),
-            HISTORY => time::answer(history, &question).map(value),
+            HISTORY => time::answer(history, self.slow_from, &question).map(value),
             DISK => space::answer(&node, history, &self.disk).await.map(value),
             other => unreachable!("the node asks only declared questions, not {other}"),
         }

@@ -29,6 +29,7 @@ pub fn service(config: &NodeConfig, long_polls: Vec<&'static str>) -> Service {
         pages: OwnPages {
             history: listen.map(|_| Arc::new(History::default())),
             disk: DataDisk::of(config),
+            slow_from: config.observation.slow_request,
         },
         long_polls,
     };

@@ -35,6 +35,8 @@ pub(super) struct Excerpt {
     slow: Vec<DatedRequest>,
     /// Whether earlier slow requests of the window may be forgotten.
     is_slow_cut: bool,
+    /// `slow-request-ms`; `None` if no request counts as slow.
+    slow_from_ms: Option<f64>,
 }
 
 #[derive(Serialize)]
@@ -65,6 +67,7 @@ struct Description {
 
 pub(super) fn answer(
     history: Option<&History>,
+    slow_from: Option<Duration>,
     question: &Question,
 ) -> Result<Excerpt, ReportError> {
     let calendar = Calendar::now();
@@ -110,6 +113,7 @@ pub(super) fn answer(
         events_left_out,
         slow,
         is_slow_cut,
+        slow_from_ms: slow_from.map(|time| time.as_secs_f64() * 1e3),
     })
 }
 
