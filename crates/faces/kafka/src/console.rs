@@ -29,7 +29,7 @@ pub(crate) const CONSOLE: ConsolePart = ConsolePart {
     questions: &[
         QuestionRule { name: "topics", answered: LIVE },
         QuestionRule { name: "topics.partitions", answered: LIVE },
-        QuestionRule { name: "topics.findings", answered: LIVE },
+        QuestionRule { name: "topics.findings", answered: Answered::Here(Duration::from_secs(10)) },
         QuestionRule { name: "topics.space", answered: Answered::Here(Duration::from_secs(30)) },
         QuestionRule { name: "topics.names", answered: Answered::ForCaller },
         QuestionRule { name: "topics.records", answered: Answered::ForCaller },
@@ -46,8 +46,8 @@ pub(crate) fn report(
     let read: Read = match &*question.name {
         "topics" => |node, question, _| topic_lists::overview(node, question),
         "topics.partitions" => |node, question, _| topic_lists::partitions(node, question),
-        "topics.findings" => |node, _, _| topic_lists::moves(node),
-        "topics.space" => |node, _, _| topic_lists::space(node),
+        "topics.findings" => |node, question, _| topic_lists::findings(node, question),
+        "topics.space" => |node, question, _| topic_lists::space(node, question),
         "topics.names" => record_pages::names,
         "topics.records" => record_pages::records,
         _ => return None,

@@ -79,7 +79,9 @@ const _: () = assert!(FETCH_BYTES_MAX <= FETCH_BUDGET_BYTES);
 /// What the console lists: topics, the largest of them, moves, and the bytes of one list as JSON.
 pub(crate) const LISTED_TOPICS: usize = 1000;
 pub(crate) const LISTED_LARGEST: usize = 100;
-pub(crate) const LISTED_MOVES: usize = 10;
+pub(crate) const LISTED_FINDINGS: usize = 10;
+/// A consumer group whose oldest unread record is this old counts as behind.
+pub(crate) const BEHIND_MS: u64 = 30_000;
 pub(crate) const LISTED_BYTES: usize = 512 << 10;
 /// Bytes of batches that the console reads at once.
 pub(crate) const SHOWN_FETCH_BYTES: usize = 256 << 10;

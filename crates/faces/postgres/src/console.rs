@@ -41,6 +41,11 @@ pub(crate) fn report(
     let tables = Arc::clone(&shared.tables);
     let pages = TablePages { node: node.clone(), tables, caller: caller.cloned() };
     let reporting: Reporting = match &*question.name {
+        "sql" | "tables.findings" | "tables.space"
+            if let Err(unknown) = question.takes_only(&[]) =>
+        {
+            Box::pin(std::future::ready(Err(unknown)))
+        }
         "sql" => Box::pin(read_apart(move || workload::of_member(&node, &shared))),
         "tables.findings" => Box::pin(read_apart(move || workload::deliveries(&node, &shared))),
         "tables.space" => Box::pin(pages.space()),

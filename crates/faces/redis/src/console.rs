@@ -32,6 +32,9 @@ pub(crate) fn report(
 ) -> Option<Reporting> {
     let (shared, question, caller) = (Arc::clone(shared), question.clone(), caller.cloned());
     let reporting: Reporting = match &*question.name {
+        "redis.findings" | "redis.space" if let Err(unknown) = question.takes_only(&[]) => {
+            Box::pin(std::future::ready(Err(unknown)))
+        }
         "redis.findings" => Box::pin(read_apart(move || databases::findings(&node, &shared))),
         "redis.space" => Box::pin(read_apart(move || databases::space(&node, &shared))),
         "redis.keys" => Box::pin(async move {

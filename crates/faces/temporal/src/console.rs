@@ -44,6 +44,12 @@ pub(crate) fn report(
 ) -> Option<Reporting> {
     let (shared, question) = (Arc::clone(shared), question.clone());
     let reporting: Reporting = match &*question.name {
+        "workflows" if let Err(unknown) = question.takes_only(&["namespace"]) => {
+            Box::pin(std::future::ready(Err(unknown)))
+        }
+        "workflows.findings" if let Err(unknown) = question.takes_only(&[]) => {
+            Box::pin(std::future::ready(Err(unknown)))
+        }
         "workflows" => Box::pin(async move { overview(&node, &shared, &question).await }),
         "workflows.findings" => Box::pin(async move { Ok(findings(&shared)) }),
         _ => return None,

@@ -1,7 +1,7 @@
 //! Lists of topics, partitions and consumers, which all viewers share. Each row names the rights
 //! that it needs. Rates are left to the page, which compares answers.
 
-use crate::limits::{LISTED_BYTES, LISTED_LARGEST, LISTED_MOVES, LISTED_TOPICS};
+use crate::limits::{BEHIND_MS, LISTED_BYTES, LISTED_FINDINGS, LISTED_LARGEST, LISTED_TOPICS};
 use clocks::NodeId;
 use node::data_page::{first_rows, unavailable};
 use node::{NodeHandle, Question, ReportError, wall_now};
@@ -14,6 +14,7 @@ use topic_reports::{
 
 /// Answers `topics?contains=`: the first topics by name, and the consumers that lag most.
 pub(super) fn overview(node: &NodeHandle, question: &Question) -> Result<Value, ReportError> {
+    question.takes_only(&["contains"])?;
     let wanted: String = question.optional("contains")?.unwrap_or_default();
     let inspector = TopicInspector::open(node).map_err(unavailable)?;
     let mut names = inspector.names().filter(|name| name.contains(&wanted));
@@ -23,15 +24,8 @@ pub(super) fn overview(node: &NodeHandle, question: &Question) -> Result<Value, 
 
     let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0);
     let groups = groups.map_err(unavailable)?;
-    let mut consumers = Vec::new();
-    for group in &groups {
-        let by_topic = group.positions.chunk_by(|one, other| one.topic == other.topic);
-        let by_topic = by_topic.filter(|positions| positions[0].topic.contains(&wanted));
-        consumers.extend(by_topic.map(|positions| (group, positions)));
-    }
-    consumers.sort_by_key(|(_, positions)| Reverse(positions.iter().map(|one| one.lag_ms).max()));
-    let consumers =
-        consumers.into_iter().map(|(group, positions)| consumer(node, group, positions));
+    let consumers = by_lag(&groups).filter(|(_, positions)| positions[0].topic.contains(&wanted));
+    let consumers = consumers.map(|(group, positions)| consumer(node, group, positions));
     let (consumers, lacks_consumers) = first_rows(consumers, LISTED_BYTES);
     let is_cut = names.next().is_some() || lacks_topics || lacks_consumers;
     Ok(json!({ "topics": topics, "consumers": consumers, "is_cut": is_cut }))
@@ -39,6 +33,7 @@ pub(super) fn overview(node: &NodeHandle, question: &Question) -> Result<Value, 
 
 /// Answers `topics.partitions?topic=`. An unknown topic looks like one that the viewer may not see.
 pub(super) fn partitions(node: &NodeHandle, question: &Question) -> Result<Value, ReportError> {
+    question.takes_only(&["topic"])?;
     let name: String = question.required("topic")?;
     let inspector = TopicInspector::open(node).map_err(unavailable)?;
     let found = inspector.topics(|topic| topic == name).map_err(unavailable)?;
@@ -73,7 +68,8 @@ pub(super) fn partitions(node: &NodeHandle, question: &Question) -> Result<Value
 }
 
 /// Answers `topics.space`.
-pub(super) fn space(node: &NodeHandle) -> Result<Value, ReportError> {
+pub(super) fn space(node: &NodeHandle, question: &Question) -> Result<Value, ReportError> {
+    question.takes_only(&[])?;
     let topics = TopicInspector::open(node).and_then(|inspector| inspector.topics(|_| true));
     let mut topics = topics.map_err(unavailable)?;
     topics.sort_by_cached_key(|topic| Reverse(sum(topic, |partition| partition.bytes)));
@@ -90,11 +86,52 @@ pub(super) fn space(node: &NodeHandle) -> Result<Value, ReportError> {
     Ok(json!({ "items": items, "more": topics.len() > LISTED_LARGEST }))
 }
 
-/// Answers `topics.findings`: the partitions that are moving.
-pub(super) fn moves(node: &NodeHandle) -> Result<Value, ReportError> {
+/// Answers `topics.findings`.
+pub(super) fn findings(node: &NodeHandle, question: &Question) -> Result<Value, ReportError> {
+    question.takes_only(&[])?;
+    let findings = [late_consumers(node)?, moves(node)?].concat();
+    Ok(json!({ "findings": findings }))
+}
+
+fn late_consumers(node: &NodeHandle) -> Result<Vec<Value>, ReportError> {
+    let inspector = TopicInspector::open(node).map_err(unavailable)?;
+    let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0);
+    let groups = groups.map_err(unavailable)?;
+    let late = by_lag(&groups).take_while(|(_, positions)| lag_ms(positions) >= BEHIND_MS);
+    let finding = |(group, positions): (&ConsumerGroupReport, &[ConsumerPosition])| {
+        let (name, topic, seconds) = (&group.name, &positions[0].topic, lag_ms(positions) / 1000);
+        json!({
+            "tone": "warn",
+            "subject": "Consumers",
+            "cause": format!("{name} on {topic} is {seconds} s behind"),
+            "remedy": "the page Topics says whether it catches up",
+            "needs": consumer(node, group, positions)["needs"],
+        })
+    };
+    Ok(late.take(LISTED_FINDINGS).map(finding).collect())
+}
+
+/// The positions of each group in each topic, with the oldest unread record first.
+fn by_lag(
+    groups: &[ConsumerGroupReport],
+) -> impl Iterator<Item = (&ConsumerGroupReport, &[ConsumerPosition])> {
+    let mut consumers = Vec::new();
+    for group in groups {
+        let by_topic = group.positions.chunk_by(|one, other| one.topic == other.topic);
+        consumers.extend(by_topic.map(|positions| (group, positions)));
+    }
+    consumers.sort_by_key(|(_, positions)| Reverse(lag_ms(positions)));
+    consumers.into_iter()
+}
+
+fn lag_ms(positions: &[ConsumerPosition]) -> u64 {
+    positions.iter().map(|position| position.lag_ms).max().unwrap_or(0)
+}
+
+fn moves(node: &NodeHandle) -> Result<Vec<Value>, ReportError> {
     let core = node.cluster().map_err(unavailable)?;
     let mut findings = Vec::new();
-    for moving in core.partition_moves().map_err(unavailable)?.iter().take(LISTED_MOVES) {
+    for moving in core.partition_moves().map_err(unavailable)?.iter().take(LISTED_FINDINGS) {
         let Some(topic) = core.topic(moving.topic).map_err(unavailable)? else { continue };
         let (index, name, from, to) =
             (moving.index, topic.name, moving.from.group, moving.to.group);
@@ -106,7 +143,7 @@ pub(super) fn moves(node: &NodeHandle) -> Result<Value, ReportError> {
         let needs = format!("topic:{name}");
         findings.push(json!({ "tone": tone, "subject": "Moves", "cause": cause, "needs": needs }));
     }
-    Ok(json!({ "findings": findings }))
+    Ok(findings)
 }
 
 fn sum(topic: &TopicReport, of: fn(&PartitionReport) -> u64) -> u64 {
@@ -169,7 +206,7 @@ fn consumer(
         "group": group.name,
         "topic": topic,
         "lag": sum(|position| position.lag),
-        "lag_ms": positions.iter().map(|position| position.lag_ms).max(),
+        "lag_ms": lag_ms(positions),
         "committed": sum(|position| position.committed),
         "end": sum(|position| position.end),
         "needs": needs,
