@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::error::{Error, state};
+use sql_types::limits::TEXT_BYTES;
 use sql_types::value::binary_form;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::text_form::{input, to_text};
+use sql_types::value::text_form::{input, to_text_within};
+use sql_types::work::check_written;
 use sqlparser::ast::Ident;
 
 use self::lines::{Field, Forced, Lines};
@@ -130,28 +132,33 @@ impl CopyOut {
             };
             context.work.reserve_for(&row, limits::OUTPUT_TIMES)?;
             self.count += 1;
-            let data = self.encode(&row, context);
+            let data = self.encode(&row, context)?;
             bytes += data.len();
             steps.push_back(Step::CopyData(data));
         }
         Ok(false)
     }
 
-    fn encode(&mut self, row: &[Datum], context: &Context) -> Bytes {
+    fn encode(&mut self, row: &[Datum], context: &Context) -> Result<Bytes> {
         let forms = context.forms();
         let values = row.iter().zip(&self.columns);
         if self.options.format != CopyFormat::Binary {
-            let texts = values.map(|(value, column)| {
-                (!value.is_null()).then(|| to_text(value, column.data_type, &forms))
-            });
-            return lines::write(&self.options, &self.quoted, texts);
+            // Padding can make the text of a short value very long.
+            let (mut texts, mut room) = (Vec::with_capacity(row.len()), TEXT_BYTES);
+            for (value, column) in values {
+                let text = to_text_within(value, column.data_type, &forms, room)?;
+                room = room.saturating_sub(text.len());
+                texts.push((!value.is_null()).then_some(text));
+            }
+            return Ok(lines::write(&self.options, &self.quoted, texts.into_iter()));
         }
         let mut out = std::mem::take(&mut self.header).to_vec();
         out.extend(i16::try_from(row.len()).unwrap_or(i16::MAX).to_be_bytes());
         for (value, column) in values {
             binary_form::write_sized(value, column.data_type, &forms, &mut out);
+            check_written(out.len(), TEXT_BYTES)?;
         }
-        out.into()
+        Ok(out.into())
     }
 }
 
