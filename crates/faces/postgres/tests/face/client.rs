@@ -23,10 +23,14 @@ impl Server {
     }
 
     pub(crate) fn with(face: PostgresFace) -> Server {
+        Server::with_settings(face, "")
+    }
+
+    pub(crate) fn with_settings(face: PostgresFace, lines: &str) -> Server {
         let root = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a directory");
         let text = format!(
             "data-dir = '{}'\netcd = '127.0.0.1:0'\npeer = '127.0.0.1:0'\nadmin = '127.0.0.1:0'\n\
-             postgres = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\ncache-mib = 8\n",
+             postgres = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\ncache-mib = 8\n{lines}",
             root.path().join("n1").display(),
         );
         let config =

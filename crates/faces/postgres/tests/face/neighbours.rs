@@ -109,10 +109,10 @@ fn a_statement_ends_with_its_client() {
 
 #[test]
 fn what_needs_too_much_memory_is_refused() {
-    let server = Server::start();
+    let server = Server::with_settings(postgres::PostgresFace::default(), "clients-mib = 128");
     let mut client = server.log_in();
     let most = server.handle().memory().most() / 2;
-    let each = 200 << 20;
+    let each = most / 8;
     let columns: Vec<String> =
         (0..=most / each).map(|at| format!("repeat('x', {each}) as c{at}")).collect();
     // A column that nothing reads is not computed.
