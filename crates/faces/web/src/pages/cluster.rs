@@ -96,7 +96,7 @@ fn load(node: &NodeHandle, history: Option<&History>, disk: &DataDisk) -> Load {
     let (columns, step_s) = (TREND_COLUMNS, RATE_SPAN_S);
     let trend = Window { first_second: (now / step_s - columns) * step_s, step_s, columns };
     let since_start = node.meters().log_sync.percentile(99);
-    let since_start = (!since_start.is_zero()).then(|| since_start.as_secs_f64() * 1e3);
+    let since_start = (!since_start.is_zero()).then_some(since_start.as_secs_f64() * 1e3);
     Load {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         disk: disk.space(),

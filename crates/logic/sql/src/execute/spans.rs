@@ -213,9 +213,11 @@ impl<'a> Key<'a> {
                 return Ok(match self.fitted(evaluate(value, &[], context)?, context)? {
                     KeyValue::Fits(value) => {
                         context.burn(prefixes.len())?;
-                        prefixes
-                            .iter_mut()
-                            .fold(true, |all, prefix| self.put(&value, prefix) && all)
+                        let mut is_whole = true;
+                        for prefix in prefixes.iter_mut() {
+                            is_whole &= self.put(&value, prefix);
+                        }
+                        is_whole
                     }
                     KeyValue::Never => {
                         prefixes.clear();
