@@ -9,7 +9,9 @@
 
 mod backup_part;
 mod catching_up;
+pub(crate) mod change_news;
 mod gossip_host;
+pub(crate) mod group;
 mod keeper_thread;
 mod node_hooks;
 mod report;

@@ -4,7 +4,7 @@
 //! read barrier, and consecutive calls that write travel to the leader as one request.
 
 use crate::available::Written;
-use crate::available_group::has_moved;
+use crate::available::group::has_moved;
 use crate::call_spans;
 use crate::client_commands::Replies;
 use crate::clients::Entry;

@@ -3,15 +3,13 @@
 //! ```text
 //! front_end ─▶ connection (order of answers) ─▶ own_commands: what concerns the connection itself
 //!                                            ├─▶ structure_group: what works on keys
-//!                                            └─▶ available_group: the same without a leader
+//!                                            └─▶ available::group: the same without a leader
 //! ```
 //! Any node serves all keys. Not here: what commands do (`commands`).
 #![forbid(unsafe_code)]
 
 mod administration;
 mod available;
-mod available_group;
-mod available_watch;
 mod call_spans;
 mod call_statistics;
 mod change_watch;

@@ -1,6 +1,6 @@
 //! SUBSCRIBE and its kin, and the messages that come of them.
 
-use crate::available_watch;
+use crate::available;
 use crate::change_watch;
 use crate::command_info::unknown_subcommand;
 use crate::connection::Connection;
@@ -91,7 +91,7 @@ impl Connection {
             .and_then(|reader| self.shared.subscriptions.begin(&reader));
         begun.map_err(|error| format!("ERR {error}"))?;
         change_watch::begin(&self.node, &self.shared, group);
-        available_watch::begin(&self.node, &self.shared);
+        available::change_news::begin(&self.node, &self.shared);
         Ok(())
     }
 

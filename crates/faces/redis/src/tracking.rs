@@ -3,7 +3,7 @@
 //! The group's leader names changed keys only while a member asks for it, so a member with such
 //! clients asks again and again. After a pause it tells them that any key may have changed.
 
-use crate::available_watch;
+use crate::available;
 use crate::change_watch;
 use crate::connection::Connection;
 use crate::front_end::Shared;
@@ -115,7 +115,7 @@ impl Connection {
         let is_alone = self.shared.available.is_available(self.session.database);
         if is_alone {
             self.listen();
-            available_watch::begin(&self.node, &self.shared);
+            available::change_news::begin(&self.node, &self.shared);
         } else if let Err(why) = self.begin_listening().await {
             return error(why);
         }
