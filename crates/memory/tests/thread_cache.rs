@@ -47,7 +47,6 @@ unsafe impl GlobalAlloc for Checking {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the end of a thread is what is tested")]
 fn a_thread_keeps_a_few_blocks_until_it_ends() {
     let thread = std::thread::spawn(|| {
         let block = |bytes| black_box(Vec::<u8>::with_capacity(bytes));
