@@ -102,25 +102,25 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 36, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 21, INDEX;
             fn spans_that_are_not_checked_are_caught() =
-                Mutant::Core(Bug::SpansUnchecked), 0, SERIALIZABLE;
+                Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
                 Mutant::Core(Bug::NextCommitUnchecked), 0, SUM;
             fn a_commit_that_changes_snapshots_is_caught() =
-                Mutant::Core(Bug::CommitIntoSnapshots), 0, SERIALIZABLE;
+                Mutant::Core(Bug::CommitIntoSnapshots), 0, SUM;
             fn versions_removed_while_they_are_read_are_caught() =
                 Mutant::Core(Bug::HorizonIgnored), 0, "a snapshot does not change";
             fn reads_that_count_from_a_later_snapshot_are_caught() =
                 Mutant::Core(Bug::ReadsRenewed), 0, SUM;
             fn a_group_that_learns_of_a_commit_and_keeps_its_clock_is_caught() =
-                Mutant::Core(Bug::ResolvedWithoutClock), 3, INDEX;
+                Mutant::Core(Bug::ResolvedWithoutClock), 0, INDEX;
             fn an_abort_that_is_not_recorded_is_caught() =
-                Mutant::Core(Bug::AbortForgotten), 21, INDEX;
+                Mutant::Core(Bug::AbortForgotten), 24, INDEX;
             fn a_member_that_left_and_still_votes_is_caught() =
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =
-                Mutant::Core(Bug::CopyReadOld), 2, SERIALIZABLE;
+                Mutant::Core(Bug::CopyReadOld), 3, "a snapshot holds what was committed";
             fn a_decision_without_those_before_it_is_caught() =
                 Mutant::Core(Bug::PendingUnread), 0, "what is counted is counted once";
             fn a_watched_key_that_is_not_compared_is_caught() =
@@ -199,15 +199,15 @@ macro_rules! recorded {
                 "clients follow the leaders of a restored cluster";
             fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 0, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
-                Mutant::Core(Bug::MovedRowsTaken), 0, SERIALIZABLE;
+                Mutant::Core(Bug::MovedRowsTaken), 0, SUM;
             fn a_move_without_the_last_changes_is_caught() =
-                Mutant::Core(Bug::LastChangesLeft), 0, SUM;
+                Mutant::Core(Bug::LastChangesLeft), 0, SERIALIZABLE;
             fn a_migration_without_its_check_is_caught() =
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 0, SERIALIZABLE;
+                Mutant::Core(Bug::GroupsReadBehind), 0, INDEX;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =
