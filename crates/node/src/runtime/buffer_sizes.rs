@@ -1,12 +1,13 @@
 //! Buffer Sizes: the buffers that fill under any steady load shrink with the memory of the machine
 //! or control group.
 //!
-//! They are the engine's memtables and the caches of recent log entries. Smaller ones cost more
-//! flushes and more reads of the log, and refuse nothing. Not here: `cache-mib` and `clients-mib`,
-//! whose defaults follow the memory too (`config`).
+//! They are the engine's memtables, the caches of recent log entries, and the entries on their way
+//! to a follower or an applier. Smaller ones cost more flushes, reads of the log and round trips,
+//! and refuse nothing. Not here: `cache-mib` and `clients-mib`, whose defaults follow the memory
+//! too (`config`).
 
 use crate::storage::lsm_engine::EngineLimits;
-use replica::ReplicationWindow;
+use replica::{ReplicaLimits, ReplicationWindow};
 
 /// With this much memory, the buffers have their full sizes.
 const PLENTY_MIB: usize = 2048;
@@ -33,7 +34,18 @@ impl BufferSizes {
 
     pub(super) fn window(self) -> ReplicationWindow {
         let full = ReplicationWindow::default();
-        ReplicationWindow { cache_bytes: full.cache_bytes / PLENTY_MIB * self.memory_mib, ..full }
+        let [cache_bytes, inflight_bytes] =
+            [full.cache_bytes, full.inflight_bytes].map(|bytes| self.part(bytes));
+        ReplicationWindow { cache_bytes, inflight_bytes, ..full }
+    }
+
+    pub(super) fn replica(self) -> ReplicaLimits {
+        let full = ReplicaLimits::default();
+        ReplicaLimits { unapplied_bytes: self.part(full.unapplied_bytes), ..full }
+    }
+
+    fn part(self, bytes: usize) -> usize {
+        bytes / PLENTY_MIB * self.memory_mib
     }
 }
 

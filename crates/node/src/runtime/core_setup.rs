@@ -132,7 +132,7 @@ fn core_config(
         store: StoreLimits::default(),
         limits: ReplicaLimits {
             away_log_bytes: free_space::away_log_bytes(&config.data_dir),
-            ..ReplicaLimits::default()
+            ..buffers.replica()
         },
         feature_level: config.feature_level,
         first_inherited_term: first_inherited_term(wall_now()),
