@@ -10,7 +10,6 @@ mod completions;
 mod dev;
 mod failover;
 mod home_directory;
-mod huge_pages;
 mod join;
 mod key_history;
 mod keys;
@@ -24,6 +23,7 @@ mod services;
 mod shards;
 mod sim;
 mod sim_progress;
+mod small_memory;
 mod snapshot;
 mod start;
 mod status;
@@ -124,7 +124,7 @@ fn main() -> ExitCode {
 /// `notes` are about flags of etcd that are ignored.
 fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
     if matches!(task, Task::Start(_) | Task::Join(_)) {
-        huge_pages::avoid_if_memory_is_short();
+        small_memory::save_if_short();
     }
     match task {
         Task::Start(options) => start::run(*options, notes),
