@@ -1,10 +1,10 @@
 //! Newest Readers: one reader for each group, which all tasks of a member share until it has
 //! applied another entry.
 //!
-//! Invariant: a reader that is handed out has all that the member had told anybody at the call,
-//! by a write's answer or a read barrier. The host counts an entry as visible before it tells, so a
-//! reader is kept with the index that was visible *before* it was opened. Installing or giving up a
-//! copy changes that index too.
+//! Invariant: a reader sees each write that this member has acknowledged, and the index of each
+//! read barrier that has returned. The host raises the visible index before it sends such answers,
+//! so a reader is kept with the index that was visible *before* it was opened. Installing or giving
+//! up a copy changes that index too.
 //!
 //! The engine can be ahead of that index for a moment. A task that has seen something there, and
 //! relies on seeing it again, opens a reader of its own.
