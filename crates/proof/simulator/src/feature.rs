@@ -12,7 +12,7 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Feature {
     /// Names its random streams. Invariant: unique, and never changed.
-    pub(crate) number: u64,
+    pub number: u64,
     name: &'static str,
     chance: Chance,
     /// Whether it brings requests of its own, many a second.
@@ -75,17 +75,5 @@ impl Feature {
 impl fmt::Debug for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_two_features_share_a_number_or_a_name() {
-        let numbers: BTreeSet<u64> = Feature::all().map(|feature| feature.number).collect();
-        let names: BTreeSet<&str> = Feature::all().map(|feature| feature.name).collect();
-        assert_eq!([numbers.len(), names.len()], [Feature::all().count(); 2]);
     }
 }

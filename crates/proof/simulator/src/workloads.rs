@@ -35,6 +35,9 @@ use std::collections::BTreeSet;
 use store::{Envelope, FrameCommand, Kind, Parcel};
 
 /// All workloads. A new one comes last, so that recorded seeds keep their clients.
+///
+/// Tests that reach this list belong in `tests`: as unit tests, they would have the whole simulator
+/// compiled a second time.
 pub(crate) const WORKLOADS: &[&dyn Workload] = &[
     &keys::Keys,
     &members::Members,

@@ -2,6 +2,7 @@
 //! More run in `cargo xtask ci`, in `cargo xtask deep core` and by `quorate sim`.
 
 use simulator::{Feature, Mark, Options, Plan, Profile, run_seed, run_seeds};
+use std::collections::BTreeSet;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -184,4 +185,11 @@ fn profiles_beyond_the_promises_end_in_a_violation() {
         let found = (0..24).find(|seed| run_seed(*seed, &options).violation.is_some());
         assert!(found.is_some(), "{name}: no seed finds anything");
     }
+}
+
+#[test]
+fn no_two_features_share_a_number_or_a_name() {
+    let numbers: BTreeSet<u64> = Feature::all().map(|feature| feature.number).collect();
+    let names: BTreeSet<String> = Feature::all().map(|feature| format!("{feature:?}")).collect();
+    assert_eq!([numbers.len(), names.len()], [Feature::all().count(); 2]);
 }
