@@ -38,8 +38,12 @@ pub fn adopt(bytes: usize) {
 
 #[inline]
 fn count(bytes: usize, freed: usize) {
-    // No layout is larger than `isize::MAX`.
-    TAKEN.set(TAKEN.get().wrapping_add_unsigned(bytes).wrapping_sub_unsigned(freed));
+    // Of the ways to a thread's value, only this one is inlined without link-time optimisation. It
+    // cannot fail for a value without a destructor.
+    let _ = TAKEN.try_with(|taken| {
+        // No layout is larger than `isize::MAX`.
+        taken.set(taken.get().wrapping_add_unsigned(bytes).wrapping_sub_unsigned(freed));
+    });
 }
 
 // SAFETY: every call goes to the allocator inside, with the same arguments; counting allocates

@@ -72,6 +72,7 @@ impl DetachedNode {
             memory: Arc::new(Pool::new(CLIENTS_BYTES)),
             compacted: watch::Sender::new(0),
             accounts: watch::Sender::default(),
+            is_guarded: AtomicBool::new(false),
             stopping: watch::Sender::new(false),
             disconnecting: watch::Sender::new(false),
             member_list: watch::Sender::default(),
@@ -141,7 +142,7 @@ impl DetachedNode {
 
     /// Publishes users and roles to faces only.
     pub fn show_accounts(&self, accounts: Arc<Accounts>) {
-        self.handle.shared.accounts.send_replace(accounts);
+        self.handle.shared.show_accounts(accounts);
     }
 
     /// Publishes changes of the keyspace.

@@ -117,6 +117,8 @@ pub(crate) struct Shared {
     pub(crate) memory: Arc<Pool>,
     /// Users and roles, as of the last batch that was applied.
     pub(crate) accounts: watch::Sender<Arc<Accounts>>,
+    /// Whether those have authentication on. Each request asks, on every port.
+    pub(crate) is_guarded: AtomicBool,
     /// Compaction has removed every version that was superseded at or before this revision.
     pub(crate) compacted: watch::Sender<Revision>,
     /// True once the node is stopping.
@@ -347,15 +349,15 @@ impl NodeHandle {
         weight: usize,
         timeout: Duration,
     ) -> Result<Reply, RequestError> {
+        if self.is_ready(group, &ask) {
+            return Ok(Reply::ReadReady);
+        }
         let shared = &*self.shared;
         // Status requests are not counted as client requests.
         let is_counted = !matches!(ask, Ask::Status);
         shared.meters.requests.add(u64::from(is_counted));
         let (received, subject) = (monotonic_now(), Subject::of(&ask));
         let is_barrier = matches!(ask, Ask::ReadBarrier);
-        if is_barrier && shared.is_current(group, received) {
-            return Ok(Reply::ReadReady);
-        }
         let mut pending = shared.replies.register(self.mailbox.as_ref());
         let (id, deadline) = (pending.request(), received.after(timeout));
         let request = Request { id, group, deadline, caller, ask };
@@ -383,6 +385,17 @@ impl NodeHandle {
         }
         shared.meters.failed_requests.add(u64::from(is_counted && result.is_err()));
         result
+    }
+
+    /// Whether the request is a read barrier that the leader's lease answers now. It is counted
+    /// then.
+    pub(crate) fn is_ready(&self, group: GroupId, ask: &Ask) -> bool {
+        let is_ready =
+            matches!(ask, Ask::ReadBarrier) && self.shared.is_current(group, monotonic_now());
+        if is_ready {
+            self.shared.meters.requests.increment();
+        }
+        is_ready
     }
 
     /// Records a request that has ended: in the log if it was slow, and in the trace of its call.
@@ -693,7 +706,15 @@ impl Shared {
     /// against older accounts than the face did that sent the request.
     pub(crate) fn accounts_changed(&self, accounts: Arc<Accounts>) {
         self.watches.accounts_changed(Arc::clone(&accounts));
-        self.accounts.send_replace(accounts);
+        self.show_accounts(accounts);
+    }
+
+    /// Publishes users and roles to the faces.
+    pub(crate) fn show_accounts(&self, accounts: Arc<Accounts>) {
+        self.accounts.send_modify(|published| {
+            self.is_guarded.store(accounts.is_enabled(), Ordering::Release);
+            *published = accounts;
+        });
     }
 
     /// Reads the member table of the consistent core, and whether this member has a vote. A table

@@ -57,6 +57,9 @@ impl NodeHandle {
 
 impl Host for NodeHandle {
     fn ask(&self, Asked { group, caller, ask, deadline }: Asked) -> Pending<Asks> {
+        if self.is_ready(group, &ask) {
+            return Box::pin(std::future::ready(Ok(Reply::ReadReady)));
+        }
         let node = self.clone();
         Box::pin(async move {
             match ask {
@@ -133,12 +136,16 @@ impl Host for NodeHandle {
 
 impl DirectHost for NodeHandle {
     async fn request(&self, group: GroupId, ask: Ask, timeout: Duration) -> Asks {
+        if self.is_ready(group, &ask) {
+            return Ok(Reply::ReadReady);
+        }
+        // Boxed, so that a read at the leader has no large future to copy.
         match ask {
             Ask::Write(command) => {
                 let deadline = monotonic_now().after(timeout);
-                self.propose(None, group, command, deadline).await.map(Reply::Written)
+                Box::pin(self.propose(None, group, command, deadline)).await.map(Reply::Written)
             }
-            ask => NodeHandle::ask(self, None, group, ask, 0, timeout).await,
+            ask => Box::pin(NodeHandle::ask(self, None, group, ask, 0, timeout)).await,
         }
     }
 

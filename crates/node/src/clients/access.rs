@@ -69,7 +69,7 @@ pub trait Access {
 
 impl Access for NodeHandle {
     fn is_guarded(&self) -> bool {
-        self.accounts().is_enabled()
+        self.shared.is_guarded.load(Ordering::Acquire)
     }
 
     fn verifier(

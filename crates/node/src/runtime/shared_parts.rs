@@ -79,6 +79,7 @@ pub(super) fn shared(
         memory: Arc::new(Pool::new(config.clients_bytes)),
         compacted: watch::channel(0).0,
         accounts: watch::Sender::default(),
+        is_guarded: AtomicBool::new(false),
         stopping: watch::Sender::new(false),
         disconnecting: watch::Sender::new(false),
         member_list: watch::Sender::default(),
