@@ -131,7 +131,7 @@ impl Connection {
     pub(crate) async fn dismiss(&mut self, code: SqlState, why: &str) -> Ended {
         let error = Error::new(code, why);
         backend::put_error(&mut self.out, Severity::Fatal, &error);
-        drop(self.flush().await);
+        drop(Box::pin(self.flush()).await);
         Ended(why.to_owned())
     }
 
@@ -221,7 +221,7 @@ impl Connection {
         if let Some(at) = runner.take_notified() {
             // The client expects its own ones with the answer.
             let passed = self.shared.notifications.passed(self.registration.number, at);
-            let _ = timeout(OWN_NOTIFICATIONS, passed).await;
+            let _ = Box::pin(timeout(OWN_NOTIFICATIONS, passed)).await;
         }
         let news = self.inbox.take();
         if news.is_empty() {
@@ -270,20 +270,9 @@ impl Connection {
         if self.out.is_empty() {
             return Ok(());
         }
-        let Registration { termination, cancelled, .. } = &self.registration;
-        let terminated = async {
-            termination.told().await;
-            sleep(LEFT_CLIENT).await;
-        };
-        let stopped = async {
-            tokio::select! {
-                () = cancelled.notified() => {}
-                () = passed(&*self.host, ends_at) => {}
-            }
-            sleep(STOPPED_CLIENT).await;
-        };
-        // Mostly the socket takes all at once, and no timer is needed.
-        let stalled = async { sleep(STALLED_CLIENT).await };
+        // Mostly the socket takes all at once, and the timers are never made.
+        let (registration, host) = (&self.registration, &self.host);
+        let given_up = async { Box::pin(give_up_sending(registration, host, ends_at)).await };
         let sent = async {
             self.stream.write_all(&self.out).await?;
             self.stream.flush().await
@@ -291,9 +280,7 @@ impl Connection {
         let is_sent = tokio::select! {
             biased;
             sent = sent => sent.map(|()| true)?,
-            () = terminated => false,
-            () = stopped => false,
-            () = stalled => false,
+            () = given_up => false,
         };
         if !is_sent {
             return Err(Ended("the client takes no answers".to_owned()));
@@ -303,6 +290,30 @@ impl Connection {
             self.out = BytesMut::new();
         }
         Ok(())
+    }
+}
+
+/// Returns when a client has had enough time to take an answer.
+async fn give_up_sending(
+    Registration { termination, cancelled, .. }: &Registration,
+    host: &SharedHost,
+    ends_at: Option<Monotonic>,
+) {
+    let terminated = async {
+        termination.told().await;
+        sleep(LEFT_CLIENT).await;
+    };
+    let stopped = async {
+        tokio::select! {
+            () = cancelled.notified() => {}
+            () = passed(&**host, ends_at) => {}
+        }
+        sleep(STOPPED_CLIENT).await;
+    };
+    tokio::select! {
+        () = terminated => {}
+        () = stopped => {}
+        () = sleep(STALLED_CLIENT) => {}
     }
 }
 

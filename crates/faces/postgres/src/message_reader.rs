@@ -80,7 +80,7 @@ impl MessageReader {
         if self.received.len() > length {
             return Ok(Some(Received { message: self.take(length)?, _memory: None }));
         }
-        let Some(memory) = self.rest(stream, length).await? else { return Ok(None) };
+        let Some(memory) = Box::pin(self.rest(stream, length)).await? else { return Ok(None) };
         Ok(Some(Received { message: self.take(length)?, _memory: memory }))
     }
 

@@ -1,7 +1,9 @@
 //! Answers the requests of one client: lets its session work, and gives it what it needs.
 //!
 //! A transaction that fails because another one came first is repeated here, if the client cannot
-//! tell the difference. Not here: commits (`commits`), and waits for locks (`waits`).
+//! tell the difference. Futures that few requests need are boxed: each message of a client makes a
+//! request's future, with room for its largest part, and copies it several times. Not here: commits
+//! (`commits`), and waits for locks (`waits`).
 
 mod commits;
 mod waits;
@@ -140,12 +142,13 @@ impl SessionRunner {
         {
             repetitions += 1;
             client.discard_answer();
-            let (after, is_same) = self.repeat_history(client, session).await?;
+            let (after, is_same) = Box::pin(self.repeat_history(client, session)).await?;
             session = after;
             if !is_same {
                 break;
             }
-            Answered { session, result } = self.run(client, session, request.clone(), now).await?;
+            let repeated = Box::pin(self.run(client, session, request.clone(), now));
+            Answered { session, result } = repeated.await?;
         }
         if repetitions > 0 {
             session.end_repetition(result.is_ok());
@@ -249,7 +252,7 @@ impl SessionRunner {
             }
             match turn {
                 Turn::Need(need) => self.supply(client, &mut session, need).await?,
-                Turn::Output => self.pass_on(client).await?,
+                Turn::Output => Box::pin(self.pass_on(client)).await?,
                 Turn::Done => return Ok(Answered { session, result: Ok(()) }),
                 Turn::Failed(error) => {
                     let error = self.running.denied.take().map_or(error, Box::new);
@@ -287,7 +290,8 @@ impl SessionRunner {
         now: i64,
     ) -> Result<(Box<Session>, Turn), C::Ended> {
         if self.running.is_apart {
-            let (after, turn) = client.take_turn_apart(session, self.running.ends_at, now).await?;
+            let apart = Box::pin(client.take_turn_apart(session, self.running.ends_at, now));
+            let (after, turn) = apart.await?;
             session = after;
             if let Some(turn) = turn {
                 let overtaken = session.take_overtaken();
@@ -305,8 +309,6 @@ impl SessionRunner {
         Ok((session, turn))
     }
 
-    /// The futures of all but views are boxed. They take up to 12 KiB, and would be a part of each
-    /// request's future, which is copied several times.
     async fn supply<C: Client>(
         &mut self,
         client: &mut C,
@@ -336,7 +338,7 @@ impl SessionRunner {
             Need::CopyData => {
                 self.running.is_sent = true;
                 self.history.spoil();
-                client.send_answer(self.running.ends_at).await?;
+                Box::pin(client.send_answer(self.running.ends_at)).await?;
                 Box::pin(client.receive_copy(session, self.running.ends_at)).await?;
             }
         }

@@ -112,10 +112,10 @@ impl Tables {
         let mut give_up = None;
         while lock(&attempts.reserved).rows.begin_attempt() {
             lock(&attempts.reserved).until.get_or_insert(host.now().after(RESERVED_MAX));
-            let Some(obstacle) = self.send_wanted(host, attempts).await else { return };
-            self.give_back(host, attempts).await;
+            // Boxed: each statement makes this function's future, and few come here.
+            let Some(obstacle) = Box::pin(self.send_wanted(host, attempts)).await else { return };
+            Box::pin(self.give_back(host, attempts)).await;
             let give_up = *give_up.get_or_insert(host.now().after(RESERVING_PATIENCE));
-            // Each statement makes this function's future, and few come here.
             if !Box::pin(self.pass(&**host, obstacle, give_up)).await {
                 // A table may be locked. Then the commit waits, where a deadlock is found.
                 return lock(&attempts.reserved).rows.forget_refusals();

@@ -191,7 +191,7 @@ impl Tables {
             let (first, reader) = &snapshots.readers[0];
             if reader.clock() < above {
                 // Whoever reads later does so at this timestamp or a later one, too.
-                let advanced = host.write(*first, Command::Advance(above)).await;
+                let advanced = Box::pin(host.write(*first, Command::Advance(above))).await;
                 advanced.map_err(|error| unread(&error))?;
                 snapshots = open().await?;
             }
@@ -352,7 +352,7 @@ impl Tables {
         if let Some(group) = self.first() {
             return Ok(group);
         }
-        let id = found_groups(host, 1).await?[0];
+        let id = Box::pin(found_groups(host, 1)).await?[0];
         Ok(*self.first.get_or_init(|| id))
     }
 }

@@ -60,7 +60,7 @@ impl Tables {
             let heard = if group == first {
                 host.barrier_within(group, CLUSTER_TIMEOUT).await
             } else {
-                hear(host, group).await
+                Box::pin(hear(host, group)).await
             };
             (group, heard)
         };

@@ -26,7 +26,7 @@ impl Patience {
     /// Returns when it ends.
     pub(super) async fn ends(&self) -> Reason {
         match self.at_most {
-            Some(at_most) => tokio::time::sleep(at_most).await,
+            Some(at_most) => Box::pin(tokio::time::sleep(at_most)).await,
             None => std::future::pending().await,
         }
         if self.is_idle { SESSION } else { TRANSACTION }

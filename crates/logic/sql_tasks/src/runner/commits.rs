@@ -233,7 +233,7 @@ impl SessionRunner {
     /// Ends the reservations of a transaction that has ended or failed.
     pub(super) async fn release_tables(&mut self, session: &mut Session) {
         if self.commits.attempts.have_tables() && !session.holds_tables() {
-            self.tables.release_tables(&self.host, &self.commits.attempts).await;
+            Box::pin(self.tables.release_tables(&self.host, &self.commits.attempts)).await;
         }
     }
 
