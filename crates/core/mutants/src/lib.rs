@@ -181,6 +181,48 @@ pub enum Bug {
     StoreClearedBeforeCommit,
     /// A reader is used again although it lacks what was applied before the read barrier returned.
     StaleReaderReused,
+    /// A group decides a write in a range of slots that it has fenced.
+    WritePassesFence,
+    /// A group answers a read from a range of slots that it has fenced.
+    ReadIgnoresFence,
+    /// A range of slots is handed over without what changed just before its fence.
+    LastPassSkipped,
+    /// A range of slots that has moved goes by the clock of its new group.
+    RangeClockDropped,
+    /// The stamps of a range of slots begin anew in its new group.
+    StampsRestart,
+    /// A write without an answer from a range's old group is sent to the new one.
+    UnsettledWriteFollows,
+    /// The target of a range takes a part of an earlier attempt to move it.
+    OldAttemptTaken,
+    /// A group deletes its copy of a range before the target owns it.
+    SourceDeletesEarly,
+    /// The condition of a file's write is tested only when it begins.
+    ConditionAtOpen,
+    /// A file gets its name before its last block is acknowledged.
+    CommitBeforeLastBlock,
+    /// A file is committed with a chunk that has expired.
+    ExpiredChunkCommitted,
+    /// A copy of a file does not count as a reference to its content.
+    CopyUnreferenced,
+    /// The abort of a completed upload drops its chunks.
+    LateAbortDrops,
+    /// The sweep compares chunks with names that are not up to date.
+    SweepWithoutBarrier,
+    /// Ids of chunks lack the term, so that a restored cluster repeats them.
+    ChunkIdsWithoutTerm,
+    /// A backup opens the chunks before the names.
+    BackupChunksFirst,
+    /// An edit of a document is called saved before it is synced.
+    SavedBeforeSync,
+    /// Compaction of a document removes updates that it has not read.
+    UnreadFieldsRemoved,
+    /// Compaction of a document removes its own result.
+    OwnResultRemoved,
+    /// Compaction of a document drops updates that wait for missing ones.
+    WaitingUpdatesDropped,
+    /// A room does not pass on what a merged update of a document brings.
+    MergedNotPassedOn,
     /// A scan that reads backward takes its ranges in ascending order.
     RangesNotReversed,
     /// A scan that stops at its limit does not rely on its last row.
@@ -192,7 +234,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 82] = [
+    pub const ALL: [Bug; 103] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -275,6 +317,27 @@ impl Bug {
         Bug::DriverKeepsRefusedState,
         Bug::StoreClearedBeforeCommit,
         Bug::StaleReaderReused,
+        Bug::WritePassesFence,
+        Bug::ReadIgnoresFence,
+        Bug::LastPassSkipped,
+        Bug::RangeClockDropped,
+        Bug::StampsRestart,
+        Bug::UnsettledWriteFollows,
+        Bug::OldAttemptTaken,
+        Bug::SourceDeletesEarly,
+        Bug::ConditionAtOpen,
+        Bug::CommitBeforeLastBlock,
+        Bug::ExpiredChunkCommitted,
+        Bug::CopyUnreferenced,
+        Bug::LateAbortDrops,
+        Bug::SweepWithoutBarrier,
+        Bug::ChunkIdsWithoutTerm,
+        Bug::BackupChunksFirst,
+        Bug::SavedBeforeSync,
+        Bug::UnreadFieldsRemoved,
+        Bug::OwnResultRemoved,
+        Bug::WaitingUpdatesDropped,
+        Bug::MergedNotPassedOn,
     ];
 }
 

@@ -1,0 +1,2 @@
+//! S3's protocol.
+#![forbid(unsafe_code)]

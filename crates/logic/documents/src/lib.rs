@@ -1,0 +1,2 @@
+//! Shared documents: their protocols, rooms and compaction.
+#![forbid(unsafe_code)]
