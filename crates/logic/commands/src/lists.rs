@@ -14,6 +14,8 @@ use crate::records::movable;
 use crate::state::State;
 use crate::value::{Kind, NEXT_STRUCTURE, Structure};
 use bytes::{BufMut, Bytes};
+use std::ops::Range;
+use store::Pair;
 use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
@@ -304,45 +306,53 @@ fn set(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     Ok(Answer::OK)
 }
 
-/// Gives a list new elements, and writes only what has to change.
-fn replace(
-    state: &mut State<'_>,
-    key: &[u8],
-    mut list: Structure,
-    old: &[Bytes],
-    new: &[Bytes],
-) -> Result<()> {
-    if new.is_empty() {
-        state.remove(key)?;
-        return Ok(());
-    }
-    let same_first = old.iter().zip(new).take_while(|(old, new)| old == new).count();
-    let same_last = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new);
-    let same_last = same_last.count();
-    for offset in 0..old.len() {
-        let stays = if same_first >= same_last {
-            offset < same_first
-        } else {
-            old.len() - offset <= same_last
-        };
-        if !stays {
-            let name = name(state, &list, offset as u64);
-            state.records.delete(name);
-        }
-    }
-    let end = list.first.wrapping_add_unsigned(list.length);
-    let changed = if same_first >= same_last {
-        same_first..new.len()
-    } else {
-        list.first = end.wrapping_sub_unsigned(new.len() as u64);
-        0..new.len() - same_last
+/// The offsets of the elements that equal `wanted`, in the order in which a walk from one end meets
+/// them. The walk ends after `looked_at` elements, or with the last of `most` equal ones.
+fn offsets_of(
+    state: &State<'_>,
+    list: &Structure,
+    (wanted, side): (&Bytes, Side),
+    (looked_at, most): (usize, usize),
+) -> Result<Vec<u64>> {
+    let (from, to) = (name(state, list, 0), name(state, list, list.length));
+    let walk: Box<dyn Iterator<Item = (u64, Result<Pair>)>> = match side {
+        Side::Left => Box::new((0..list.length).zip(state.records.scan(&from, &to))),
+        Side::Right => Box::new((0..list.length).rev().zip(state.records.scan_back(&from, &to))),
     };
-    for offset in changed {
-        let name = name(state, &list, offset as u64);
-        state.records.put(name, new[offset].clone());
+    let equal = walk.take(looked_at).filter_map(|(offset, pair)| {
+        pair.map(|(_, element)| (element == wanted).then_some(offset)).transpose()
+    });
+    equal.take(most).collect()
+}
+
+/// Puts other elements in the place of those at these offsets, which are at the given end.
+fn replace_end(
+    state: &mut State<'_>,
+    list: &mut Structure,
+    (old, side): (Range<u64>, Side),
+    new: Vec<Bytes>,
+) {
+    for offset in old.clone() {
+        let name = name(state, list, offset);
+        state.records.delete(name);
     }
-    list.length = new.len() as u64;
-    state.put_structure(key, list)
+    let count = new.len() as u64;
+    if side == Side::Left {
+        list.first = list.first.wrapping_add_unsigned(old.end).wrapping_sub_unsigned(count);
+    }
+    list.length = list.length - (old.end - old.start) + count;
+    for (offset, element) in (old.start..).zip(new) {
+        let name = name(state, list, offset);
+        state.records.put(name, element);
+    }
+}
+
+/// The shortest end of a list that has both of these offsets.
+fn end_with(list: &Structure, least: u64, greatest: u64) -> (Range<u64>, Side) {
+    match greatest < list.length - least {
+        true => (0..greatest + 1, Side::Left),
+        false => (least..list.length, Side::Right),
+    }
 }
 
 fn insert(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
@@ -351,39 +361,43 @@ fn insert(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         b"AFTER" => 1,
         _ => return refuse(SYNTAX),
     };
-    let Some(list) = list(state, &call[1])? else { return Ok(Answer::Integer(0)) };
-    let old = all(state, &list)?;
-    let Some(pivot) = old.iter().position(|element| *element == call[3]) else {
+    let Some(mut list) = list(state, &call[1])? else { return Ok(Answer::Integer(0)) };
+    let [pivot] = offsets_of(state, &list, (&call[3], Side::Left), (usize::MAX, 1))?[..] else {
         return Ok(Answer::Integer(-1));
     };
-    let mut new = old.clone();
-    new.insert(pivot + after, call[4].clone());
-    replace(state, &call[1], list, &old, &new)?;
-    Ok(Answer::count(new.len()))
+    let (old, side) = end_with(&list, pivot, pivot);
+    let mut new = elements(state, &list, old.start, old.end - 1)?;
+    new.insert((pivot - old.start) as usize + after, call[4].clone());
+    replace_end(state, &mut list, (old, side), new);
+    state.put_structure(&call[1], list)?;
+    Ok(Answer::count(list.length as usize))
 }
 
 /// A negative count removes the last ones.
 fn remove(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let count = integer(&call[2])?;
-    let Some(list) = list(state, &call[1])? else { return Ok(Answer::Integer(0)) };
-    let old = all(state, &list)?;
-    let mut left = if count == 0 { u64::MAX } else { count.unsigned_abs() };
-    let mut stays = |element: &&Bytes| {
-        let goes = left > 0 && **element == call[3];
-        left -= u64::from(goes);
-        !goes
+    let Some(mut list) = list(state, &call[1])? else { return Ok(Answer::Integer(0)) };
+    let most = if count == 0 { usize::MAX } else { count.unsigned_abs() as usize };
+    let from = if count < 0 { Side::Right } else { Side::Left };
+    let mut found = offsets_of(state, &list, (&call[3], from), (usize::MAX, most))?;
+    found.sort_unstable();
+    let (Some(&least), Some(&greatest)) = (found.first(), found.last()) else {
+        return Ok(Answer::Integer(0));
     };
-    let new: Vec<Bytes> = if count < 0 {
-        let mut kept: Vec<Bytes> = old.iter().rev().filter(&mut stays).cloned().collect();
-        kept.reverse();
-        kept
-    } else {
-        old.iter().filter(&mut stays).cloned().collect()
-    };
-    if new.len() < old.len() {
-        replace(state, &call[1], list, &old, &new)?;
+    if found.len() as u64 == list.length {
+        state.remove(&call[1])?;
+        return Ok(Answer::count(found.len()));
     }
-    Ok(Answer::count(old.len() - new.len()))
+    let (old, side) = end_with(&list, least, greatest);
+    let mut new = Vec::new();
+    if (found.len() as u64) < old.end - old.start {
+        let all = old.clone().zip(elements(state, &list, old.start, old.end - 1)?);
+        let staying = all.filter(|(offset, _)| found.binary_search(offset).is_err());
+        new.extend(staying.map(|(_, element)| element));
+    }
+    replace_end(state, &mut list, (old, side), new);
+    state.put_structure(&call[1], list)?;
+    Ok(Answer::count(found.len()))
 }
 
 /// What is cut off is not read. If little is left of much, that moves to a new list, and the old
@@ -454,24 +468,20 @@ fn places(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             _ => return refuse(SYNTAX),
         }
     }
-    let old = match list(state, key)? {
-        Some(list) => all(state, &list)?,
-        None => Vec::new(),
-    };
     let most = match count {
         None => 1,
         Some(0) => usize::MAX,
         Some(count) => count,
     };
-    let fits = |(_, element): &(usize, &Bytes)| *element == wanted;
     let skipped = rank.unsigned_abs() as usize - 1;
-    let found: Vec<Answer> = if rank > 0 {
-        let found = old.iter().enumerate().take(looked_at).filter(fits).skip(skipped).take(most);
-        found.map(|(place, _)| Answer::count(place)).collect()
-    } else {
-        let from_end = old.iter().enumerate().rev().take(looked_at);
-        from_end.filter(fits).skip(skipped).take(most).map(|(at, _)| Answer::count(at)).collect()
+    let from = if rank > 0 { Side::Left } else { Side::Right };
+    let bounds = (looked_at, most.saturating_add(skipped));
+    let found = match list(state, key)? {
+        Some(list) => offsets_of(state, &list, (wanted, from), bounds)?,
+        None => Vec::new(),
     };
+    let found: Vec<Answer> =
+        found.into_iter().skip(skipped).map(|offset| Answer::count(offset as usize)).collect();
     match count {
         Some(_) => Ok(Answer::List(found)),
         None => Ok(found.into_iter().next().unwrap_or(Answer::Null)),

@@ -8,10 +8,11 @@ use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::hashes::{HASH, elements, remove_elements};
 use crate::key_places::Keys;
-use crate::limits::{DRAWN_MAX, LOOKUP_RECORDS};
+use crate::limits::{CUT_AT_ONCE, DRAWN_MAX, LOOKUP_RECORDS};
+use crate::records::movable;
 use crate::scan;
 use crate::state::State;
-use crate::value::{Kind, Structure};
+use crate::value::{Kind, NEXT_STRUCTURE, Structure};
 use bytes::{BufMut, Bytes};
 use std::collections::BTreeSet;
 use store::after_prefix;
@@ -95,6 +96,8 @@ pub(crate) const COMMANDS: &[Command] = &[
 /// In sets up to this size, all members are equally likely to be drawn. In larger ones, the first
 /// from a random place on is drawn.
 const DRAWN_EVENLY: u64 = 1000;
+/// A set moves only after so many members were removed.
+const REMOVED_MIN: u64 = 1000;
 
 fn set(state: &State<'_>, key: &[u8]) -> Result<Option<Structure>> {
     state.structure(key, Kind::Set)
@@ -136,7 +139,39 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 
 fn remove(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let set = set(state, &call[1])?;
-    remove_elements(state, &call[1], set, &call[2..])
+    remove_members(state, &call[1], set, &call[2..])
+}
+
+/// Removed members lie between the others as tombstones, which each walk has to pass. So a set of
+/// which little is left moves to a new one, and the old one is deleted in the background.
+fn remove_members(
+    state: &mut State<'_>,
+    key: &[u8],
+    found: Option<Structure>,
+    members: &[Bytes],
+) -> Result<Answer> {
+    let answer = remove_elements(state, key, found, members)?;
+    if state.is_available || answer == Answer::Integer(0) {
+        return Ok(answer);
+    }
+    let Some((before, mut set)) = found.zip(set(state, key)?) else { return Ok(answer) };
+    set.first = set.first.saturating_add_unsigned(before.length - set.length);
+    if set.length <= CUT_AT_ONCE && set.first.unsigned_abs() > REMOVED_MIN.max(8 * set.length) {
+        let [from, to] = bounds(state, &set);
+        let left = state.records.scan(&from, &to).take(set.length as usize);
+        // What is too large to move is not read again soon.
+        set.first = 0;
+        if let Some(left) = movable(left)? {
+            set.number = state.new_number(NEXT_STRUCTURE)?;
+            for (old, value) in left {
+                let mut name = state.within(Space::Elements, &set);
+                name.put_slice(&old[from.len()..]);
+                state.records.put(name.freeze(), value);
+            }
+        }
+    }
+    state.put_structure(key, set)?;
+    Ok(answer)
 }
 
 fn length(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
@@ -182,7 +217,7 @@ fn move_member(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         return Ok(Answer::Integer(0));
     }
     if from != to {
-        remove_elements(state, from, source, std::slice::from_ref(member))?;
+        remove_members(state, from, source, std::slice::from_ref(member))?;
         put(state, to, [member])?;
     }
     Ok(Answer::Integer(1))
@@ -223,9 +258,27 @@ impl Operands {
         sets[unchanged..].sort_by_key(|set| (set.length, set.number));
         sets.dedup();
         let mut sets = sets.into_iter();
-        let operands = Operands { operation, first: sets.next(), others: sets.collect() };
-        operands.check_costs(state)?;
-        Ok(operands)
+        Ok(Operands { operation, first: sets.next(), others: sets.collect() })
+    }
+
+    /// Whether `limit` members that all sets have are among the first of the smallest one. The
+    /// search is given up before it costs more than the whole intersection.
+    fn soon_share(&self, state: &State<'_>, limit: usize) -> Result<bool> {
+        let Some(first) = &self.first else { return Ok(false) };
+        let costs = LOOKUP_RECORDS * (self.others.len() as u64 + 1);
+        let looked_at = first.length.min(state.records.readable_records()) / costs;
+        let (bounds, mut shared) = (bounds(state, first), 0);
+        for member in placed(state, &bounds).take(looked_at as usize) {
+            let (member, mut is_shared) = (member?, true);
+            for other in &self.others {
+                is_shared = is_shared && contains(state, Some(other), &member[HASH..])?;
+            }
+            shared += usize::from(is_shared);
+            if shared == limit {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether single members are looked for in a set, since that takes less than to read it all.
@@ -250,6 +303,7 @@ impl Operands {
 
     /// The members, in the order of their places. Each begins with its hash.
     fn combine(&self, state: &State<'_>) -> Result<Vec<Bytes>> {
+        self.check_costs(state)?;
         let Some(first) = &self.first else { return Ok(Vec::new()) };
         let mut result = placed(state, &bounds(state, first)).collect::<Result<Vec<_>>>()?;
         for other in &self.others {
@@ -382,7 +436,11 @@ fn count_intersection(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         };
         limit = given;
     }
-    let found = combine(state, keys, Operation::Intersection)?.len();
+    let operands = Operands::find(state, keys, Operation::Intersection)?;
+    if limit > 0 && operands.soon_share(state, limit)? {
+        return Ok(Answer::count(limit));
+    }
+    let found = operands.combine(state)?.len();
     Ok(Answer::count(if limit == 0 { found } else { found.min(limit) }))
 }
 
@@ -431,6 +489,21 @@ pub(crate) fn draw_few(
     Ok(None)
 }
 
+/// Reads all members, and draws different ones.
+fn draw_of_all(state: &mut State<'_>, set: &Structure, wanted: u64) -> Result<Vec<Bytes>> {
+    let mut rest: Vec<Bytes> =
+        elements(state, Some(set))?.into_iter().map(|(member, _)| member).collect();
+    if rest.is_empty() {
+        return Err(state.broken("the length of a set"));
+    }
+    let mut drawn = Vec::new();
+    while !rest.is_empty() && (drawn.len() as u64) < wanted {
+        let place = state.random(rest.len() as u64);
+        drawn.push(rest.swap_remove(place as usize));
+    }
+    Ok(drawn)
+}
+
 fn pop(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let count = match call {
         [_, _] => None,
@@ -447,9 +520,12 @@ fn pop(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     }
     while (drawn.len() as u64) < wanted {
         let set = set(state, key)?.expect("it has more members than were drawn");
-        let member = draw(state, &set)?;
-        remove_elements(state, key, Some(set), std::slice::from_ref(&member))?;
-        drawn.push(member);
+        let members = match wanted - drawn.len() as u64 {
+            missing @ 2.. if set.length <= DRAWN_EVENLY => draw_of_all(state, &set, missing)?,
+            _ => vec![draw(state, &set)?],
+        };
+        remove_members(state, key, Some(set), &members)?;
+        drawn.extend(members);
     }
     Ok(match count {
         Some(_) => answer(drawn),
@@ -481,12 +557,5 @@ fn random(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     if let Some(drawn) = draw_few(state, &set, wanted)? {
         return Ok(Answer::texts(drawn));
     }
-    let mut rest: Vec<Bytes> =
-        elements(state, Some(&set))?.into_iter().map(|(member, _)| member).collect();
-    let mut drawn = Vec::new();
-    while !rest.is_empty() && (drawn.len() as u64) < wanted {
-        let place = state.random(rest.len() as u64);
-        drawn.push(rest.swap_remove(place as usize));
-    }
-    Ok(Answer::texts(drawn))
+    Ok(Answer::texts(draw_of_all(state, &set, wanted)?))
 }

@@ -337,6 +337,35 @@ pub(crate) fn scores(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     Ok(Answer::List(scores.collect::<Result<_>>()?))
 }
 
+/// How many members have names of the order from one up to another. It counts those or the others,
+/// whichever are fewer.
+pub(crate) fn count_between(
+    state: &State<'_>,
+    set: &Structure,
+    from: &[u8],
+    to: &[u8],
+) -> Result<usize> {
+    /// To open the scans of the others takes as long as to read so many records.
+    const HEAD_START: usize = 32;
+    if from >= to {
+        return Ok(0);
+    }
+    let whole = state.within(Space::Order, set);
+    let end = after_prefix(&whole);
+    let mut outside = None;
+    let mut inside: usize = 0;
+    for pair in state.records.scan(from, to) {
+        pair?;
+        inside += 1;
+        let Some(others) = inside.checked_sub(HEAD_START) else { continue };
+        let open = || state.records.scan(&whole, from).chain(state.records.scan(to, &end));
+        if outside.get_or_insert_with(open).next().transpose()?.is_none() {
+            return Ok((set.length as usize).saturating_sub(others));
+        }
+    }
+    Ok(inside)
+}
+
 fn rank_from(state: &State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let (key, member) = (arguments.next()?, arguments.next()?);
@@ -351,11 +380,7 @@ fn rank_from(state: &State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer>
         return Ok(if has_score { Answer::NullList } else { Answer::Null });
     };
     let (from, to) = (place(state, &set, 0), order_name(state, &set, member, score));
-    let mut before = 0;
-    for pair in state.records.scan(&from, &to) {
-        pair?;
-        before += 1;
-    }
+    let before = count_between(state, &set, &from, &to)?;
     let rank = Answer::count(if is_back { set.length as usize - 1 - before } else { before });
     Ok(if has_score { Answer::List(vec![rank, Answer::Double(score)]) } else { rank })
 }

@@ -28,8 +28,8 @@ pub(crate) struct Structure {
     pub(crate) number: u64,
     /// Not zero except in streams: other keys without elements do not exist.
     pub(crate) length: u64,
-    /// The place of a list's first element, the first part of a stream's first id, or how many
-    /// fields of a hash have deadlines.
+    /// The place of a list's first element, the first part of a stream's first id, how many fields
+    /// of a hash have deadlines, or about how many members were removed from a set.
     pub(crate) first: i64,
 }
 

@@ -9,7 +9,7 @@ use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::sorted_sets::scores::{NameBound, name_bound, order_of, score_bound};
 use crate::sorted_sets::{
-    Scored, place, put_score, remove_scored, scored, sorted_set, with_scores,
+    Scored, count_between, place, put_score, remove_scored, scored, sorted_set, with_scores,
 };
 use crate::state::State;
 use crate::value::{Kind, Structure};
@@ -245,10 +245,13 @@ fn find_by_name(
 
 fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
     let Some(set) = sorted_set(state, key)? else { return Ok(Vec::new()) };
-    let (mut skipped, mut count) = (query.skipped, query.count);
+    let (mut skipped, mut count, mut is_turned) = (query.skipped, query.count, false);
     if let Range::Rank(start, end) = query.range {
         let Some((start, end)) = slice(start, end, set.length) else { return Ok(Vec::new()) };
-        (skipped, count) = (start as usize, (end - start + 1) as usize);
+        // The walk begins at the nearer end.
+        let behind = set.length - 1 - end;
+        is_turned = behind < start;
+        (skipped, count) = (start.min(behind) as usize, (end - start + 1) as usize);
     }
     if let Range::Name(least, greatest) = &query.range
         && !has_one_score(state, &set)?
@@ -257,10 +260,15 @@ fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
     }
     let (from, to) = span(state, &set, &query.range)?;
     let take = |pair: std::result::Result<(Bytes, Bytes), _>| scored(state, &pair?.0);
-    match query.is_back {
+    let found: Result<Vec<Scored>> = match query.is_back != is_turned {
         true => state.records.scan_back(&from, &to).skip(skipped).take(count).map(take).collect(),
         false => state.records.scan(&from, &to).skip(skipped).take(count).map(take).collect(),
+    };
+    let mut found = found?;
+    if is_turned {
+        found.reverse();
     }
+    Ok(found)
 }
 
 fn answer(state: &State<'_>, call: &[Bytes], by: Option<By>, is_back: bool) -> Result<Answer> {
@@ -303,12 +311,22 @@ fn between(state: &State<'_>, call: &[Bytes], by: By) -> Result<Vec<Scored>> {
     find(state, &call[1], &Query::of(range_of(by, &call[2], &call[3])?))
 }
 
+fn count_by(state: &State<'_>, call: &[Bytes], by: By) -> Result<Answer> {
+    let range = range_of(by, &call[2], &call[3])?;
+    let Some(set) = sorted_set(state, &call[1])? else { return Ok(Answer::Integer(0)) };
+    if by == By::Name && !has_one_score(state, &set)? {
+        return Ok(Answer::count(between(state, call, by)?.len()));
+    }
+    let (from, to) = span(state, &set, &range)?;
+    Ok(Answer::count(count_between(state, &set, &from, &to)?))
+}
+
 fn count(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    Ok(Answer::count(between(state, call, By::Score)?.len()))
+    count_by(state, call, By::Score)
 }
 
 fn count_by_name(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    Ok(Answer::count(between(state, call, By::Name)?.len()))
+    count_by(state, call, By::Name)
 }
 
 fn remove(state: &mut State<'_>, call: &[Bytes], by: By) -> Result<Answer> {

@@ -3,6 +3,7 @@
 mod available;
 mod deleted_records;
 mod large_structures;
+mod near_the_ends;
 mod programs;
 mod scripting;
 mod scripts;
