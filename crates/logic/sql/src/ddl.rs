@@ -32,6 +32,7 @@ mod sequences;
 mod shards;
 mod table_like;
 mod triggers;
+mod widening;
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use super::expression_text::{Writer, mentions};
 use super::rebuild::{self, Work};
 use super::{
     create_table, drops, inheritance, partition_rules, partitions, renames, retyped_keys, skipping,
-    triggers,
+    triggers, widening,
 };
 use crate::bind::{Binder, Typed, column_of, views_of_column};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
@@ -483,6 +483,8 @@ pub(super) fn alter_column(
             create_table::refuse_unstorable(&relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
+            // The rules of a domain have to be proved for all rows.
+            table.work.validate |= domain.is_some();
             super::immutable::keep_indexes(context, &before, &table.relation)?;
             table.relation.columns[position].domain = domain;
         }
@@ -552,7 +554,10 @@ fn set_type(
         };
         column.default = Some(Writer::new(context, &[]).default(&plain, to));
     }
-    table.work.rewrite = true;
-    table.work.values.push((position, value));
+    let is_changed = table.work.values.iter().any(|(column, _)| *column == position);
+    if is_changed || !widening::is_wider(old, to) || !widening::is_column(&value, position) {
+        table.work.rewrite = true;
+        table.work.values.push((position, value));
+    }
     Ok(())
 }

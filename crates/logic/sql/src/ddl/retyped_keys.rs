@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use sql_types::value::data_type::{DataType, is_integer, oid};
+use sql_types::value::data_type::{DataType, is_integer};
 use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation};
 
 use super::constraints::comparable;
 use super::rebuild::{self, Work};
+use super::widening::is_wider;
 use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
 use crate::context::Context;
 use crate::names::folded;
@@ -54,10 +55,7 @@ fn is_cast_of(using: &ast::Expr, column: &str) -> bool {
 
 /// Whether each value stays equal to what it was, unless it is refused.
 fn keeps_values(from: DataType, to: DataType) -> bool {
-    let is_text = |kind: DataType| matches!(kind.oid, oid::TEXT | oid::VARCHAR);
-    // A shorter varchar cuts off blanks.
-    let is_longer = to.modifier < 0 || (0..=to.modifier).contains(&from.modifier);
-    is_integer(from.oid) && is_integer(to.oid) || is_text(from) && is_text(to) && is_longer
+    is_integer(from.oid) && is_integer(to.oid) || is_wider(from, to)
 }
 
 /// The foreign keys that have a column of this table or its partitions on either side, each with

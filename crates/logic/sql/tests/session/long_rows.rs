@@ -41,7 +41,7 @@ fn a_long_row_that_changes_gets_new_pieces() {
     run("update t set id = id + 10", 8);
     run("update t set v = 'short' where id = 11", 0);
     run(&format!("update t set v = {LONG}"), 8);
-    run("alter table t alter v type varchar", 16);
+    run("alter table t alter v type varchar using v || ''", 16);
     run("begin; delete from t where id = 11; rollback", 16);
     run("delete from t where id = 11", 12);
     run(&format!("begin; savepoint a; update t set v = {LONG}; rollback to a; commit"), 12);
