@@ -14,6 +14,7 @@ mod meter;
 mod recursion;
 mod restart;
 mod scan;
+mod sliding;
 mod sort;
 pub(crate) mod spans;
 mod window;

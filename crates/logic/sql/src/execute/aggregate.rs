@@ -17,7 +17,7 @@ use crate::plan::{AggregateCall, Expr, Node};
 
 /// One aggregate of one group.
 pub(super) struct State {
-    accumulator: Accumulator,
+    pub(super) accumulator: Accumulator,
     /// With DISTINCT, the arguments that were counted.
     seen: BTreeSet<Vec<Datum>>,
     /// With ORDER BY, what is added at the end.

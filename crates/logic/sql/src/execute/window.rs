@@ -10,6 +10,7 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
 use super::aggregate::State;
+use super::sliding::Sliding;
 use super::sort::{burn_for, order};
 use super::{Cursor, Demand, Ready, collect, evaluate, evaluate_all, open_for};
 use crate::bind::check_offset;
@@ -174,6 +175,8 @@ impl Partition<'_> {
             WindowFunction::Aggregate(call) => {
                 let mut values: Vec<Datum> = Vec::with_capacity(self.rows.len());
                 let mut running: Option<(State, usize)> = None;
+                let moves = !matches!(self.call.frame.start, FrameBound::Unbounded);
+                let mut sliding = Sliding::of(call, context).filter(|_| moves);
                 for place in 0..self.rows.len() {
                     context.burn(1)?;
                     let (start, end) = self.frame(place, context)?;
@@ -189,6 +192,10 @@ impl Partition<'_> {
                         values.push(values[place - 1].clone());
                         continue;
                     }
+                    if let Some(sliding) = &mut sliding {
+                        values.push(sliding.value(start..end, |row| self.row(row), context)?);
+                        continue;
+                    }
                     // A frame that only grows is added up once.
                     let (mut state, from) = match running.take() {
                         Some((state, added)) if start == 0 && added <= end => (state, added),
@@ -197,9 +204,7 @@ impl Partition<'_> {
                     for row in from..end {
                         state.add(call, self.row(row), context)?;
                     }
-                    let grows =
-                        start == 0 && matches!(self.call.frame.start, FrameBound::Unbounded);
-                    if grows && let Some(copy) = state.copied() {
+                    if !moves && let Some(copy) = state.copied() {
                         values.push(copy.finish(call, context)?);
                         running = Some((state, end));
                     } else {
@@ -219,7 +224,11 @@ impl Partition<'_> {
     }
 
     /// The rows of a frame without those that it excludes.
-    fn kept(&self, place: usize, (start, end): (usize, usize)) -> impl Iterator<Item = usize> {
+    fn kept(
+        &self,
+        place: usize,
+        (start, end): (usize, usize),
+    ) -> impl DoubleEndedIterator<Item = usize> {
         let (peers, exclusion) = (self.peers[place], self.call.frame.exclusion);
         (start..end).filter(move |&row| {
             let is_peer = (peers.first..peers.end).contains(&row);
@@ -383,7 +392,7 @@ impl Partition<'_> {
         let mut kept = self.kept(place, frame);
         let target = match name {
             "first_value" => kept.next(),
-            "last_value" => kept.last(),
+            "last_value" => kept.next_back(),
             _ => {
                 let Some(nth) = arguments.get(1) else { return Ok(Datum::Null) };
                 let nth = evaluate(nth, self.row(place), context)?.as_int();

@@ -263,7 +263,52 @@ pub struct Accumulator {
     values: Vec<Datum>,
 }
 
+/// What some rows have added to an aggregate that [can be divided](Accumulator::is_divisible).
+pub struct Partial {
+    count: i64,
+    value: Datum,
+    exact_squares: Option<Box<(Numeric, Numeric)>>,
+}
+
 impl Accumulator {
+    /// Whether runs of rows can be added up apart. Floats cannot: they would be rounded otherwise.
+    pub fn is_divisible(&self) -> bool {
+        match self.kind {
+            Kind::Sum | Kind::Average | Kind::Variance { .. } => {
+                !matches!(self.result.oid, oid::FLOAT4 | oid::FLOAT8)
+            }
+            Kind::CountRows
+            | Kind::Count
+            | Kind::Least
+            | Kind::Greatest
+            | Kind::All
+            | Kind::Any
+            | Kind::BitAnd
+            | Kind::BitOr
+            | Kind::BitXor => true,
+            _ => false,
+        }
+    }
+
+    pub fn partial(&self) -> Partial {
+        let has_squares = matches!(self.kind, Kind::Variance { .. });
+        let exact_squares = has_squares.then(|| Box::new(self.exact_squares.clone()));
+        Partial { count: self.count, value: self.value.clone(), exact_squares }
+    }
+
+    /// Adds rows that follow those which it has.
+    pub fn add_partial(&mut self, later: &Partial, context: &mut CallContext<'_>) -> Result<()> {
+        let count = self.count + later.count;
+        if let Some(later) = &later.exact_squares {
+            let (sum, squares) = &self.exact_squares;
+            self.exact_squares = (sum.add(&later.0)?, squares.add(&later.1)?);
+        }
+        // The sum or extreme of some rows counts as one row does.
+        self.add(std::slice::from_ref(&later.value), context)?;
+        self.count = count;
+        Ok(())
+    }
+
     pub fn copied(&self) -> Option<Self> {
         self.values.is_empty().then(|| self.clone())
     }
@@ -304,8 +349,9 @@ impl Accumulator {
         let first = self.value.is_null();
         match self.kind {
             Kind::Sum | Kind::Average => self.value = self.sum(value)?,
-            Kind::Least if first || *value < self.value => self.value = value.clone(),
-            Kind::Greatest if first || *value > self.value => self.value = value.clone(),
+            // Of equal values, such as 1 and 1.0, PostgreSQL keeps the last.
+            Kind::Least if first || *value <= self.value => self.value = value.clone(),
+            Kind::Greatest if first || *value >= self.value => self.value = value.clone(),
             Kind::All => {
                 self.value = Datum::Bool((first || self.value.is_true()) && value.is_true())
             }
