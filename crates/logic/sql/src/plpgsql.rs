@@ -5,6 +5,7 @@
 //! wait for unwinds the whole statement, which then begins anew. Not here: how a call finds its
 //! function (`bind::program_call`), and when triggers fire (`write::triggers`).
 
+mod appending;
 mod code;
 mod compiler;
 mod conditions;

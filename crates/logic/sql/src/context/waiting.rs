@@ -18,6 +18,10 @@ const FIRST_PATIENCE: usize = 1 << 19;
 const GROWTH: usize = 4;
 /// Statements of a program that are watched at once.
 const WATCHED: usize = 8;
+/// Watching shares a program's arrays, so that each change copies them. With a longer array than
+/// this, it watches so many statements and then rests.
+const LONG_ARRAY: usize = 64;
+const WATCHED_IN_A_ROW: usize = 4 * WATCHED;
 
 pub(super) struct Waiting {
     /// The statement holds an advisory lock that it did not hold before, and may read what the lock
@@ -25,6 +29,9 @@ pub(super) struct Waiting {
     pub(super) has_new_lock: bool,
     patience: usize,
     seen: Vec<Reading>,
+    watched_in_a_row: usize,
+    /// What has to be burned before long arrays are watched again.
+    rests_until: usize,
 }
 
 /// A statement of a program, what its variables were, and what was written until then.
@@ -37,7 +44,13 @@ struct Reading {
 
 impl Default for Waiting {
     fn default() -> Self {
-        Self { has_new_lock: false, patience: FIRST_PATIENCE, seen: Vec::new() }
+        Self {
+            has_new_lock: false,
+            patience: FIRST_PATIENCE,
+            seen: Vec::new(),
+            watched_in_a_row: 0,
+            rests_until: 0,
+        }
     }
 }
 
@@ -45,6 +58,21 @@ impl Waiting {
     pub(super) fn begin_attempt(&mut self) {
         self.has_new_lock = false;
         self.seen.clear();
+        (self.watched_in_a_row, self.rests_until) = (0, 0);
+    }
+
+    fn rests(&mut self, values: &[Datum], burned: usize) -> bool {
+        let is_long =
+            |value: &Datum| matches!(value, Datum::Array(one) if one.values.len() > LONG_ARRAY);
+        if !values.iter().any(is_long) {
+            return false;
+        }
+        self.watched_in_a_row += usize::from(burned >= self.rests_until);
+        if self.watched_in_a_row > WATCHED_IN_A_ROW {
+            (self.watched_in_a_row, self.rests_until) = (0, burned + burned / 4);
+            self.seen.clear();
+        }
+        burned < self.rests_until
     }
 }
 
@@ -58,7 +86,8 @@ impl Context {
         if std::mem::take(&mut self.statement.waiting.has_new_lock) {
             self.transaction.view_is_current = false;
         }
-        if self.work.burned() < self.statement.waiting.patience {
+        let (waiting, burned) = (&mut self.statement.waiting, self.work.burned());
+        if burned < waiting.patience || waiting.rests(values, burned) {
             return Ok(());
         }
         let reading = Reading { statement, values: values.clone(), written: self.written_so_far() };

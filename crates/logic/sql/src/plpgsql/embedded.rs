@@ -17,7 +17,7 @@ use crate::execute::{self, Cursor, Rows, Running};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, Command};
-use crate::plan::{OutputColumn, Plan, PlanKind};
+use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
 use crate::prepared::Prepared;
 use crate::session::setting_value;
 
@@ -46,7 +46,7 @@ pub(super) struct Answer {
 }
 
 impl Frame {
-    fn variables(&self, sql: &Sql) -> Arc<Variables> {
+    pub(super) fn variables(&self, sql: &Sql) -> Arc<Variables> {
         Arc::new(Variables {
             names: sql.names.clone(),
             types: self.program.types.clone(),
@@ -96,15 +96,32 @@ impl Frame {
         Run { parameters: self.values.clone(), results, ..Run::default() }
     }
 
+    /// An expression as it is bound, unless it needs a query.
+    pub(super) fn expression(
+        &self,
+        sql: &Sql,
+        context: &mut Context,
+    ) -> Result<Option<Arc<Typed>>> {
+        Ok(match self.bound(sql, context)? {
+            Bound::Value(typed) => Some(typed),
+            Bound::Plan(_) => None,
+        })
+    }
+
+    /// Computes a bound expression, or a part of one.
+    pub(super) fn compute(&self, expr: &Expr, context: &mut Context) -> Result<Datum> {
+        context.look_again(std::ptr::from_ref(expr).addr(), &self.values)?;
+        let outer = std::mem::replace(&mut context.statement.run, self.run_with_values());
+        let value = evaluate(expr, &[], context);
+        context.statement.run = outer;
+        value
+    }
+
     /// Computes an expression, and tells its type.
     pub(super) fn value(&self, sql: &Sql, context: &mut Context) -> Result<(Datum, DataType)> {
         let plan = match self.bound(sql, context)? {
             Bound::Value(typed) => {
-                context.look_again(Arc::as_ptr(&typed).addr(), &self.values)?;
-                let outer = std::mem::replace(&mut context.statement.run, self.run_with_values());
-                let value = evaluate(&typed.expr, &[], context);
-                context.statement.run = outer;
-                return Ok((value?, typed.data_type));
+                return Ok((self.compute(&typed.expr, context)?, typed.data_type));
             }
             Bound::Plan(plan) => plan,
         };

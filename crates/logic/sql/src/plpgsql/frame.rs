@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
-use sql_types::functions::part::with_element;
+use sql_types::functions::part::set_element;
 use sql_types::value::cast::{Strictness, cast, strictness};
 use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows};
 use sql_types::value::datum::{Datum, Record, Row};
@@ -100,14 +100,7 @@ impl Frame {
         if let (Datum::Record(record), oid::RECORD) = (&value, self.program.types[slot].oid) {
             self.fields[slot] = Some(record.fields.clone());
         }
-        match Arc::get_mut(&mut self.values) {
-            Some(values) => values[slot] = value,
-            None => {
-                let mut values = self.values.to_vec();
-                values[slot] = value;
-                self.values = values.into();
-            }
-        }
+        Arc::make_mut(&mut self.values)[slot] = value;
     }
 
     pub(super) fn set_found(&mut self, found: bool) {
@@ -198,10 +191,8 @@ impl Frame {
         let value = convert(value, from, DataType::plain(element), context)?;
         let places = places.iter().map(|place| Ok(self.value(place, context)?.0.as_int()));
         let places = places.collect::<Result<Vec<Option<i64>>>>()?;
-        let value =
-            with_element(&self.values[slot], element, &places, value, &mut context.for_call())?;
-        self.put(slot, value);
-        Ok(())
+        let array = &mut Arc::make_mut(&mut self.values)[slot];
+        Ok(set_element(array, element, &places, value, &mut context.for_call())?)
     }
 
     /// Puts a row where INTO says; without one, NULL.

@@ -107,8 +107,10 @@ impl Frame {
                 });
             }
             Instruction::Assign { target, value } => {
-                let (value, from) = self.value(value, context)?;
-                self.assign(target, value, from, context)?;
+                if !self.append(target, value, context)? {
+                    let (value, from) = self.value(value, context)?;
+                    self.assign(target, value, from, context)?;
+                }
             }
             Instruction::Leave { heights, to } => {
                 self.leave(*heights);

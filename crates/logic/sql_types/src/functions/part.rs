@@ -26,7 +26,9 @@ pub static FUNCTIONS: &[Function] = &[
     function(WITH_PART, &[ANYARRAY, ANYELEMENT, INT4], ANYARRAY, |c, a, s| {
         let places: Vec<Option<i64>> = a[2..].iter().map(Datum::as_int).collect();
         let element = element_of(s.arguments[0].oid).unwrap_or(TEXT);
-        with_element(&a[0], element, &places, a[1].clone(), c)
+        let mut array = a[0].clone();
+        set_element(&mut array, element, &places, a[1].clone(), c)?;
+        Ok(array)
     })
     .variadic()
     .lenient(),
@@ -132,44 +134,45 @@ fn whole(value: i64) -> Result<i32> {
     }
 }
 
-/// An array with another element. One of a single dimension grows to the place that is named.
-pub fn with_element(
-    array: &Datum,
+/// Changes an element, without a copy unless the array is shared. One of a single dimension grows
+/// to the place that is named. After an error the array is as it was.
+pub fn set_element(
+    array: &mut Datum,
     element: u32,
     places: &[Option<i64>],
     value: Datum,
     context: &mut CallContext<'_>,
-) -> Result<Datum> {
+) -> Result<()> {
+    let Datum::Array(shared) = array else {
+        let mut new = Datum::array(element, Vec::new());
+        set_element(&mut new, element, places, value, context)?;
+        *array = new;
+        return Ok(());
+    };
     let Some(places) = places.iter().copied().collect::<Option<Vec<i64>>>() else {
         let message = "array subscript in assignment must not be null";
         return refuse(state::NULL_NOT_ALLOWED, message);
     };
-    let (dimensions, mut values) = match array {
-        Datum::Array(array) => (array.dimensions.clone(), array.values.clone()),
-        _ => (Vec::new(), Vec::new()),
-    };
-    context.burn(values.len() / 64)?;
+    let Array { dimensions, values, .. } = unshared(shared, context)?;
     if let ([place], [] | [_]) = (&places[..], &dimensions[..]) {
-        let mut lower = dimensions.first().map_or(*place, |one| one.1.into());
-        if *place < lower {
-            let missing = usize::try_from(lower - place).unwrap_or(usize::MAX);
-            check_size(missing.saturating_add(values.len()))?;
-            values.splice(..0, std::iter::repeat_n(Datum::Null, missing));
-            lower = *place;
-        }
-        let at = usize::try_from(place - lower).unwrap_or(usize::MAX);
-        check_size(at)?;
-        values.resize(values.len().max(at + 1), Datum::Null);
+        let lower = dimensions.first().map_or(*place, |one| one.1.into());
+        let missing = usize::try_from(lower.saturating_sub(*place)).unwrap_or(0);
+        let at = usize::try_from(place.saturating_sub(lower)).unwrap_or(0);
+        let length = missing.saturating_add(values.len()).max(at.saturating_add(1));
+        check_size(length)?;
+        context.burn(if missing > 0 { length } else { length - values.len() } / 64)?;
+        values.splice(..0, std::iter::repeat_n(Datum::Null, missing));
+        values.resize(length, Datum::Null);
         values[at] = value;
-        context.burn(values.len() / 64)?;
-        let lower = i32::try_from(lower).unwrap_or(1);
-        return Ok(Datum::Array(Arc::new(Array::list(element, lower, values))));
+        let lower = i32::try_from(lower.min(*place)).unwrap_or(1);
+        *dimensions = vec![(i32::try_from(length).unwrap_or(i32::MAX), lower)];
+        return Ok(());
     }
     if places.len() != dimensions.len() {
         return refuse(state::ARRAY_SUBSCRIPT, "wrong number of array subscripts");
     }
     let mut at = 0;
-    for (place, &(length, lower)) in places.iter().zip(&dimensions) {
+    for (place, &(length, lower)) in places.iter().zip(&*dimensions) {
         let place = place - i64::from(lower);
         if !(0..i64::from(length)).contains(&place) {
             return refuse(state::ARRAY_SUBSCRIPT, "array subscript out of range");
@@ -179,7 +182,18 @@ pub fn with_element(
     if let Some(found) = usize::try_from(at).ok().and_then(|at| values.get_mut(at)) {
         *found = value;
     }
-    Ok(Datum::Array(Arc::new(Array { element, dimensions, values })))
+    Ok(())
+}
+
+/// An array to change. It is copied if others have it too.
+pub fn unshared<'a>(
+    array: &'a mut Arc<Array>,
+    context: &mut CallContext<'_>,
+) -> Result<&'a mut Array> {
+    if Arc::strong_count(array) > 1 {
+        context.burn(array.values.len() / 64)?;
+    }
+    Ok(Arc::make_mut(array))
 }
 
 fn check_size(elements: usize) -> Result<()> {
