@@ -200,6 +200,13 @@ impl Context {
         }
     }
 
+    /// For a statement that reads on in the view of the one before.
+    pub(crate) fn begin_statement_in_view(&mut self) {
+        let known = (self.transaction.view_is_current, self.transaction.catalog_is_current);
+        self.begin_statement();
+        (self.transaction.view_is_current, self.transaction.catalog_is_current) = known;
+    }
+
     /// The statement has its effects, and does not begin anew any more.
     pub(crate) fn end_attempts(&mut self, uses_view: bool) {
         self.transaction.table_locks.is_view_used |= uses_view && self.has_view();

@@ -33,9 +33,11 @@ impl Restartable {
         Ok(Self { root: root.clone(), cursor, taken: 0, kept: Vec::new(), random_state })
     }
 
-    /// Reads all rows that are left. If it has to wait, it goes on with the next call.
-    pub(crate) fn rest(&mut self, context: &mut Context) -> Result<Vec<Row>> {
-        while let Some(row) = self.next(context)? {
+    /// Reads so many rows, or all that are left. If it has to wait, it goes on with the next call.
+    pub(crate) fn up_to(&mut self, rows: usize, context: &mut Context) -> Result<Vec<Row>> {
+        while self.kept.len() < rows
+            && let Some(row) = self.next(context)?
+        {
             self.kept.push(row);
         }
         Ok(std::mem::take(&mut self.kept))

@@ -36,6 +36,27 @@ impl OpenCursor {
         &self.rows
     }
 
+    /// Adds rows of its query that were not read so far.
+    pub(crate) fn extend(&mut self, rows: impl IntoIterator<Item = Row>) {
+        Arc::make_mut(&mut self.rows).extend(rows);
+    }
+
+    /// How many more rows of its query a move needs, if there are so many.
+    pub(crate) fn lacks(&self, motion: Motion) -> usize {
+        let place = match motion {
+            Motion::Forward(Some(count)) => {
+                usize::try_from(count).map_or(usize::MAX, |count| self.at.saturating_add(count))
+            }
+            Motion::Forward(None) => usize::MAX,
+            Motion::Backward(_) => 0,
+            Motion::Absolute(place) => usize::try_from(place).unwrap_or(usize::MAX),
+            Motion::Relative(distance) => {
+                self.at.saturating_add(usize::try_from(distance).unwrap_or(0))
+            }
+        };
+        place.saturating_sub(self.rows.len())
+    }
+
     /// Where it stands after a move. Behind the last row and before the first one, it is on none.
     fn place_after(&self, motion: Motion) -> usize {
         let whole = |count: Option<u64>| {

@@ -395,11 +395,11 @@ impl Session {
         let command = Command::Statement(Box::new(Statement::Query(query.clone())));
         let statement = Arc::new(Prepared::new(Parsed { command }, Vec::new(), self.text()));
         let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
-        portal.held = held;
+        (portal.is_declared, portal.held) = (true, held);
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;
         portal.open(running, std::mem::take(&mut self.context.statement.run));
-        let settled = self.settle(&mut portal);
+        let settled = if held { self.settle(&mut portal) } else { Ok(()) };
         // A run that lacks locks is undone, which a portal would outlast.
         self.context.claim_postponed(settled)?;
         self.portals.insert(name, Box::new(portal));
@@ -408,7 +408,7 @@ impl Session {
 
     fn fetch(&mut self, name: &Ident, motion: Motion, moves: bool) -> Result<Running> {
         let name = folded(name);
-        self.open_portal(&name)?;
+        self.open_portal(&name, motion)?;
         if !self.portals.contains_key(&name)
             && let Some(cursor) =
                 Arc::make_mut(&mut self.context.transaction.cursors).get_mut(&name)
@@ -418,12 +418,6 @@ impl Session {
         let Some(portal) = self.portals.get_mut(&name) else {
             return Err(missing(state::INVALID_CURSOR_NAME, "cursor", &name));
         };
-        let columns = portal.columns().ok_or_else(|| no_rows(&name))?;
-        if portal.cursor.is_none() {
-            let rows = portal.rows_mut().ok_or_else(|| no_rows(&name))?;
-            let rows = std::mem::take(rows).into();
-            portal.cursor = Some(OpenCursor::new(columns, rows));
-        }
         let forward_only = portal.forward_only;
         let cursor = portal.cursor.as_mut().ok_or_else(|| no_rows(&name))?;
         if forward_only && cursor.goes_back(motion) {
@@ -437,8 +431,9 @@ impl Session {
         Ok(fetched(cursor, motion, moves))
     }
 
-    /// Begins a portal that was bound by a message, and of which nothing was executed yet.
-    fn open_portal(&mut self, name: &str) -> Result<()> {
+    /// Begins a portal that was bound by a message, and of which nothing was executed yet. Then
+    /// reads what the move needs.
+    fn open_portal(&mut self, name: &str, motion: Motion) -> Result<()> {
         let Some(mut portal) = self.portals.remove(name) else { return Ok(()) };
         let opened = match portal.is_begun() {
             true => Ok(()),
@@ -451,8 +446,9 @@ impl Session {
                 })
             }
         };
+        let read = opened.and_then(|()| self.read_for(&mut portal, motion));
         self.portals.insert(name.to_owned(), portal);
-        opened
+        read
     }
 
     fn close_cursor(&mut self, cursor: &CloseCursor) -> Result<()> {

@@ -17,6 +17,7 @@ use super::{CopyInput, Session};
 use crate::context::Run;
 use crate::execute::{self, Cursor, Rows, Running, Tag};
 use crate::limits;
+use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{Command, Motion, Utility};
 use crate::plan::OutputColumn;
@@ -45,6 +46,8 @@ pub(super) struct Portal {
     pub(super) cursor: Option<OpenCursor>,
     /// NO SCROLL: only goes forward.
     pub(super) forward_only: bool,
+    /// DECLARE has opened it.
+    pub(super) is_declared: bool,
     /// WITH HOLD: outlives its transaction, if that is committed.
     pub(super) held: bool,
     /// What its rows took when its transaction had ended.
@@ -73,6 +76,7 @@ impl Portal {
             sent: 0,
             cursor: None,
             forward_only: false,
+            is_declared: false,
             held: false,
             held_bytes: None,
             kept: false,
@@ -111,8 +115,7 @@ impl Portal {
         matches!(self.running, Some(Running::Rows { rows: Rows::Cursor(_), .. }))
     }
 
-    /// For cursors: their rows are read with FETCH.
-    pub(super) fn rows_mut(&mut self) -> Option<&mut VecDeque<Row>> {
+    fn rows_mut(&mut self) -> Option<&mut VecDeque<Row>> {
         match &mut self.running {
             Some(Running::Rows { rows: Rows::Ready(rows), .. }) => Some(rows),
             _ => None,
@@ -155,7 +158,13 @@ impl Session {
     ) -> Result<bool> {
         match &portal.running {
             None => self.start_portal(portal)?,
-            Some(Running::Rows { .. }) => self.refuse_if_failed()?,
+            Some(Running::Rows { .. }) => {
+                self.refuse_if_failed()?;
+                if portal.cursor.is_some() {
+                    // FETCH may have read ahead.
+                    self.settle(portal)?;
+                }
+            }
             Some(_) => {}
         }
         let implicit = self.block.as_ref().is_some_and(|block| !block.explicit) || self.committing;
@@ -188,12 +197,20 @@ impl Session {
         if !portal.begun {
             let ends_block = matches!(&portal.statement.command, Command::Statement(statement)
                 if execute::may_run_when_failed(statement));
-            if !ends_block {
+            let keeps_view = self.only_uses_cursor(&portal.statement.command);
+            if ends_block {
+                self.close_unread_cursors();
+            } else {
                 self.refuse_if_failed()?;
-                self.settle_portals()?;
+                if !keeps_view {
+                    self.settle_portals()?;
+                }
             }
             self.open_block(false).statements += 1;
-            self.context.begin_statement();
+            match keeps_view {
+                true => self.context.begin_statement_in_view(),
+                false => self.context.begin_statement(),
+            }
             portal.begun = true;
         }
         self.bind_literals(portal)?;
@@ -246,6 +263,24 @@ impl Session {
         }
     }
 
+    /// Whether open portals can stay unread: the statement writes nothing and needs no new view.
+    fn only_uses_cursor(&self, command: &Command) -> bool {
+        let uses_cursor = match command {
+            Command::Utility(Utility::Fetch { cursor, .. }) => {
+                self.portals.get(&folded(cursor)).is_some_and(|portal| portal.begun)
+            }
+            Command::Statement(statement) => matches!(**statement, Statement::Close { .. }),
+            _ => false,
+        };
+        uses_cursor && self.portals.values().any(|portal| portal.reads_on())
+    }
+
+    /// Such cursors were declared after the last savepoint and without HOLD, so COMMIT and each
+    /// ROLLBACK end them.
+    fn close_unread_cursors(&mut self) {
+        self.portals.retain(|_, portal| !(portal.is_declared && portal.reads_on()));
+    }
+
     /// Reads the rest of all open portals, which must not see what later statements write.
     pub(super) fn settle_portals(&mut self) -> Result<()> {
         let open = self.portals.iter().filter(|(_, portal)| portal.reads_on());
@@ -260,12 +295,36 @@ impl Session {
     }
 
     pub(super) fn settle(&mut self, portal: &mut Portal) -> Result<()> {
+        self.read_ahead(portal, usize::MAX)
+    }
+
+    /// Gives a portal's cursor the rows that a move needs. It reads at least as many as it has,
+    /// since a query that gives way begins again.
+    pub(super) fn read_for(&mut self, portal: &mut Portal, motion: Motion) -> Result<()> {
+        let Some(columns) = portal.columns() else { return Ok(()) };
+        let ready = portal.rows_mut().map(std::mem::take);
+        let cursor = portal.cursor.get_or_insert_with(|| OpenCursor::new(columns, Vec::new()));
+        cursor.extend(ready.into_iter().flatten());
+        match (cursor.lacks(motion), cursor.rows().len()) {
+            (0, _) => Ok(()),
+            (lacking, known) => self.read_ahead(portal, lacking.max(known)),
+        }
+    }
+
+    /// Only a portal with a cursor can leave rows unread.
+    fn read_ahead(&mut self, portal: &mut Portal, count: usize) -> Result<()> {
         let Some(Running::Rows { rows, .. }) = &mut portal.running else { return Ok(()) };
-        if let Rows::Cursor(cursor) = rows {
-            std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-            let rest = cursor.rest(&mut self.context);
-            std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-            *rows = Rows::Ready(rest?.into());
+        let Rows::Cursor(query) = rows else { return Ok(()) };
+        std::mem::swap(&mut self.context.statement.run, &mut portal.run);
+        let read = query.up_to(count, &mut self.context);
+        std::mem::swap(&mut self.context.statement.run, &mut portal.run);
+        let mut read = read?;
+        let has_ended = read.len() < count;
+        if let Some(cursor) = &mut portal.cursor {
+            cursor.extend(std::mem::take(&mut read));
+        }
+        if has_ended {
+            *rows = Rows::Ready(read.into());
         }
         Ok(())
     }
