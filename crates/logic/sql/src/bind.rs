@@ -149,17 +149,33 @@ pub(crate) fn plan_with(
     statement: &Statement,
     variables: Arc<Variables>,
 ) -> Result<Plan> {
-    let bind = |context: &mut Context| plan_by(Binder::of_program(context, variables), statement);
+    plan_within(context, statement, variables, 0)
+}
+
+/// The same for one that becomes a part of another plan. Its results get numbers behind `last_id`.
+pub(crate) fn plan_within(
+    context: &mut Context,
+    statement: &Statement,
+    variables: Arc<Variables>,
+    last_id: usize,
+) -> Result<Plan> {
+    let bind = |context: &mut Context| {
+        plan_by(
+            Binder { next_result: last_id, ..Binder::of_program(context, variables) },
+            statement,
+        )
+    };
     let (plan, resolved) = context.resolving(bind);
     Ok(Plan { resolved, ..plan? })
 }
 
 fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
     let (parameters, variables) = (binder.parameters.clone(), binder.variables.clone());
+    let next_result = binder.next_result;
     let mut bound = binder.statement(ast);
     if bound.is_err() && binder.wants_keys {
         let again = Binder::new(binder.context, parameters);
-        binder = Binder { variables, reads_keys: true, ..again };
+        binder = Binder { variables, next_result, reads_keys: true, ..again };
         bound = binder.statement(ast);
     }
     let (kind, columns) = bound?;

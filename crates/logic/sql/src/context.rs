@@ -45,7 +45,7 @@ use self::transaction_state::TransactionState;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
-use crate::execute::{Lookups, Meter};
+use crate::execute::{Lists, Lookups, Meter};
 use crate::limits;
 use crate::locks::{Attempt, Locks, Owner, Strength};
 use crate::notifications::Notifications;
@@ -89,6 +89,9 @@ pub(crate) struct Run {
     pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
     /// The rows of such subqueries, where others are looked for among them.
     pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Row>>>,
+    /// What such subqueries give as `array(select …)`.
+    pub(crate) arrays: BTreeMap<usize, Datum>,
+    pub(crate) lists: Lists,
     pub(crate) lookups: Lookups,
     pub(crate) meter: Meter,
     /// Parts of the statement write: no part sees that.

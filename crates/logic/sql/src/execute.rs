@@ -6,6 +6,7 @@ mod combine;
 pub(crate) mod evaluate;
 mod function_scan;
 mod join;
+mod lists;
 mod lock;
 mod locked_rows;
 mod lookup;
@@ -35,6 +36,7 @@ use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,
 };
 
+pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use lookup::Lookups;
 pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::Restartable;
@@ -183,10 +185,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
         Node::Values(_) => Box::new(Values { node: node.clone(), next: 0 }),
         Node::Scan(_) => scan::open(node, demand, context)?,
         Node::Append { .. } => append::open(node, demand, context)?,
-        Node::SystemScan { relation } => {
-            let rows = crate::catalog::relation_rows::rows(relation, context)?;
-            Box::new(Ready(rows.into()))
-        }
+        Node::SystemScan { relation, key } => scan::open_system(relation, key.as_ref(), context)?,
         Node::FunctionScan { calls, widths, ordinality } => {
             function_scan::open(calls, widths, *ordinality, context)?
         }

@@ -12,10 +12,12 @@
 //! | `rewrites`, `implied`     | what conditions say, and through which nodes they pass   |
 //! | `fixed_conditions`        | which conditions are computed once, and which ones now   |
 //! | `common_tables`           | which tables of WITH are computed in place               |
+//! | `functions`               | which calls in FROM are replaced by their queries        |
 //! | `access_paths`, `orders`  | what an index can find, and in which order               |
 //! | `probes`, `samples`       | how many rows that are                                   |
 //! | `costs`                   | what reading them costs                                  |
 //! | `scans`                   | the access to a table or to its partitions               |
+//! | `system_scans`            | which objects a system relation is computed for          |
 //! | `aggregates`, `windows`   | which groups, extremes and windows an index serves       |
 //! | `join_graph`, `joins`     | the order of joins                                       |
 //! | `lookups`                 | how joins and correlated subqueries find their rows      |
@@ -29,6 +31,7 @@ mod columns_in_use;
 mod common_tables;
 mod costs;
 mod fixed_conditions;
+mod functions;
 mod implied;
 mod join_graph;
 mod joins;
@@ -40,6 +43,7 @@ mod rewrites;
 mod samples;
 mod scans;
 mod subqueries;
+mod system_scans;
 mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +62,7 @@ use crate::context::Context;
 use crate::limits::PLANNING_STEPS;
 use crate::outcome::Result;
 use crate::plan::{Estimate, Expr, Node, PlanKind, SetOperation, SortKey};
+use crate::plpgsql::inlining::Inlined;
 
 /// Nodes that give the rows of a bound node.
 #[derive(Clone)]
@@ -77,6 +82,7 @@ struct Planner<'a> {
     /// A join has looked dear, so better estimates and a wider search are worth their cost.
     takes_samples: bool,
     assumptions: Vec<Assumption>,
+    inlined: Vec<Inlined>,
     /// Nodes count their rows, for EXPLAIN.
     measures: bool,
     /// Scans that depend on a row around them may keep a map. Not so within another lookup.
@@ -130,6 +136,7 @@ impl<'a> Planner<'a> {
             statistics: Statistics::default(),
             takes_samples: false,
             assumptions: Vec::new(),
+            inlined: Vec::new(),
             measures: false,
             keeps_maps: true,
             common_tables: BTreeMap::new(),
@@ -158,8 +165,9 @@ impl<'a> Planner<'a> {
         goal: &Goal,
         used: Option<BTreeSet<usize>>,
     ) -> Result<Planned> {
-        // An index that has all columns costs less, so scans have to know theirs.
         let mut node = node.clone();
+        self.inline_functions(&mut node)?;
+        // An index that has all columns costs less, so scans have to know theirs.
         columns_in_use::narrow(&mut node, used.clone());
         let mut planned = self.plan(&node, Vec::new(), goal)?;
         columns_in_use::narrow(&mut planned.node, used);
@@ -199,10 +207,12 @@ impl<'a> Planner<'a> {
                 self.plan(input, all, goal)
             }
             Node::Scan(scan) => self.plan_scan(scan, conditions, goal),
+            Node::SystemScan { relation, .. } => Ok(self.plan_system_scan(relation, conditions)),
             Node::Join(join) => self.plan_join(join, conditions, goal),
             Node::With { tables, body } => self.plan_with(tables, body, conditions, goal),
             _ => {
                 let (below, above) = passing(node, conditions);
+                let node = &windows::up_to_rank(node, &above).unwrap_or_else(|| node.clone());
                 let planned = self.plan_operator(node, below, &goal.before(&above))?;
                 Ok(self.filtered(planned, above))
             }
@@ -219,7 +229,6 @@ impl<'a> Planner<'a> {
         let leaf = |rows: f64| Estimate { rows, startup: 0.0, total: rows * ROW_WORK };
         let estimate = match &**node {
             Node::Values(rows) => leaf(rows.len() as f64),
-            Node::SystemScan { .. } => leaf(UNKNOWN_ROWS).with_work(1.0),
             Node::FunctionScan { calls, .. } => leaf(self.function_rows(calls)?),
             Node::Kept(id) => leaf(self.common_tables.get(id).map_or(UNKNOWN_ROWS, |one| one.rows)),
             Node::Append { .. } => return self.plan_append(node, conditions, goal),

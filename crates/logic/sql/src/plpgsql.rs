@@ -13,6 +13,7 @@ pub(crate) mod cursors;
 mod embedded;
 mod exceptions;
 mod frame;
+pub(crate) mod inlining;
 mod interpreter;
 pub(crate) mod search_trigger;
 pub(crate) mod trigger;

@@ -130,6 +130,31 @@ pub fn matcher(pattern: &str, ignore_case: bool) -> Result<Rc<Matcher>, Error> {
     })
 }
 
+/// What all texts begin with in which a pattern finds a match, as far as that is easy to tell.
+/// Empty for an invalid pattern.
+pub fn beginning_of_matches(pattern: &str) -> String {
+    let mut beginning = String::new();
+    let is_plain = !pattern.contains('|') && matcher(pattern, false).is_ok();
+    let Some(rest) = pattern.strip_prefix('^').filter(|_| is_plain) else { return beginning };
+    let mut letters = rest.chars();
+    while let Some(letter) = letters.next() {
+        let plain = match letter {
+            '\\' => letters.next().filter(|next| r"\.+*?()[]{}^$-/".contains(*next)),
+            '.' | '[' | ']' | ')' | '}' | '^' | '$' => None,
+            '(' if !letters.as_str().starts_with('?') => None,
+            // The letter before may be left out. A comment may stand between both.
+            '*' | '+' | '?' | '{' | '(' => {
+                beginning.pop();
+                None
+            }
+            letter => Some(letter),
+        };
+        let Some(plain) = plain else { break };
+        beginning.push(plain);
+    }
+    beginning
+}
+
 impl Matcher {
     fn new(pattern: &str, ignore_case: bool) -> Result<Self, Error> {
         let (pattern, ignore_case) = match pattern.strip_prefix("(?i)") {

@@ -435,7 +435,7 @@ impl Binder<'_> {
             ScopeColumn::new(Some(table), name.clone(), *data_type, origin)
         };
         let columns = relation.columns.iter().enumerate().map(column).collect();
-        Ok(Source::new(Node::SystemScan { relation }, columns))
+        Ok(Source::new(Node::SystemScan { relation, key: None }, columns))
     }
 
     /// `SELECT last_value FROM a_sequence`.

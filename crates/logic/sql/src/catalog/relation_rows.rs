@@ -13,12 +13,14 @@ pub(crate) mod search;
 mod server;
 mod session;
 mod shards;
+mod wanted;
 
 use std::sync::{Arc, LazyLock};
 
 use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
+pub(crate) use self::wanted::{Wanted, key_columns};
 use super::databases::Databases;
 use super::system::{self, SystemRelation};
 use super::{Catalog, PG_CATALOG, PUBLIC, Relation, RelationKind};
@@ -38,6 +40,7 @@ const DOMAIN_RECEIVE: u32 = 2598;
 /// Makes rows of a relation from some of their columns.
 struct Table {
     relation: &'static SystemRelation,
+    wanted: Wanted,
     rows: Vec<Row>,
     /// What a row has where it names no values.
     plain: Row,
@@ -46,9 +49,9 @@ struct Table {
 }
 
 impl Table {
-    fn new(relation: &'static SystemRelation) -> Self {
+    fn new(relation: &'static SystemRelation, wanted: Wanted) -> Self {
         let plain = relation.columns.iter().map(|(_, kind)| plain_value(*kind)).collect();
-        Self { relation, rows: Vec::new(), plain, places: Vec::new() }
+        Self { relation, wanted, rows: Vec::new(), plain, places: Vec::new() }
     }
 
     fn add(&mut self, values: &[(&str, Datum)]) {
@@ -117,9 +120,13 @@ fn list(element: u32, values: impl Iterator<Item = i64>) -> Datum {
     Datum::array(element, values.map(Datum::Int).collect())
 }
 
-pub(crate) fn rows(relation: &'static SystemRelation, context: &mut Context) -> Result<Vec<Row>> {
+pub(crate) fn rows(
+    relation: &'static SystemRelation,
+    wanted: Wanted,
+    context: &mut Context,
+) -> Result<Vec<Row>> {
     let catalog = context.catalog()?;
-    let mut table = Table::new(relation);
+    let mut table = Table::new(relation, wanted);
     match relation.name.as_str() {
         "pg_class" => relations::classes(&catalog, &context.forms(), &mut table),
         "pg_inherits" => partitions::inheritance(&catalog, &mut table),
@@ -197,7 +204,10 @@ fn enum_labels(catalog: &Catalog, table: &mut Table) {
 }
 
 fn types(catalog: &Catalog, table: &mut Table) {
-    for kind in data_type::builtins().filter(|kind| catalog.has_type(kind.oid)) {
+    for kind in data_type::builtins() {
+        if !table.wanted.has("oid", kind.oid) || !catalog.has_type(kind.oid) {
+            continue;
+        }
         table.add(&[
             ("oid", number(kind.oid)),
             ("typname", Datum::text(&kind.name)),
@@ -305,10 +315,11 @@ fn enum_types(catalog: &Catalog, table: &mut Table) {
 
 /// The type of a relation's rows, and that of arrays of them.
 fn row_types(relation: &Relation, table: &mut Table) {
-    if relation.kind == RelationKind::Sequence {
+    let oid = data_type::row_type(relation.oid);
+    let is_wanted = table.wanted.has("oid", oid) || table.wanted.has("oid", oid + 1);
+    if relation.kind == RelationKind::Sequence || !is_wanted {
         return;
     }
-    let oid = data_type::row_type(relation.oid);
     let shared = [
         ("typnamespace", number(relation.schema)),
         ("typowner", number(OWNER)),

@@ -11,7 +11,7 @@ use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
 use crate::context::Context;
-use crate::execute::{Demand, collect, open, open_for};
+use crate::execute::{Demand, collect, lists, open, open_for};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Call, Comparison, Expr, Quantifier, Signature, Subquery, SubqueryKind};
@@ -102,8 +102,7 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             let Datum::Array(array) = evaluate(array, row, context)? else {
                 return Ok(Datum::Null);
             };
-            let others = array.values.iter();
-            quantify(*quantifier, others.map(|other| compare(*comparison, &value, other)))
+            return lists::quantified(*comparison, *quantifier, &value, &array, context);
         }
         Expr::Case { branches, otherwise } => {
             for (when, then) in branches {
@@ -124,6 +123,7 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
         }
         Expr::Subquery(subquery) => return evaluate_subquery(subquery, row, context),
         Expr::Array { element, values } => {
+            context.burn(values.len() / 16)?;
             return array(*element, evaluate_all(values, row, context)?);
         }
         Expr::Record { fields, values } => {
@@ -188,7 +188,7 @@ pub(crate) fn compare(comparison: Comparison, left: &Datum, right: &Datum) -> Da
     Datum::Bool(comparison.holds(left.cmp(right)))
 }
 
-fn quantify(quantifier: Quantifier, mut results: impl Iterator<Item = Datum>) -> Datum {
+pub(super) fn quantify(quantifier: Quantifier, mut results: impl Iterator<Item = Datum>) -> Datum {
     let decides = quantifier == Quantifier::Any;
     let mut open = false;
     let decided = results.any(|result| {
@@ -308,9 +308,17 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
             }
         }
         SubqueryKind::Array(element) => {
+            if let Some(known) = context.statement.run.arrays.get(&subquery.id) {
+                return Ok(known.clone());
+            }
             let rows = subquery_rows(subquery, row, context)?;
+            context.burn(rows.len() / 16)?;
             let values = rows.iter().map(|row| row.first().cloned().unwrap_or_default());
-            array(*element, values.collect())
+            let array = array(*element, values.collect())?;
+            if !subquery.correlated {
+                context.statement.run.arrays.insert(subquery.id, array.clone());
+            }
+            Ok(array)
         }
         SubqueryKind::Quantified { comparison, quantifier, values } => {
             let values = evaluate_all(values, row, context)?;

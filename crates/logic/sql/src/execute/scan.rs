@@ -13,14 +13,16 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
 use transactions::{Check, Direction, Pieces};
 
-use super::spans::Spans;
-use super::{Cursor, Demand, evaluate, is_true, sort};
+use super::spans::{Spans, values_of};
+use super::{Cursor, Demand, Ready, evaluate, is_true, sort};
 use crate::bind::{bind_indexes, partition_rows};
+use crate::catalog::relation_rows::{self, Wanted};
+use crate::catalog::system::SystemRelation;
 use crate::catalog::{ConstraintKind, Relation, storage_prefix};
 use crate::context::Context;
 use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
-use crate::plan::{Access, Expr, Node, Scan};
+use crate::plan::{Access, Expr, KeyPart, Node, Scan};
 use crate::planner::{GET_COST, SEEK_COST, plan_without_probes};
 
 /// Rows that one read fetches. It grows, so that few rows cost little and a whole table few reads.
@@ -28,6 +30,8 @@ const FIRST_CHUNK: usize = 16;
 const LARGEST_CHUNK: usize = 1024;
 /// The first chunk under a LIMIT, at most: the size of the rows is not known yet.
 const LARGEST_FIRST_CHUNK: usize = 32;
+/// What a system relation costs besides its rows, since it passes all objects.
+const SYSTEM_SEARCH_COST: u64 = 50;
 
 struct TableScan {
     node: Arc<Node>,
@@ -57,6 +61,21 @@ pub(super) fn open(
         context.rely_on(&scan.table)?;
     }
     table_scan(node, check, demand, context)
+}
+
+/// For a [`Node::SystemScan`].
+pub(super) fn open_system(
+    relation: &'static SystemRelation,
+    key: Option<&(&'static str, KeyPart)>,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    let wanted = match key {
+        Some((column, values)) => Wanted::of(column, values_of(values, context)?),
+        None => Wanted::default(),
+    };
+    let rows = relation_rows::rows(relation, wanted, context)?;
+    context.statement.run.meter.note_read(0, SYSTEM_SEARCH_COST + rows.len() as u64);
+    Ok(Box::new(Ready(rows.into())))
 }
 
 fn scan_of(node: &Node) -> &Scan {

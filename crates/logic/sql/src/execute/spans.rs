@@ -3,6 +3,7 @@
 //! Invariant: the spans hold all wanted rows. Where a value has no key of its own, they hold more.
 
 use rows::Span;
+use sql_types::matcher::beginning_of_matches;
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::{DataType, category, is_integer, oid};
 use sql_types::value::datum::Datum;
@@ -15,11 +16,13 @@ use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
 use crate::inverted::{Elements, Range, entry_prefix};
 use crate::outcome::Result;
-use crate::plan::{Access, Comparison, KeyBound, KeyPart, KeyRange};
+use crate::plan::{Access, Comparison, KeyBound, KeyPart, KeyRange, Pattern};
 
 /// How many entries of an element are counted, and of how many elements.
 const COUNTED_ENTRIES: usize = 128;
 const COUNTED_ELEMENTS: usize = 16;
+/// How the keys of [`transactions::Pieces`] go on behind their storage. No row's key does.
+const PIECES: [u8; 8] = [0xff; 8];
 
 pub(crate) struct Spans {
     /// In the table or its indexes. The span of a single key is read with a get.
@@ -70,6 +73,11 @@ impl Spans {
                     spans.len() > 1 || spans.iter().any(|one| *one != Span::prefix(&one.start));
                 Ok(Self { spans, keeps_order: false, repeats })
             }
+            Access::Keys(keys) => {
+                let keys = values_of(keys, context)?;
+                let spans = keys.iter().filter_map(|key| span_of_row(table, key)).collect();
+                Ok(Self { spans: without_overlaps(spans), keeps_order: false, repeats: false })
+            }
             Access::Union(accesses) => {
                 let mut spans = Vec::new();
                 for access in accesses {
@@ -117,6 +125,28 @@ impl Spans {
         }
         Ok(())
     }
+}
+
+/// The values of a part in this run, without NULL.
+pub(super) fn values_of(part: &KeyPart, context: &mut Context) -> Result<Vec<Datum>> {
+    let mut values = match part {
+        KeyPart::Null => Vec::new(),
+        KeyPart::Equal(value) => vec![evaluate(value, &[], context)?],
+        KeyPart::Any(array) => match evaluate(array, &[], context)? {
+            Datum::Array(array) => array.values.clone(),
+            _ => Vec::new(),
+        },
+    };
+    context.burn(values.len())?;
+    values.retain(|value| !value.is_null());
+    Ok(values)
+}
+
+/// A client can write any key as a `ctid`, also one of another table or of a long row's piece.
+fn span_of_row(table: &Relation, key: &Datum) -> Option<Span> {
+    let Datum::Bytes(key) = key else { return None };
+    let place = key.strip_prefix(&storage_prefix(table.storage)[..])?;
+    (!place.starts_with(&PIECES)).then(|| Span::of_key(key.to_vec()))
 }
 
 /// The same keys in ascending spans that do not meet.
@@ -266,8 +296,8 @@ impl<'a> Key<'a> {
             let (comparison, value) = match bound {
                 KeyBound::NotNull => continue,
                 KeyBound::Compare(comparison, value) => (*comparison, value),
-                KeyBound::Like(pattern) => {
-                    let text = beginning(evaluate(pattern, &[], context)?.as_text());
+                KeyBound::Begins(kind, pattern) => {
+                    let text = beginning(*kind, evaluate(pattern, &[], context)?.as_text());
                     let descending = self.is_descending();
                     let like =
                         behind(&|key| key_encoding::encode_beginning(&text, descending, key));
@@ -297,8 +327,16 @@ impl<'a> Key<'a> {
     }
 }
 
-/// What all texts begin with that match a pattern of LIKE.
-fn beginning(pattern: &str) -> String {
+/// What all texts begin with that match a pattern.
+fn beginning(kind: Pattern, pattern: &str) -> String {
+    match kind {
+        Pattern::Like => beginning_of_like(pattern),
+        Pattern::Regex => beginning_of_matches(pattern),
+        Pattern::Prefix => pattern.to_owned(),
+    }
+}
+
+fn beginning_of_like(pattern: &str) -> String {
     let mut letters = pattern.chars();
     let next = || match letters.next()? {
         '%' | '_' => None,

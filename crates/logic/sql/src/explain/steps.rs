@@ -73,7 +73,10 @@ fn of_node(node: &Node, measures: &Measures) -> Step {
         Node::Scan(scan) => of_scan(scan, &scan.access),
         Node::Append { order, .. } if order.is_empty() => step("Append"),
         Node::Append { .. } => step("Merge Append"),
-        Node::SystemScan { relation } => Step::on("Seq Scan", &relation.name, Vec::new()),
+        Node::SystemScan { relation, key } => {
+            let kind = if key.is_some() { "Index Scan" } else { "Seq Scan" };
+            Step::on(kind, &relation.name, Vec::new())
+        }
         Node::FunctionScan { .. } => step("Function Scan"),
         Node::Kept(_) => step("CTE Scan"),
         Node::Filter { .. } => step("Filter"),
@@ -131,6 +134,7 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
     let table = &scan.table.name;
     let index = match access {
         Access::All => return Step::on("Seq Scan", table, Vec::new()),
+        Access::Keys(_) => return Step::on("Tid Scan", table, Vec::new()),
         Access::Guarded { access, .. } => return of_scan(scan, access),
         Access::Union(accesses) => {
             let below = accesses.iter().map(|access| of_scan(scan, access)).collect();

@@ -35,7 +35,9 @@ impl Covering {
                 Some(&table.indexes[*index]).filter(|one| !one.primary)?
             }
             Access::Guarded { access, .. } => return Self::of(scan, access),
-            Access::All | Access::Inverted { .. } | Access::Union(_) => return None,
+            Access::All | Access::Keys(_) | Access::Inverted { .. } | Access::Union(_) => {
+                return None;
+            }
         };
         let mut open = used.clone();
         let keys = key_columns(table, index, &mut open);

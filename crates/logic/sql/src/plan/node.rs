@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use sql_types::value::data_type::DataType;
 
-use super::{Expr, Scan};
+use super::{Expr, KeyPart, Scan};
 use crate::catalog::Relation;
 use crate::catalog::system::SystemRelation;
 use crate::functions::Aggregate;
@@ -18,6 +18,8 @@ pub(crate) enum Node {
     Scan(Scan),
     SystemScan {
         relation: &'static SystemRelation,
+        /// Rows that have other values in this column may be left out.
+        key: Option<(&'static str, KeyPart)>,
     },
     /// The rows of a partitioned table, of which the restrictions leave some partitions out.
     Append {

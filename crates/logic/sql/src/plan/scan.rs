@@ -46,6 +46,8 @@ pub(crate) enum Access {
         operator: &'static str,
         value: Expr,
     },
+    /// Those that lie under these keys, which `ctid` shows.
+    Keys(KeyPart),
     /// Those that any of these finds, each row once.
     Union(Vec<Access>),
     /// Depends on parameters, which are known when the scan begins.
@@ -75,9 +77,17 @@ pub(crate) enum KeyPart {
 #[derive(Clone, Debug)]
 pub(crate) enum KeyBound {
     Compare(Comparison, Expr),
-    /// A pattern of LIKE, whose letters up to the first wildcard count.
-    Like(Expr),
+    /// A pattern, of which the plain letters at its beginning count.
+    Begins(Pattern, Expr),
     NotNull,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Pattern {
+    Like,
+    Regex,
+    /// All letters are plain, as for `starts_with`.
+    Prefix,
 }
 
 /// A parameter stands where an index has a constant.
@@ -120,7 +130,8 @@ macro_rules! expressions {
     ($access:expr, $method:ident $(, $mutable:tt)?) => {{
         let mut all = Vec::new();
         match $access {
-            Access::All => {}
+            Access::All | Access::Keys(KeyPart::Null) => {}
+            Access::Keys(KeyPart::Equal(value) | KeyPart::Any(value)) => all.push(value),
             Access::Index { ranges, .. } => {
                 for range in ranges {
                     for part in &$($mutable)? range.parts {
@@ -129,7 +140,7 @@ macro_rules! expressions {
                         }
                     }
                     for bound in &$($mutable)? range.bounds {
-                        if let KeyBound::Compare(_, value) | KeyBound::Like(value) = bound {
+                        if let KeyBound::Compare(_, value) | KeyBound::Begins(_, value) = bound {
                             all.push(value);
                         }
                     }
@@ -157,9 +168,11 @@ impl Access {
         expressions!(self, expressions_mut, mut)
     }
 
-    /// Whether it names one row by all columns of a unique index.
+    /// Whether it names one row by its key, or by all columns of a unique index.
     pub(crate) fn is_one_row(&self, table: &Relation) -> bool {
-        let Self::Index { index, ranges } = self else { return false };
+        let Self::Index { index, ranges } = self else {
+            return matches!(self, Self::Keys(KeyPart::Equal(_)));
+        };
         let (index, [range]) = (&table.indexes[*index], &ranges[..]) else { return false };
         index.unique
             && range.parts.len() == index.keys.len()

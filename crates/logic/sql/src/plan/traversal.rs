@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{CommonTablePlan, Expr, FrameBound, Node, WindowCall, WindowFunction};
+use super::{CommonTablePlan, Expr, FrameBound, KeyPart, Node, WindowCall, WindowFunction};
 
 /// The nodes directly below one, each with the number of further rows that lie around it.
 macro_rules! inputs {
@@ -140,6 +140,9 @@ macro_rules! expressions {
                 all.extend(count);
                 all.extend(sort_values!(ties $(, $mutable)?));
             }
+            Node::SystemScan {
+                key: Some((_, KeyPart::Equal(value) | KeyPart::Any(value))), ..
+            } => all.push(value),
             Node::SystemScan { .. }
             | Node::Kept(_)
             | Node::With { .. }

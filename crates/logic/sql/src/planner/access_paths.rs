@@ -11,7 +11,7 @@ use crate::catalog::{Index, Relation};
 use crate::inverted::Elements;
 use crate::plan::indexed::{EntryKey, is_implied, is_same};
 use crate::plan::{
-    Access, Comparison, Expr, Guard, KeyBound, KeyPart, KeyRange, Quantifier, Subquery,
+    Access, Comparison, Expr, Guard, KeyBound, KeyPart, KeyRange, Pattern, Quantifier, Subquery,
     SubqueryKind,
 };
 
@@ -59,6 +59,10 @@ pub(super) fn paths(
     let numbered: Numbered<'_> = conditions.iter().map(Expr::stated).enumerate().collect();
     let indexes: Vec<&Usable> = indexes.iter().flatten().collect();
     let mut all: Vec<Path> = indexes.iter().filter_map(|one| one.path(table, &numbered)).collect();
+    // Scans that return the row's key have it behind the columns.
+    if let Some((place, keys)) = values_for(table.columns.len(), conditions) {
+        all.push(Path { access: Access::Keys(keys), guards: Vec::new(), used: vec![place] });
+    }
     let is_split = |(_, one): &&(usize, &Expr)| matches!(one, Expr::Or(_) | Expr::Subquery(_));
     for &(place, condition) in numbered.iter().filter(is_split).take(SPLIT_CONDITIONS) {
         let among = among_rows(condition);
@@ -70,6 +74,20 @@ pub(super) fn paths(
         all.extend(split_paths(table, &indexes, &numbered, place, &branches));
     }
     all
+}
+
+/// The values that a column has to have, and the place of the condition that says so.
+pub(super) fn values_for(column: usize, conditions: &[Expr]) -> Option<(usize, KeyPart)> {
+    // Columns need no guards, which are for constants in expressions.
+    let (column, guards) = (Expr::Column(column), &mut Vec::new());
+    let mut stated = conditions.iter().map(Expr::stated).enumerate();
+    let single = stated.clone().find_map(|(at, one)| Some((at, equal_to(one, &column, guards)?)));
+    single.map(|(place, value)| (place, KeyPart::Equal(value))).or_else(|| {
+        stated.find_map(|(place, one)| {
+            let array = any_of(among_rows(one).as_ref().unwrap_or(one), &column, guards)?;
+            Some((place, KeyPart::Any(array)))
+        })
+    })
 }
 
 /// The paths that serve each branch of the condition at `place`: with ranges of one index, or as a
@@ -142,6 +160,8 @@ pub(super) fn worth(table: &Relation, access: &Access) -> usize {
                 |range: &KeyRange| 10 * range.parts.len() + 2 * range.bounds.len().min(2);
             ranges.iter().map(of_range).min().unwrap_or(0)
         }
+        Access::Keys(KeyPart::Equal(_)) => 1002,
+        Access::Keys(_) => 10,
         Access::Inverted { .. } => 8,
         _ => 0,
     }
@@ -260,13 +280,19 @@ fn bound(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<Ke
                 matches!(&**inner, Expr::IsNull(value) if is_same(value, &key.value, guards));
             is_null.then_some(KeyBound::NotNull)
         }
-        Expr::Call(call) if call.function.name == "~~" => {
+        Expr::Call(call) => {
+            let kind = match call.function.name {
+                "~~" => Pattern::Like,
+                "~" => Pattern::Regex,
+                "^@" | "starts_with" => Pattern::Prefix,
+                _ => return None,
+            };
             let [text, pattern] = &call.arguments[..] else { return None };
             let serves = matches!(key.data_type, oid::TEXT | oid::VARCHAR)
                 && call.function.arguments == [oid::TEXT, oid::TEXT]
                 && pattern.is_fixed()
                 && is_text_or_plain(text, &key.value, guards);
-            serves.then(|| KeyBound::Like(pattern.clone()))
+            serves.then(|| KeyBound::Begins(kind, pattern.clone()))
         }
         _ => match compared(condition, &key.value, guards)? {
             (Comparison::Equal | Comparison::NotEqual, _) => None,

@@ -17,6 +17,7 @@ use super::join_graph::{JoinGraph, Members, Origin};
 use super::lookups::{is_hint, map_cost};
 use super::rewrites::{conjunction, conjuncts_of};
 use super::{Planned, Planner};
+use crate::catalog::relation_rows::key_columns;
 use crate::limits::JOIN_STARTS;
 use crate::outcome::Result;
 use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Node};
@@ -298,7 +299,8 @@ impl Planner<'_> {
             });
         }
         let has_index = |node: &Node| match node {
-            Node::Scan(scan) => !scan.table.indexes.is_empty(),
+            Node::Scan(scan) => !scan.table.indexes.is_empty() || scan.with_key,
+            Node::SystemScan { relation, .. } => !key_columns(relation).is_empty(),
             node => matches!(node, Node::Append { .. }),
         };
         let may_plan = has_index(&member.node) || self.may_compare();

@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::limits::UNWATCHED_READS;
 use crate::outcome::Result;
 use crate::plan::PlanKind;
+use crate::plpgsql::inlining::Inlined;
 
 /// A run may read so many times its estimate.
 const TOLERANCE: f64 = 10.0;
@@ -50,6 +51,7 @@ pub(crate) struct ChosenPlan {
     reads_max: u64,
     is_outdated: AtomicBool,
     assumptions: Vec<Assumption>,
+    inlined: Vec<Inlined>,
 }
 
 impl ChosenPlan {
@@ -70,6 +72,7 @@ impl ChosenPlan {
                 reads_max: u64::MAX,
                 is_outdated,
                 assumptions: Vec::new(),
+                inlined: Vec::new(),
             });
         }
         let mut planner = Planner::new(context);
@@ -77,7 +80,8 @@ impl ChosenPlan {
         let cost = estimate.total + planner.subquery_cost;
         let is_outdated = AtomicBool::new(planner.statistics.has_probed && cost > DEAR_COST);
         let reads_max = UNWATCHED_READS.max((TOLERANCE * cost) as u64);
-        Ok(Self { kind, choice, reads_max, is_outdated, assumptions: planner.assumptions })
+        let Planner { assumptions, inlined, .. } = planner;
+        Ok(Self { kind, choice, reads_max, is_outdated, assumptions, inlined })
     }
 
     fn serves(&self, context: &mut Context) -> Result<bool> {
@@ -107,6 +111,7 @@ impl KeptPlan {
         if let Some(known) = known
             && known.serves(context)?
         {
+            known.inlined.iter().try_for_each(|inlined| inlined.enter(context))?;
             return Ok(known);
         }
         let chosen = Arc::new(ChosenPlan::new(bound, context)?);

@@ -210,6 +210,10 @@ impl Planner<'_> {
                 }
                 return Ok(all);
             }
+            Access::Keys(keys) => {
+                let entries = self.values_in_part(keys)?;
+                return Ok(Reading { entries, cost: entries * get });
+            }
             Access::All | Access::Guarded { .. } => {
                 let entries = self.rows_in(table.storage)?;
                 return Ok(Reading { entries, cost: seek + entries.max(UNKNOWN_ROWS) });
@@ -234,11 +238,42 @@ impl Planner<'_> {
                     entries.min((rows * guessed_share(access)).max(10.0 * probed as f64)).min(rows),
                 )
             }
-            None => self.guess(table, access)?,
+            None => {
+                let (spans, entries) = self.guess(table, access)?;
+                let within =
+                    if is_large { self.partly_known(table, access, probed)? } else { None };
+                (spans, entries.min(within.unwrap_or(entries)))
+            }
         };
         // A small table is priced as a larger one, which it may soon be.
         let grown = if is_large { 1.0 } else { (UNKNOWN_ROWS / rows).max(1.0) };
         Ok(Reading { entries, cost: spans * seek + entries * grown * each })
+    }
+
+    fn values_in_part(&mut self, part: &KeyPart) -> Result<f64> {
+        if let KeyPart::Any(array) = part { self.elements_of(array) } else { Ok(1.0) }
+    }
+
+    /// The entries of a range of which only some bounds are known: a share of those within these.
+    fn partly_known(
+        &mut self,
+        table: &Relation,
+        access: &Access,
+        probed: usize,
+    ) -> Result<Option<f64>> {
+        let Access::Index { index, ranges } = access else { return Ok(None) };
+        let [KeyRange { parts, bounds }] = &ranges[..] else { return Ok(None) };
+        let is_known = |bound: &KeyBound| match bound {
+            KeyBound::Compare(_, value) | KeyBound::Begins(_, value) => self.is_known(value),
+            KeyBound::NotNull => false,
+        };
+        let (bounds, open): (Vec<_>, Vec<_>) = bounds.iter().cloned().partition(is_known);
+        if bounds.is_empty() || open.is_empty() {
+            return Ok(None);
+        }
+        let ranges = vec![KeyRange { parts: parts.clone(), bounds }];
+        let found = self.probe(table, &Access::Index { index: *index, ranges }, probed)?;
+        Ok(found.map(|(_, entries)| entries * share_within(&open)))
     }
 
     /// The spans of an access and the entries in them, whatever its values are.
@@ -249,18 +284,11 @@ impl Planner<'_> {
         for KeyRange { parts, bounds } in ranges {
             let mut keys = 1.0;
             for part in parts {
-                if let KeyPart::Any(array) = part {
-                    keys *= self.elements_of(array)?;
-                }
+                keys *= self.values_in_part(part)?;
             }
-            let share = match bounds.iter().filter(|one| !matches!(one, KeyBound::NotNull)).count()
-            {
-                0 => 1.0,
-                1 => RANGE_SHARE,
-                _ => NARROW_SHARE,
-            };
             spans += keys;
-            entries += keys * self.rows_with_key(table, *index, parts.len())? * share;
+            entries +=
+                keys * self.rows_with_key(table, *index, parts.len())? * share_within(bounds);
         }
         Ok((spans, entries.min(rows)))
     }
@@ -345,6 +373,15 @@ fn reads_all(table: &Relation, access: &Access) -> bool {
             ranges.iter().all(KeyRange::is_everything) && table.indexes[*index].predicate.is_none()
         }
         access => matches!(access, Access::All),
+    }
+}
+
+/// The share of the entries that meet bounds which are not known yet.
+fn share_within(bounds: &[KeyBound]) -> f64 {
+    match bounds.iter().filter(|one| !matches!(one, KeyBound::NotNull)).count() {
+        0 => 1.0,
+        1 => RANGE_SHARE,
+        _ => NARROW_SHARE,
     }
 }
 

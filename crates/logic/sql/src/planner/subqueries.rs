@@ -1,7 +1,7 @@
 //! Subqueries: the last pass over a plan, which plans the queries within its expressions.
 //!
-//! It also computes arithmetic on constants once. That comes last, since an index on an expression
-//! has to be recognised as it is written.
+//! It also has arithmetic on constants and the lists of IN computed once. That comes last, since an
+//! index on an expression has to be recognised as it is written.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use sql_types::value::datum::Datum;
 use super::costs::Goal;
 use super::{Planned, Planner};
 use crate::bind::Dependence;
+use crate::execute::SHORT_LIST;
 use crate::outcome::Result;
 use crate::plan::{Expr, Node, Subquery, SubqueryKind};
 
@@ -37,6 +38,13 @@ impl Planner<'_> {
             self.subquery_cost +=
                 planned.estimate.total * if subquery.correlated { runs } else { 1.0 };
             subquery.plan = planned.node;
+        } else if let Expr::Quantified { array, .. } = expr
+            && is_computed_list(array)
+        {
+            // A run keeps the value of a subquery.
+            let plan = Arc::new(Node::Values(vec![vec![(**array).clone()]]));
+            let (id, kind) = (self.take_id(), SubqueryKind::Scalar);
+            **array = Expr::Subquery(Box::new(Subquery { id, plan, correlated: false, kind }));
         } else if let Some(value) = self.folded(expr)? {
             *expr = Expr::Constant(value);
         }
@@ -84,5 +92,24 @@ impl Planner<'_> {
         let names_object = matches!(expr, Expr::Cast { value, .. }
             if matches!(**value, Expr::Constant(Datum::Text(_))));
         Ok(if names_object { None } else { self.value_of(expr)?.filter(is_small) })
+    }
+}
+
+/// Whether an array may take long to compute, and is the same throughout a run.
+fn is_computed_list(array: &Expr) -> bool {
+    let varies = |part: &Expr, _| match part {
+        Expr::Column(_) | Expr::Outer { .. } | Expr::Program(_) => true,
+        Expr::Subquery(subquery) => subquery.correlated,
+        Expr::Call(call) => !call.function.is_immutable(),
+        _ => false,
+    };
+    may_be_long(array) && !array.contains(varies)
+}
+
+fn may_be_long(array: &Expr) -> bool {
+    match array {
+        Expr::Constant(_) | Expr::Parameter(_) | Expr::Subquery(_) => false,
+        Expr::Array { values, .. } => values.len() > SHORT_LIST,
+        _ => true,
     }
 }

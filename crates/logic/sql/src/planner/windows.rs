@@ -1,13 +1,17 @@
 //! Windows: under a LIMIT, an index may give the rows in the order of their window.
 //!
-//! The functions then run on the first rows only. Otherwise they read and sort all rows.
+//! The functions then run on the first rows only. Otherwise they read and sort all rows. A
+//! condition such as `row_number <= 20` counts as a LIMIT.
 
 use std::sync::Arc;
 
+use sql_types::value::datum::Datum;
+
+use super::access_paths::compared;
 use super::costs::{Goal, ROW_WORK, sort_cost};
 use super::{Planned, Planner};
 use crate::outcome::Result;
-use crate::plan::{Expr, Node, SortKey, WindowCall};
+use crate::plan::{Comparison, Expr, Node, SortKey, WindowCall, WindowFunction};
 
 impl Planner<'_> {
     pub(super) fn plan_window(
@@ -52,4 +56,47 @@ fn shared_order(calls: &[WindowCall], goal: &Goal) -> Option<Vec<SortKey>> {
     };
     let keys = first.partition.iter().enumerate().map(key).chain(first.order.iter().cloned());
     (calls.iter().all(is_alike) && !needs_all).then(|| keys.collect())
+}
+
+/// A window under a LIMIT, if the conditions on its rows allow only the first ranks.
+pub(super) fn up_to_rank(node: &Arc<Node>, conditions: &[Expr]) -> Option<Arc<Node>> {
+    let Node::Window { input, calls, .. } = &**node else { return None };
+    // Rows leave in the order of the last window.
+    let last = calls.last().filter(|last| last.partition.is_empty() && node.is_repeatable())?;
+    calls.iter().zip(width(input)?..).find_map(|(call, column)| {
+        let ties = match call.function {
+            _ if !call.partition.is_empty() || call.order != last.order => return None,
+            WindowFunction::Ranking { name: "row_number", .. } => Vec::new(),
+            WindowFunction::Ranking { name: "rank", .. } if !call.order.is_empty() => {
+                call.order.clone()
+            }
+            _ => return None,
+        };
+        let count = Some(conditions.iter().find_map(|one| highest(column, one))?);
+        Some(Arc::new(Node::Limit { input: node.clone(), offset: None, count, ties }))
+    })
+}
+
+/// What a condition lets a column be at most, as a count that is never negative.
+fn highest(column: usize, condition: &Expr) -> Option<Expr> {
+    let (comparison, value) = compared(condition, &Expr::Column(column), &mut Vec::new())?;
+    let bounds =
+        matches!(comparison, Comparison::Less | Comparison::LessOrEqual | Comparison::Equal);
+    let zero = Box::new(Expr::Constant(Datum::Int(0)));
+    let (left, right) = (Box::new(value.clone()), zero.clone());
+    let is_positive = Expr::Compare { comparison: Comparison::Greater, left, right };
+    (bounds && !value.has_subquery())
+        .then(|| Expr::Case { branches: vec![(is_positive, value)], otherwise: zero })
+}
+
+/// The number of a bound node's columns, where the node tells it.
+fn width(node: &Node) -> Option<usize> {
+    match node {
+        Node::Scan(scan) => Some(scan.table.columns.len() + usize::from(scan.with_key)),
+        Node::Project { values, .. } => Some(values.len()),
+        Node::Join(join) => Some(join.left_width + join.right_width),
+        Node::Append { inputs, .. } => width(inputs.first()?),
+        Node::Filter { input, .. } | Node::Sort { input, .. } => width(input),
+        _ => None,
+    }
 }

@@ -23,6 +23,11 @@ fn operator_class(relation: &Relation, index: &Index, key: &IndexKey) -> i64 {
 pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
     for relation in catalog.relations.values() {
         for index in &relation.indexes {
+            if !table.wanted.has("indrelid", relation.oid)
+                || !table.wanted.has("indexrelid", index.oid)
+            {
+                continue;
+            }
             let keys = index.keys.iter().map(|key| key.column.map_or(0, attribute));
             let all = keys.chain(index.included.iter().map(|&column| attribute(column)));
             let options = index
@@ -68,6 +73,9 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
 pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
     domain_constraints(catalog, table);
     for relation in catalog.relations.values() {
+        if !table.wanted.has("conrelid", relation.oid) {
+            continue;
+        }
         for index in relation.indexes.iter().filter(|index| index.constraint) {
             key_constraint(relation, index, table);
         }

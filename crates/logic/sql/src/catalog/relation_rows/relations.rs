@@ -1,5 +1,7 @@
 //! pg_class, pg_attribute and what hangs on them.
 
+use std::collections::BTreeSet;
+
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
@@ -9,12 +11,17 @@ use super::{
     OWNER, Table, access_method, int, letter, number, optional, partitions, system_relations,
 };
 use crate::catalog::definition::Form;
-use crate::catalog::{Catalog, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions};
+use crate::catalog::{
+    Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
+};
 
 pub(super) const PG_CLASS: u32 = 1259;
 
 pub(super) fn classes(catalog: &Catalog, forms: &Forms<'_>, table: &mut Table) {
     for relation in system_relations() {
+        if !table.wanted.has_class(relation.oid, &relation.name) {
+            continue;
+        }
         table.add(&[
             ("oid", number(relation.oid)),
             ("relname", Datum::text(&relation.name)),
@@ -28,55 +35,72 @@ pub(super) fn classes(catalog: &Catalog, forms: &Forms<'_>, table: &mut Table) {
             ("relnatts", int(relation.columns.len())),
         ]);
     }
+    let constraints = catalog.relations.values().flat_map(|relation| &relation.constraints);
+    let referred = constraints.filter_map(|constraint| match &constraint.kind {
+        ConstraintKind::ForeignKey(key) if !constraint.is_inherited => Some(key.table),
+        _ => None,
+    });
+    let referred: BTreeSet<u32> = referred.collect();
     for relation in catalog.relations.values() {
-        let kind = match relation.kind {
-            RelationKind::Table if relation.partitioning.is_some() => 'p',
-            RelationKind::Table => 'r',
-            RelationKind::View => 'v',
-            RelationKind::MaterializedView => 'm',
-            RelationKind::Sequence => 'S',
-            RelationKind::Composite => 'c',
-        };
-        let checks = relation.constraints.iter().filter(|constraint| {
-            matches!(constraint.kind, crate::catalog::ConstraintKind::Check(_))
-        });
-        let foreign = relation.constraints.len() - checks.clone().count();
-        let referred = !catalog.referring(relation.oid).is_empty();
-        let has_triggers = !relation.triggers.is_empty();
-        let row_type = match relation.kind {
-            RelationKind::Sequence => 0,
-            _ => data_type::row_type(relation.oid),
-        };
-        let options = relation.options.iter().map(Datum::text).collect::<Vec<_>>();
-        table.add(&[
-            ("oid", number(relation.oid)),
-            ("relname", Datum::text(&relation.name)),
-            ("relnamespace", number(relation.schema)),
-            ("reltype", number(row_type)),
-            ("relowner", number(OWNER)),
-            ("relfilenode", number(relation.oid)),
-            ("relam", number(if relation.has_rows() && kind != 'p' { 2 } else { 0 })),
-            ("reltuples", Datum::Float(-1.0)),
-            ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
-            ("relhasrules", Datum::Bool(relation.is_view())),
-            ("relhastriggers", Datum::Bool(foreign > 0 || referred || has_triggers)),
-            ("relpersistence", persistence(relation)),
-            ("relkind", letter(kind)),
-            ("relnatts", int(relation.columns.len())),
-            ("relchecks", int(checks.count())),
-            ("relispartition", Datum::Bool(relation.partition.is_some())),
-            ("relpartbound", optional(partitions::bound(catalog, relation, forms))),
-            ("relreplident", letter(if relation.has_rows() { 'd' } else { 'n' })),
-            ("relispopulated", Datum::Bool(!relation.is_unpopulated)),
-            (
-                "reloptions",
-                if options.is_empty() { Datum::Null } else { Datum::array(25, options) },
-            ),
-        ]);
+        if table.wanted.has_class(relation.oid, &relation.name) {
+            class(catalog, relation, referred.contains(&relation.oid), forms, table);
+        }
         for index in &relation.indexes {
-            index_class(relation, index, table);
+            if table.wanted.has_class(index.oid, &index.name) {
+                index_class(relation, index, table);
+            }
         }
     }
+}
+
+fn class(
+    catalog: &Catalog,
+    relation: &Relation,
+    is_referred: bool,
+    forms: &Forms<'_>,
+    table: &mut Table,
+) {
+    let kind = match relation.kind {
+        RelationKind::Table if relation.partitioning.is_some() => 'p',
+        RelationKind::Table => 'r',
+        RelationKind::View => 'v',
+        RelationKind::MaterializedView => 'm',
+        RelationKind::Sequence => 'S',
+        RelationKind::Composite => 'c',
+    };
+    let checks = relation
+        .constraints
+        .iter()
+        .filter(|constraint| matches!(constraint.kind, ConstraintKind::Check(_)));
+    let foreign = relation.constraints.len() - checks.clone().count();
+    let has_triggers = !relation.triggers.is_empty();
+    let row_type = match relation.kind {
+        RelationKind::Sequence => 0,
+        _ => data_type::row_type(relation.oid),
+    };
+    let options = relation.options.iter().map(Datum::text).collect::<Vec<_>>();
+    table.add(&[
+        ("oid", number(relation.oid)),
+        ("relname", Datum::text(&relation.name)),
+        ("relnamespace", number(relation.schema)),
+        ("reltype", number(row_type)),
+        ("relowner", number(OWNER)),
+        ("relfilenode", number(relation.oid)),
+        ("relam", number(if relation.has_rows() && kind != 'p' { 2 } else { 0 })),
+        ("reltuples", Datum::Float(-1.0)),
+        ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
+        ("relhasrules", Datum::Bool(relation.is_view())),
+        ("relhastriggers", Datum::Bool(foreign > 0 || is_referred || has_triggers)),
+        ("relpersistence", persistence(relation)),
+        ("relkind", letter(kind)),
+        ("relnatts", int(relation.columns.len())),
+        ("relchecks", int(checks.count())),
+        ("relispartition", Datum::Bool(relation.partition.is_some())),
+        ("relpartbound", optional(partitions::bound(catalog, relation, forms))),
+        ("relreplident", letter(if relation.has_rows() { 'd' } else { 'n' })),
+        ("relispopulated", Datum::Bool(!relation.is_unpopulated)),
+        ("reloptions", if options.is_empty() { Datum::Null } else { Datum::array(25, options) }),
+    ]);
 }
 
 fn persistence(relation: &Relation) -> Datum {
@@ -164,6 +188,9 @@ fn system_attributes(relation: u32, table: &mut Table) {
 
 pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
     for relation in system_relations() {
+        if !table.wanted.has("attrelid", relation.oid) {
+            continue;
+        }
         if relation.kind == 'r' {
             system_attributes(relation.oid, table);
         }
@@ -174,37 +201,13 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
         }
     }
     for relation in catalog.relations.values() {
-        if relation.has_rows() || relation.kind == RelationKind::Sequence {
-            system_attributes(relation.oid, table);
-        }
-        for (position, column) in relation.columns.iter().enumerate() {
-            let dropped = format!("........pg.dropped.{}........", position + 1);
-            let name = if column.dropped { &dropped } else { &column.name };
-            let data_type = match column.domain {
-                _ if column.dropped => DataType::plain(0),
-                Some(domain) => DataType::plain(domain),
-                None => column.data_type,
-            };
-            let identity = match column.identity {
-                Some(Identity::Always) => "a",
-                Some(Identity::ByDefault) => "d",
-                None => "",
-            };
-            let has_default = column.default.is_some() && column.identity.is_none();
-            let (relation, stored_as) = (relation.oid, column.data_type);
-            Attribute { relation, position, name, data_type, stored_as }.add(
-                table,
-                &[
-                    ("attnotnull", Datum::Bool(column.not_null)),
-                    ("atthasdef", Datum::Bool(has_default && !column.dropped)),
-                    ("atthasmissing", Datum::Bool(column.missing.is_some())),
-                    ("attidentity", Datum::text(identity)),
-                    ("attgenerated", Datum::text(if column.generated { "s" } else { "" })),
-                    ("attisdropped", Datum::Bool(column.dropped)),
-                ],
-            );
+        if table.wanted.has("attrelid", relation.oid) {
+            own_attributes(relation, table);
         }
         for index in &relation.indexes {
+            if !table.wanted.has("attrelid", index.oid) {
+                continue;
+            }
             for (position, key) in index.keys.iter().enumerate() {
                 let column = key.column.and_then(|column| relation.columns.get(column));
                 let name = column.map_or("expr", |column| &column.name);
@@ -216,6 +219,39 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
     }
 }
 
+fn own_attributes(relation: &Relation, table: &mut Table) {
+    if relation.has_rows() || relation.kind == RelationKind::Sequence {
+        system_attributes(relation.oid, table);
+    }
+    for (position, column) in relation.columns.iter().enumerate() {
+        let dropped = format!("........pg.dropped.{}........", position + 1);
+        let name = if column.dropped { &dropped } else { &column.name };
+        let data_type = match column.domain {
+            _ if column.dropped => DataType::plain(0),
+            Some(domain) => DataType::plain(domain),
+            None => column.data_type,
+        };
+        let identity = match column.identity {
+            Some(Identity::Always) => "a",
+            Some(Identity::ByDefault) => "d",
+            None => "",
+        };
+        let has_default = column.default.is_some() && column.identity.is_none();
+        let (relation, stored_as) = (relation.oid, column.data_type);
+        Attribute { relation, position, name, data_type, stored_as }.add(
+            table,
+            &[
+                ("attnotnull", Datum::Bool(column.not_null)),
+                ("atthasdef", Datum::Bool(has_default && !column.dropped)),
+                ("atthasmissing", Datum::Bool(column.missing.is_some())),
+                ("attidentity", Datum::text(identity)),
+                ("attgenerated", Datum::text(if column.generated { "s" } else { "" })),
+                ("attisdropped", Datum::Bool(column.dropped)),
+            ],
+        );
+    }
+}
+
 /// pg_attrdef numbers its rows as well; they only have to differ.
 pub(super) fn default_oid(relation: &Relation, position: usize) -> u32 {
     0x8000_0000 | relation.oid << 8 | u32::try_from(position).unwrap_or(0) & 0xff
@@ -223,6 +259,9 @@ pub(super) fn default_oid(relation: &Relation, position: usize) -> u32 {
 
 pub(super) fn defaults(catalog: &Catalog, table: &mut Table) {
     for relation in catalog.relations.values() {
+        if !table.wanted.has("adrelid", relation.oid) {
+            continue;
+        }
         for (position, column) in
             relation.live_columns().filter(|(_, column)| column.identity.is_none())
         {
