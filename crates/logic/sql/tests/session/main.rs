@@ -17,6 +17,7 @@ mod row_locks;
 mod rows_read;
 mod scripts;
 mod shared_locks;
+mod sizes;
 mod storages;
 mod stored_expressions;
 mod temporary;

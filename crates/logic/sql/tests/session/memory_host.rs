@@ -307,6 +307,8 @@ pub(crate) struct Client {
     pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
     /// How often it has asked for one.
     pub(crate) reservations: usize,
+    /// How often a statement has given way.
+    pub(crate) threads: usize,
     is_late: bool,
     gives_way_after: Option<usize>,
     obstacles: Arc<Mutex<Obstacles>>,
@@ -381,6 +383,7 @@ impl MemoryHost {
             loses_outcomes: false,
             rival: None,
             reservations: 0,
+            threads: 0,
             is_late: false,
             gives_way_after: self.gives_way_after,
             obstacles: Arc::default(),
@@ -429,7 +432,10 @@ impl Client {
                         false => outcome,
                     });
                 }
-                Step::Need(Need::Thread) => self.session.begin_turn(None),
+                Step::Need(Need::Thread) => {
+                    self.threads += 1;
+                    self.session.begin_turn(None);
+                }
                 Step::Need(Need::Sleep { .. }) => {}
                 // As if the reservation were lost.
                 Step::Need(Need::Reserve(_)) => self.reservations += 1,

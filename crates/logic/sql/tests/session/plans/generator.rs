@@ -125,6 +125,11 @@ impl Generator {
         // Twice: only its scans read rows without a get, which would be checked by itself.
         let primary = Index { table, keys, predicate: "" };
         self.indexes.extend([primary.clone(), primary]);
+        all.push(format!(
+            "create function of_{name}(low int) returns table (id int, a int, b int, c text) \
+             stable language sql as 'select id, a, b, c from {name} where b >= $1 \
+             or id in (select a + $1 from {name})'"
+        ));
         all.extend((0..self.below(5)).map(|_| self.index(table, parts.is_empty())));
         all
     }
@@ -304,12 +309,22 @@ impl Generator {
         let partition: Vec<&str> = partition.iter().map(|(key, _)| *key).collect();
         let order: Vec<String> = order.iter().map(|(key, order)| format!("{key}{order}")).collect();
         let words = if partition.is_empty() { "" } else { "partition by" };
-        let call = self.pick(&["rank()", "dense_rank()", "cume_dist()", "sum(b)", "count(*)"]);
+        let call = self.pick(&[
+            "rank()",
+            "dense_rank()",
+            "cume_dist()",
+            "sum(b)",
+            "count(*)",
+            "min(a)",
+            "avg(d)",
+        ]);
         let frame = self.pick(&[
             "",
             "",
             "groups between 1 preceding and 1 following",
             "groups 1 preceding",
+            "range between current row and unbounded following",
+            "groups between 2 following and 4 following",
         ]);
         format!(
             "{call} over ({words} {} order by {} {frame})",
@@ -407,11 +422,27 @@ impl Generator {
             0..=3 if self.has_common_table => "w".to_owned(),
             4 | 5 if depth > 0 => format!("({})", self.derived(&[])),
             6 if depth > 1 => format!("(values (1, {NUMBER}, 2, 'a'), (3, null, {NUMBER}, 'b'))"),
+            7 if self.one_in(2) => format!("of_t{}({NUMBER})", self.below(self.tables)),
+            8 if self.one_in(2) => self.first_ranks(),
             _ => return self.table_alias(),
         };
         self.aliases += 1;
         let name = format!("r{}", self.aliases);
         (format!("{text} {name} (id, a, b, c)"), Alias { name, is_table: false })
+    }
+
+    /// The first rows of a table in some order, with their rank as `b`.
+    fn first_ranks(&mut self) -> String {
+        let order = self.pick(&ORDERS);
+        let rank = match self.pick(&["id", "a", "c"]) {
+            "id" => format!("row_number() over (order by id{order}, a, b, c)"),
+            key => format!("rank() over (order by {key}{order})"),
+        };
+        let (table, how) = (self.below(self.tables), self.pick(&COMPARISONS));
+        format!(
+            "(select id, a, r::int, c from (select *, {rank} r from t{table}) x \
+             where r {how} {NUMBER} - 1)"
+        )
     }
 
     /// A query with the four columns.
@@ -497,6 +528,15 @@ impl Generator {
         let (value, how) = (self.integer(own), self.pick(&COMPARISONS));
         match self.below(if depth > 0 { 24 } else { 19 }) {
             0 => format!("{name}.{} is {}null", self.pick(&["a", "c"]), self.pick(&["", "not "])),
+            17 if self.one_in(2) => self.among_many(&value, how),
+            18 if self.one_in(2) => format!(
+                "{name}.c {}",
+                self.pick(&["~ '^a'", "~ '^ab?'", "~ '^ab*c'", "~ '^a|b'", "~ '^a.$'", "^@ 'a%'"])
+            ),
+            18 if alias.is_table => {
+                let (table, rows) = (self.below(self.tables), self.pick(&COMPARISONS));
+                format!("{name}.ctid in (select ctid from t{table} where a {rows} {NUMBER})")
+            }
             1 | 2 => format!("{value} in ({NUMBER}, {NUMBER}, {})", self.pick(&["1", "3", "null"])),
             3 => format!("{value} between {NUMBER} and {NUMBER} + 3"),
             4 => format!("{name}.c {how} {}", self.pick(&TEXTS)),
@@ -549,6 +589,14 @@ impl Generator {
             23 => format!("{} {how} {}", self.integer(scope), self.scalar(scope)),
             _ => format!("{value} {how} {NUMBER}"),
         }
+    }
+
+    /// A comparison with a list that is long enough to be sorted.
+    fn among_many(&mut self, value: &str, how: &str) -> String {
+        let (least, spread) = (self.below(4), 1 + self.below(20));
+        let list: Vec<String> = (0..20).map(|_| (least + self.below(spread)).to_string()).collect();
+        let (last, quantifier) = (self.pick(&["null", "2", "§"]), self.pick(&["any", "all"]));
+        format!("{value} {how} {quantifier} (array[{}, {last}])", list.join(", "))
     }
 
     /// A condition that depends on a choice which is the same for all rows.
