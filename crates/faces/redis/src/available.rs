@@ -14,20 +14,20 @@ mod gossip_host;
 pub(crate) mod group;
 mod keeper_thread;
 mod node_hooks;
+mod other_services;
 mod report;
 mod salvage;
 
 pub(crate) use gossip_host::{OtherMember, gossip};
+pub use other_services::AvailableDatabases;
 
 use available::refusals::{MENDING, NO_COPY};
 use available::{Ran, Urgent};
-use available_tasks::{HELD, Reach};
+use available_tasks::{HELD, Notice, Reach};
 use clocks::GroupId;
-use cluster::AvailableDatabases;
 use commands::{AvailableProgram, Call, Declared, Ending, Surroundings, ViewProgram};
 use keeper_thread::NodeHost;
 use leaderless::{Scope, Vector};
-use merging::ChangedKey;
 use node::{NodeHandle, monotonic_now, processor_time, random_bytes, wall_now};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
@@ -56,7 +56,7 @@ pub(crate) struct Available {
     waiting: Mutex<Option<mpsc::Receiver<Message>>>,
     /// Counts what is published. 0 until this member has opened its copy.
     version: watch::Sender<u64>,
-    changes: broadcast::Sender<KeyChanges>,
+    changes: broadcast::Sender<Notice>,
     /// Whether clients have to wait, since writes that they have seen here are being salvaged.
     is_mending: AtomicBool,
     /// A random number of this process, which names its log to other members.
@@ -74,9 +74,6 @@ pub(crate) struct Available {
 /// write without effect rests on everything that this member had seen.
 #[derive(Clone, Debug)]
 pub(crate) struct Written(Vector);
-
-/// The keys of one batch. `None`: any key may have changed.
-pub(crate) type KeyChanges = Option<Arc<Vec<ChangedKey>>>;
 
 /// What the keeper's thread is asked to do.
 enum Message {
@@ -110,7 +107,7 @@ impl Default for Available {
 
 impl Available {
     /// Takes what the consistent core says.
-    fn declare(&self, databases: &AvailableDatabases) {
+    fn declare(&self, databases: &cluster::AvailableDatabases) {
         for (index, known) in databases {
             let kind = match known.view {
                 Some(view) => {
@@ -155,7 +152,7 @@ impl Available {
     }
 
     /// The changes of keys from now on. A reader that hears of a change sees it.
-    pub(crate) fn changes(&self) -> broadcast::Receiver<KeyChanges> {
+    pub(crate) fn changes(&self) -> broadcast::Receiver<Notice> {
         self.changes.subscribe()
     }
 
@@ -208,21 +205,23 @@ impl Available {
         calls: Vec<Call>,
     ) -> Result<(Ending, Option<Written>), String> {
         let copies = calls.iter().map(|call| self.copies(call.index())).max().unwrap_or(1);
-        let (done, answers) = oneshot::channel();
         let program = AvailableProgram::new(calls).with_clock(processor_time);
-        let input = Input::Run { program, copies, done };
-        self.run_there(input, answers).await
+        self.run(program, copies).await.map(ending_of)
+    }
+
+    async fn run(&self, program: AvailableProgram, copies: usize) -> Result<Ran, String> {
+        let (done, ran) = oneshot::channel();
+        self.run_there(Input::Run { program, copies, done }, ran).await
     }
 
     async fn run_there(
         &self,
         input: Input,
         ran: oneshot::Receiver<Result<Ran, String>>,
-    ) -> Result<(Ending, Option<Written>), String> {
+    ) -> Result<Ran, String> {
         let sent = self.inputs.try_send(Message::Keeper(Box::new(input)));
         sent.map_err(|_| "ERR this node is overloaded or stopping")?;
-        let Ran { answers, rests_on } = ran.await.map_err(|_| "ERR this node is stopping")??;
-        Ok((Ending::Done(answers), rests_on.map(Written)))
+        ran.await.map_err(|_| "ERR this node is stopping")?
     }
 
     /// Runs calls through a quorum view. They see what a quorum has, and a quorum has what they
@@ -241,7 +240,7 @@ impl Available {
         let scope = if is_regional { Scope::Region } else { Scope::Cluster };
         let (done, ran) = oneshot::channel();
         let input = Input::View { program: ViewProgram::new(calls), scope, done };
-        self.run_there(input, ran).await
+        self.run_there(input, ran).await.map(ending_of)
     }
 
     /// How many other members have a change. Waits until it is as many as wanted, or the time is
@@ -298,6 +297,10 @@ impl Available {
         let beside = Surroundings { wall_ms, seed, stop: Some(stop), ..Surroundings::default() };
         commands::read_available(&reader, calls, &beside).map(Ok)
     }
+}
+
+fn ending_of(Ran { answers, rests_on }: Ran) -> (Ending, Option<Written>) {
+    (Ending::Done(answers), rests_on.map(Written))
 }
 
 /// What clients of a member are told that has just started.

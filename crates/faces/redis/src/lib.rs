@@ -43,5 +43,6 @@ mod waiting_pops;
 mod when_woken;
 mod wire;
 
+pub use available::AvailableDatabases;
 pub use long_polls::LONG_POLLS;
-pub use service::{PROTOCOLS, service};
+pub use service::{PROTOCOLS, service, service_with};

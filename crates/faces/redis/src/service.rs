@@ -1,6 +1,6 @@
 //! Declares Redis' keys to the node.
 
-use crate::available::Available;
+use crate::available::AvailableDatabases;
 use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
 use crate::sentinel::SentinelFace;
@@ -18,7 +18,12 @@ pub const PROTOCOLS: &[Protocol] = &[
 /// Redis' keys, served through its protocol and that of Sentinel.
 #[must_use]
 pub fn service() -> Service {
-    let available = Arc::<Available>::default();
+    service_with(AvailableDatabases::default())
+}
+
+/// The same, with available databases that other services use too.
+#[must_use]
+pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Service {
     let face = RedisFace::new(Arc::clone(&available), None);
     let sentinel = SentinelFace::new(Arc::clone(&available));
     Service {

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod answering;
+mod databases;
 mod electorate;
 mod gossip;
 mod host;
@@ -18,6 +19,7 @@ mod reach;
 mod release;
 
 pub use answering::{HELD, answer};
+pub use databases::{Databases, Notice, Words, check_answers};
 pub use electorate::electorate;
 pub use gossip::{ask_at_once, gossip};
 pub use host::{Clock, Host, Watched};

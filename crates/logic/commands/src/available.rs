@@ -30,6 +30,7 @@ use store::StoreFailure;
 use structures::Pending;
 use structures::frame::{self, Budget, Clock, Stopped};
 
+const AFTER_REFUSAL: &str = "ERR a call before this one was refused";
 const TOO_LARGE: &str = "ERR this reads too much between writes of an available database";
 
 /// Whether a command works in an available database with these arguments.
@@ -89,6 +90,8 @@ pub struct AvailableProgram {
     last: Option<Dot>,
     /// Whether it runs in a quorum view, whose deletions leave marks.
     marks: bool,
+    /// Whether no call runs after one that was refused.
+    is_chain: bool,
 }
 
 /// The answers of a program, and its last change.
@@ -110,6 +113,7 @@ impl AvailableProgram {
             budget: Budget::of_write(None),
             last: None,
             marks: false,
+            is_chain: false,
         }
     }
 
@@ -117,6 +121,12 @@ impl AvailableProgram {
     #[must_use]
     pub fn with_clock(self, clock: Clock) -> AvailableProgram {
         AvailableProgram { budget: Budget::of_write(Some(clock)), ..self }
+    }
+
+    /// Each call relies on those before it: after a refusal, no further one runs.
+    #[must_use]
+    pub fn chained(self) -> AvailableProgram {
+        AvailableProgram { is_chain: true, ..self }
     }
 
     /// The same for a quorum view, whose deletions compete with values.
@@ -173,6 +183,10 @@ impl AvailableProgram {
                 self.answers.push(open.answer);
             }
             let Some(call) = self.calls.get(self.answers.len()) else { break };
+            if self.is_chain && matches!(self.answers.last(), Some(Answer::Error(_))) {
+                self.answers.push(Answer::Error(AFTER_REFUSAL.to_owned()));
+                continue;
+            }
             match decide(merger, call, now, &mut self.budget) {
                 Ok(mut open) => {
                     if self.marks {

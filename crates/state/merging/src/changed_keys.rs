@@ -1,7 +1,8 @@
 //! The keys that a batch changes, for clients that keep copies of them or hear of events.
 
 use crate::heads::{Head, read_head};
-use crate::key_layout::{ELEMENTS, Element, HEADS, KEY_PREFIX, Kind, name_in};
+use crate::key_layout::{ELEMENTS, Element, FIELD_PREFIX, HEADS, KEY_PREFIX, Kind, name_in};
+use crate::limits::NAMED_FIELDS_MAX;
 use crate::reader::decode_element;
 use crate::records::{SyncedBatch, corrupt};
 use bytes::Bytes;
@@ -21,6 +22,18 @@ pub struct ChangedKey {
     /// Whether clients saw the key before the batch.
     pub existed: bool,
     pub exists: bool,
+    /// The fields of a hash that were written. `None`: too many to name.
+    pub fields: Option<Vec<Bytes>>,
+}
+
+impl ChangedKey {
+    fn name_field(&mut self, field: Option<Bytes>) {
+        let (Some(fields), Some(field)) = (&mut self.fields, field) else { return };
+        match fields.len() < NAMED_FIELDS_MAX {
+            true => fields.push(field),
+            false => self.fields = None,
+        }
+    }
 }
 
 impl SyncedBatch {
@@ -47,9 +60,13 @@ impl SyncedBatch {
             };
             let shown = record.clone().map(decode_element).transpose()?;
             let is_gone = shown.is_none_or(|state| state.shown(element.kind).is_none());
+            let is_field = !is_gone && element.kind == Kind::Field;
+            let field = element.field.get(FIELD_PREFIX..).filter(|_| is_field);
+            let field = field.map(|field| element.field.slice_ref(field));
             // The elements of a key stand together, since a batch is sorted.
             if let Some((_, last)) = changed.last_mut().filter(|(name, _)| *name == element.key) {
                 last.is_taken_from &= is_gone || last.kind != element.kind;
+                last.name_field(field);
                 continue;
             }
             if changed.len() == most {
@@ -57,8 +74,8 @@ impl SyncedBatch {
             }
             let (database, key) = (element.key[0], element.key.slice(KEY_PREFIX..));
             let (kind, is_taken_from) = (element.kind, is_gone);
-            let one =
-                ChangedKey { database, key, kind, is_taken_from, existed: false, exists: false };
+            let (existed, exists, fields) = (false, false, Some(field.into_iter().collect()));
+            let one = ChangedKey { database, key, kind, is_taken_from, existed, exists, fields };
             changed.push((element.key, one));
         }
         let snapshot = engine.snapshot();

@@ -32,3 +32,5 @@ pub(crate) const ORPHANED_MS: u64 = 3_600_000;
 pub(crate) const CLOCK_KEPT_MS: u64 = 60_000;
 /// A plain write follows the stamps of others if they are at most so far ahead of its own clock.
 pub(crate) const STAMPS_AHEAD_MS: u64 = 250;
+/// Written fields of one hash that listeners are told by name.
+pub(crate) const NAMED_FIELDS_MAX: usize = 1000;

@@ -1,8 +1,8 @@
 //! Tells clients of this node what has changed in available databases, here or at other nodes.
 
-use crate::available::KeyChanges;
 use crate::front_end::Shared;
 use crate::subscriptions::Missed;
+use available_tasks::Notice;
 use commands::{Notices, messages_of, notices_now};
 use node::NodeHandle;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
     }
 }
 
-async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<KeyChanges>) {
+async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<Notice>) {
     loop {
         let changed = tokio::select! {
             changed = changes.recv() => changed,

@@ -55,6 +55,7 @@ mod tests {
     #[test]
     fn each_change_has_the_events_that_clients_asked_for() {
         let changed = |key: &'static str, kind, existed, exists: bool| ChangedKey {
+            fields: None,
             database: 8,
             key: key.into(),
             kind,
