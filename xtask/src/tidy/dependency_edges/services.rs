@@ -17,9 +17,24 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "available_tasks",
-        ours: &["available", "clocks", "cluster", "leaderless", "merging", "store", "tasks"],
+        ours: &[
+            "available",
+            "clocks",
+            "cluster",
+            "commands",
+            "leaderless",
+            "merging",
+            "store",
+            "tasks",
+        ],
         external: &["bytes", "tokio", "tracing"],
         development: &[],
+    },
+    Row {
+        name: "documents",
+        ours: &["available_tasks", "clocks", "commands", "memory", "merging", "mutants", "tasks"],
+        external: &["bytes", "serde", "serde_json", "sha2", "tokio", "yrs"],
+        development: &["leaderless", "store"],
     },
     Row {
         name: "transactions",
@@ -293,7 +308,16 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "web",
-        ours: &["clocks", "diagnosis", "keyspace", "memory", "node", "store"],
+        ours: &[
+            "available_tasks",
+            "clocks",
+            "diagnosis",
+            "documents",
+            "keyspace",
+            "memory",
+            "node",
+            "store",
+        ],
         external: &["axum", "hyper-util", "rustix", "serde", "serde_json", "tokio", "tracing"],
         development: &[],
     },

@@ -1,0 +1,89 @@
+//! What jobs compute. The only file that uses `yrs`.
+//!
+//! Bad input can overflow the stack in `yrs`, panic there, or have it ask for gigabytes. So a member
+//! never calls this in its own process.
+
+use crate::job::{Job, JobKind, JobOutput};
+use bytes::Bytes;
+use mutants::{Bug, planted};
+use yrs::updates::decoder::Decode;
+use yrs::updates::encoder::Encode;
+use yrs::{ClientID, Doc, OffsetKind, Options, ReadTxn, StateVector, Transact, Update};
+
+/// `yrs` sorts all inputs of a merge for each block, so one merge of many is quadratic.
+const MERGED_AT_ONCE: usize = 16;
+
+impl Job {
+    /// Runs the job in this process.
+    ///
+    /// # Panics
+    /// Or ends the process, for some bad updates.
+    #[must_use]
+    pub fn run(&self) -> JobOutput {
+        let (mut output, mut updates) = (JobOutput::default(), Vec::new());
+        for (place, update) in self.updates.iter().enumerate() {
+            match Update::decode_v1(update) {
+                // Whatever is stored has to be written again.
+                Ok(update) if self.kind == JobKind::Check => drop(update.encode_v1()),
+                Ok(update) => updates.push(update),
+                Err(_) => output.unreadable.push(place),
+            }
+        }
+        let results = match self.kind {
+            JobKind::Check => Vec::new(),
+            JobKind::Join => vec![join(updates).encode_v1()],
+            JobKind::Rebuild => {
+                let joined = join(updates);
+                let plain = joined.encode_v1();
+                vec![rebuild(joined).filter(|new| new.len() <= plain.len()).unwrap_or(plain)]
+            }
+            JobKind::Difference => differences(&join(updates), &self.vectors),
+        };
+        JobOutput { results: results.into_iter().map(Bytes::from).collect(), ..output }
+    }
+}
+
+/// Merges in a tree, in n log n steps.
+fn join(mut updates: Vec<Update>) -> Update {
+    while updates.len() > 1 {
+        let merges = updates.len().div_ceil(MERGED_AT_ONCE);
+        let mut rest = updates.into_iter();
+        let merge = |_| Update::merge_updates(rest.by_ref().take(MERGED_AT_ONCE));
+        updates = (0..merges).map(merge).collect();
+    }
+    updates.pop().unwrap_or_default()
+}
+
+/// Passes an update through a document, which drops deleted content and joins neighbours. `None` if
+/// that would lose something: a document does not write out what follows a missing update.
+fn rebuild(joined: Update) -> Option<Vec<u8>> {
+    let (inserted, deleted) = (joined.insertions(true), joined.delete_set().clone());
+    let document = Doc::with_options(Options {
+        offset_kind: OffsetKind::Utf16,
+        // That would be an edit of the server.
+        cleanup_formatting: false,
+        ..Options::with_client_id(ClientID::new(0))
+    });
+    document.transact_mut().apply_update(joined).ok()?;
+    let state = document.transact();
+    let rebuilt = state.encode_diff_v1(&StateVector::default());
+    if planted(Bug::WaitingUpdatesDropped) {
+        return Some(rebuilt);
+    }
+    // Insertions behind a gap of their own client do not count as waiting, and are lost too.
+    let kept = Update::decode_v1(&rebuilt).ok()?;
+    let is_whole = !state.has_missing_updates()
+        && inserted.diff(&kept.insertions(true)).is_empty()
+        && deleted.diff(kept.delete_set()).is_empty();
+    is_whole.then_some(rebuilt)
+}
+
+fn differences(joined: &Update, vectors: &[Bytes]) -> Vec<Vec<u8>> {
+    let whole = joined.encode_v1();
+    let lacking = |vector: &Bytes| match vector[..] {
+        [0] => whole.clone(),
+        // More than is lacking does no harm.
+        _ => yrs::diff_updates_v1(&whole, vector).unwrap_or_else(|_| whole.clone()),
+    };
+    std::iter::once(joined.state_vector().encode_v1()).chain(vectors.iter().map(lacking)).collect()
+}
