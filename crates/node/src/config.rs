@@ -29,7 +29,7 @@ pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
 pub use tls_settings::TlsConfig;
-pub use web_settings::WebConfig;
+pub use web_settings::{WebConfig, WebPart};
 
 use crate::runtime::auto_compaction::{Retention, go_duration};
 use crate::storage::log_disk::SyncForm;
@@ -87,6 +87,10 @@ pub struct Settings {
     pub faces: BTreeMap<&'static str, FaceSettings>,
     /// While authentication is on, the web port asks for no client certificate.
     pub web_skip_client_cert: Option<bool>,
+    /// What the web port serves: `console`, `documents` or both, separated by commas.
+    pub web_serves: Option<String>,
+    /// Origins whose pages may open documents without authentication, separated by commas.
+    pub web_origins: Option<String>,
     /// The URL of Temporal's own web UI, to which the console links.
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
@@ -374,6 +378,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables web_skip_client_cert temporal_ui
+            web_serves web_origins
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level

@@ -45,7 +45,7 @@ pub use config::{
     ClusterIdentity, ClusterState, FaceListen, FaceSettings, InitialMember, Listen, LogOutput,
     LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST,
     RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
-    WebConfig, translate,
+    WebConfig, WebPart, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{

@@ -1,6 +1,7 @@
 //! `quorate dev`: runs a local cluster of this binary. Also finds the settings of one of its
 //! members that is started by hand.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use cli::arguments::DevOptions;
@@ -49,7 +50,7 @@ pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
 ///
 /// One sentence: the directory contains the nodes of a cluster, or a node that `quorate dev` must
 /// start first.
-pub(crate) fn as_it_was_made(settings: Settings) -> Result<Settings, String> {
+pub(crate) fn as_it_was_made(mut settings: Settings) -> Result<Settings, String> {
     let name = settings.name.as_deref().unwrap_or("default");
     let usual = || Path::new("quorate-data").join(name);
     let data_dir: PathBuf = settings.data_dir.clone().unwrap_or_else(usual);
@@ -59,6 +60,9 @@ pub(crate) fn as_it_was_made(settings: Settings) -> Result<Settings, String> {
             "{shown} holds the nodes of a cluster: quorate dev --data-dir {shown} starts all of \
              them, quorate start --data-dir {shown}/{member} one"
         ));
+    }
+    if settings.web_origins.is_none() && is_local_trial(&data_dir) {
+        settings.web_origins = Some("loopback".to_owned());
     }
     // With all addresses given, the file is not needed, and may even be damaged.
     let says_all = [&settings.name, &settings.etcd, &settings.peer, &settings.admin];
@@ -97,4 +101,13 @@ pub(crate) fn as_it_was_made(settings: Settings) -> Result<Settings, String> {
         made.peer_client_cert_auth = Some(true);
     }
     Ok(settings.or(made))
+}
+
+/// Whether the member is one of `dev`, or has joined those: its web port is for this machine alone.
+fn is_local_trial(data_dir: &Path) -> bool {
+    let is_local =
+        |address: &str| address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback());
+    local_member::recorded(data_dir).ok().flatten().is_some_and(|place| {
+        place.addresses.by_name().any(|(name, address)| name == "web" && is_local(address))
+    })
 }

@@ -161,6 +161,7 @@ fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
         Task::Chaos(options) => chaos::run(&options),
         Task::Failover(options) => failover::run(&options),
         Task::Lab { arguments } => lab::run(&arguments),
+        Task::DocumentJobs { memory_bytes } => web::run_jobs(memory_bytes).map_err(Failure::Failed),
         Task::Completions { shell } => completions::run(shell),
     }
 }

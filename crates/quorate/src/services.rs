@@ -6,6 +6,7 @@ use std::path::Path;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use node::{NodeConfig, Protocol, Service};
 use postgres::{PostgresFace, SpreadLimits};
+use redis::AvailableDatabases;
 use temporal::InitialSetup;
 
 /// Creates all services with the node's settings.
@@ -28,22 +29,28 @@ pub(crate) fn with_workflows(
     etcd::wire::limits::tell(config.requests);
     let mut services =
         vec![Service { console: etcd::CONSOLE, ..Service::of_keys(EtcdFace::new(authentication)) }];
-    services.extend(beside_keys(config.spread_tables.then(SpreadLimits::default), workflows));
+    let available = AvailableDatabases::default();
+    let spread = config.spread_tables.then(SpreadLimits::default);
+    services.extend(beside_keys(spread, workflows, available.clone()));
     let long_polls = [etcd::LONG_POLLS, kafka::LONG_POLLS, redis::LONG_POLLS, temporal::LONG_POLLS];
-    services.push(web::service(config, long_polls.concat()));
+    services.push(web::service(config, long_polls.concat(), move |node| available.at(node)));
     Ok(services)
 }
 
 /// The services for commands that read or restore a backup, and serve no client.
 pub(crate) fn for_backups() -> Vec<Service> {
-    beside_keys(None, InitialSetup::default())
+    beside_keys(None, InitialSetup::default(), AvailableDatabases::default())
 }
 
-fn beside_keys(spread: Option<SpreadLimits>, workflows: InitialSetup) -> Vec<Service> {
+fn beside_keys(
+    spread: Option<SpreadLimits>,
+    workflows: InitialSetup,
+    available: AvailableDatabases,
+) -> Vec<Service> {
     vec![
         kafka::service(),
         postgres::service(PostgresFace::new(spread)),
-        redis::service(),
+        redis::service_with(available),
         temporal::service(workflows),
     ]
 }

@@ -213,6 +213,8 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         initial_advertise_peer_urls: options.initial_advertise_peer_urls,
         advertise_etcd: options.advertise_etcd,
         web_skip_client_cert: options.web_skip_client_cert,
+        web_serves: options.web_serves,
+        web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
         heartbeat_ms: options.heartbeat_ms,

@@ -1,5 +1,7 @@
 //! Front End: serves the connections of browsers, with HTTP/1.1 or HTTP/2.
 
+use crate::documents::Documents;
+use crate::documents::intake::{CountedStream, Intake};
 use crate::limits::{
     CLOSING_TIMEOUT, CONNECTION_AGE_MAX, HEADER_BYTES_MAX, REQUEST_TIMEOUT, STREAMS_MAX,
 };
@@ -16,6 +18,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 /// What all connections of a node share.
@@ -26,6 +29,7 @@ pub(crate) struct Port {
     pub(crate) logins: Logins,
     pub(crate) answers: SharedAnswers,
     pub(crate) replies: ReplyMemory,
+    pub(crate) documents: Documents,
 }
 
 /// One browser's connection.
@@ -36,10 +40,13 @@ pub(crate) struct Visit {
     pub(crate) from: SocketAddr,
     /// Whether it came without the client certificate that other ports ask for.
     pub(crate) is_waived: bool,
+    pub(crate) intake: Intake,
+    /// A WebSocket is served by a task of its own. The connection counts until all clones are gone.
+    _in_use: mpsc::Sender<()>,
 }
 
 impl Port {
-    pub(crate) fn new(config: WebConfig, advertised: Option<&str>) -> Port {
+    pub(crate) fn new(config: WebConfig, advertised: Option<&str>, documents: Documents) -> Port {
         let advertised = advertised.map(|address| format!("http://{address}"));
         Port {
             config,
@@ -47,6 +54,7 @@ impl Port {
             logins: Logins::default(),
             answers: SharedAnswers::default(),
             replies: ReplyMemory::default(),
+            documents,
         }
     }
 }
@@ -62,15 +70,19 @@ pub(crate) async fn serve(
         listener.acceptor = listener.acceptor.waiving_certificates(move || node.is_guarded());
     }
     let (handle, acceptor) = (node.clone(), listener.acceptor.clone());
-    let serve = move |ClientConnection { stream, from, .. }| {
-        let is_waived = acceptor.has_waived(&stream);
-        converse(Visit { node: handle, port, from, is_waived }, stream)
+    let serve = async move |ClientConnection { stream, from, .. }| {
+        let (is_waived, intake) = (acceptor.has_waived(&stream), Intake::default());
+        let (in_use, mut unused) = mpsc::channel(1);
+        let visit = Visit { node: handle, port, from, is_waived, intake, _in_use: in_use };
+        converse(visit, stream).await;
+        unused.recv().await;
     };
     listener.serve(&node, serve).await
 }
 
 async fn converse(visit: Visit, stream: SecureStream) {
     let node = visit.node.clone();
+    let stream = CountedStream { stream, intake: visit.intake.clone() };
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -82,7 +94,8 @@ async fn converse(visit: Visit, stream: SecureStream) {
     builder.http2().max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEADER_BYTES_MAX);
     let routes = Router::new().fallback(routes::answer).with_state(visit);
     let service = TowerToHyperService::new(routes);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut connection =
+        pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     let ended = async {
         if let Ok(result) = timeout(CONNECTION_AGE_MAX, &mut connection).await {
             return result;
@@ -90,7 +103,7 @@ async fn converse(visit: Visit, stream: SecureStream) {
         connection.as_mut().graceful_shutdown();
         timeout(CLOSING_TIMEOUT, connection).await.unwrap_or(Ok(()))
     };
-    // No request changes anything, so a node that stops waits for none.
+    // No request changes anything, so a node that stops waits for none. WebSockets end by themselves.
     tokio::select! {
         result = ended => if let Err(error) = result {
             tracing::debug!(%error, "a browser's connection broke");

@@ -3,6 +3,7 @@
 use crate::front_end::Visit;
 use crate::refusal::Refusal;
 use axum::http::header::{self, HeaderName, HeaderValue};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 use node::{Access, Surroundings, foreign_page_objection};
 
@@ -21,18 +22,34 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
 ];
 
+/// The pages that may use a route.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pages {
+    Own,
+    /// Also those of `web-origins`; and all while authentication is on, since a ticket decides.
+    OfApplications,
+}
+
 /// Checks what holds for all routes.
-pub(crate) fn admit(visit: &Visit, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
+pub(crate) fn admit(visit: &Visit, head: &Parts, pages: Pages) -> Result<(), Refusal> {
+    let Parts { headers, uri, .. } = head;
     let is_guarded = visit.node.is_guarded();
     // Authentication may have been turned off since the handshake.
     if visit.is_waived && !is_guarded {
         let sentence = "while authentication is off, this port needs a client certificate";
         return Err(Refusal::Forbidden(sentence.to_owned()));
     }
+    let origin = headers.get(header::ORIGIN).and_then(|origin| origin.to_str().ok());
+    let is_named = origin.is_some_and(|origin| visit.port.config.names_origin(origin));
+    if pages == Pages::OfApplications && (is_guarded || is_named) {
+        return Ok(());
+    }
     let mut advertised = visit.node.identity().client_urls.clone();
     advertised.extend(visit.port.advertised.clone());
-    objection(headers, uri, is_guarded, &advertised)
-        .map_or(Ok(()), |sentence| Err(Refusal::Forbidden(sentence.to_owned())))
+    let Some(sentence) = objection(headers, uri, is_guarded, &advertised) else { return Ok(()) };
+    let is_unnamed = pages == Pages::OfApplications && origin.is_some();
+    let advice = if is_unnamed { "; web-origins can name this one" } else { "" };
+    Err(Refusal::Forbidden(format!("{sentence}{advice}")))
 }
 
 pub(crate) fn add_headers(headers: &mut HeaderMap) {

@@ -1,18 +1,20 @@
-//! The web port, which serves the console.
+//! The web port, which serves the console and shared documents.
 //!
 //! ```text
 //! front_end ─▶ guard ─▶ routes (table of rights) ─▶ files
 //!                         ├─▶ login
+//!                         ├─▶ documents
 //!                         └─▶ shared_answers ─▶ node ─▶ Face::report ─▶ visibility
 //! ```
 //! Services declare their pages, scripts and questions (`node::ConsolePart`). This crate declares
 //! Cluster, Time and Space in the same way (`pages`), and keeps the `history` behind them. The
 //! frame and the components for all pages are in the folder `page`.
 //!
-//! Invariants: no route changes the cluster, and none needs a majority. Every answer passes the
-//! filter for its viewer.
+//! Invariants: only the edits of documents change data, and no route needs a majority. Every answer
+//! of the console passes the filter for its viewer.
 #![forbid(unsafe_code)]
 
+mod documents;
 mod files;
 mod front_end;
 mod guard;
@@ -29,4 +31,5 @@ mod service;
 mod shared_answers;
 mod visibility;
 
+pub use documents::job_process::run_jobs;
 pub use service::{PROTOCOLS, service};

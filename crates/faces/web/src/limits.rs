@@ -10,6 +10,23 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 4 << 10;
 pub(crate) const LOGINS_RUNNING_MAX: usize = 2;
 pub(crate) const LOGINS_MAX: usize = 32;
 
+/// A ticket for a document is valid this long, unless another time is asked for.
+pub(crate) const TICKET_TIME: Duration = Duration::from_secs(3600);
+pub(crate) const TICKET_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
+/// What a WebSocket reads at once.
+pub(crate) const SOCKET_BUFFER_BYTES: usize = 8 << 10;
+
+/// The memory of a child process, on a machine with plenty.
+pub(crate) const CHILD_BYTES_MAX: usize = 1 << 30;
+/// A child is ended after so long without a job.
+pub(crate) const CHILD_IDLE: Duration = Duration::from_secs(60);
+pub(crate) const JOB_TIME: Duration = Duration::from_secs(10);
+/// A job, or its output.
+pub(crate) const JOB_BYTES_MAX: usize = 256 << 20;
+/// These bound how deeply the values of a document can be nested.
+pub(crate) const CHECK_STACK_BYTES: usize = 1 << 20;
+pub(crate) const MERGE_STACK_BYTES: usize = 8 << 20;
+
 /// The parameters of a question, as they stand in the URL.
 pub(crate) const QUERY_BYTES_MAX: usize = 16 << 10;
 /// All headers of a request.

@@ -17,6 +17,11 @@ pub(crate) fn parameters(query: &str) -> Result<BTreeMap<String, String>, Refusa
     query.split('&').filter(|pair| !pair.is_empty()).map(pair).collect()
 }
 
+/// A part of a path, in which `+` is no blank.
+pub(crate) fn path(text: &str) -> Option<String> {
+    decoded(&text.replace('+', "%2B"))
+}
+
 fn decoded(text: &str) -> Option<String> {
     let (mut encoded, mut bytes) = (text.bytes(), Vec::new());
     while let Some(byte) = encoded.next() {
@@ -39,6 +44,7 @@ mod tests {
         let read = parameters("key=a%2Fb+%C3%A4%3D&flag&&n=1&n=2").expect("well formed");
         let expected = [("flag", ""), ("key", "a/b ä="), ("n", "2")];
         assert_eq!(read, expected.map(|(name, value)| (name.into(), value.into())).into());
+        assert_eq!(path("a+b%20c/d").as_deref(), Some("a+b c/d"));
         assert!(parameters(&"a".repeat(QUERY_BYTES_MAX)).is_ok());
         for query in ["a=%", "a=%4", "a=%zz", "%ff=1", &"a".repeat(QUERY_BYTES_MAX + 1)] {
             assert!(matches!(parameters(query), Err(Refusal::Invalid(_))), "{query}");

@@ -2,14 +2,17 @@
 //!
 //! Invariant: a request reaches a handler only through a row of [`ROUTES`].
 
+use crate::documents::socket::{self, Address};
+use crate::documents::tickets;
 use crate::front_end::Visit;
+use crate::guard::Pages;
 use crate::refusal::{Refusal, json, json_response, json_text};
 use crate::visibility::{Rights, Viewer, Visible};
 use crate::{files, guard, login, query};
 use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
-use node::{Answered, Answers, NodeHandle, Page, Question};
+use node::{Answered, Answers, NodeHandle, Page, Question, WebConfig, WebPart};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +24,8 @@ enum Right {
     Anyone,
     /// Any user. Answers are filtered by the user's permissions.
     User,
+    /// A client with a ticket for the document, which the WebSocket checks.
+    Ticket,
 }
 
 #[derive(Clone, Copy)]
@@ -30,15 +35,35 @@ enum Handler {
     Login,
     Session,
     Report,
+    Tickets,
+    YWebsocket,
+    Hocuspocus,
+}
+
+impl Handler {
+    fn is_served(self, config: &WebConfig) -> bool {
+        match self {
+            Handler::Login => true,
+            Handler::Frame | Handler::File | Handler::Session | Handler::Report => {
+                config.serves(WebPart::Console)
+            }
+            Handler::Tickets | Handler::YWebsocket | Handler::Hocuspocus => {
+                config.serves(WebPart::Documents)
+            }
+        }
+    }
 }
 
 /// A path that ends in `*` stands for all that begin so.
-const ROUTES: [(Method, &str, Right, Handler); 5] = [
+const ROUTES: [(Method, &str, Right, Handler); 8] = [
     (Method::GET, "/", Right::Anyone, Handler::Frame),
     (Method::GET, "/console/*", Right::Anyone, Handler::File),
     (Method::POST, "/api/login", Right::Anyone, Handler::Login),
     (Method::GET, "/api/session", Right::User, Handler::Session),
     (Method::GET, "/api/report/*", Right::User, Handler::Report),
+    (Method::POST, "/api/tickets", Right::User, Handler::Tickets),
+    (Method::GET, "/yjs/*", Right::Ticket, Handler::YWebsocket),
+    (Method::GET, "/hocuspocus/*", Right::Ticket, Handler::Hocuspocus),
 ];
 
 /// Answers any request.
@@ -50,11 +75,13 @@ pub(crate) async fn answer(State(visit): State<Visit>, request: Request) -> Resp
 
 async fn serve(visit: &Visit, request: Request) -> Result<Response, Refusal> {
     let (head, body) = request.into_parts();
-    guard::admit(visit, &head.headers, &head.uri)?;
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
-    let (right, handler, rest) = route(&method, head.uri.path())?;
+    let routed = route(&visit.port.config, &method, head.uri.path());
+    let is_socket = matches!(routed, Ok((Right::Ticket, ..)));
+    guard::admit(visit, &head, if is_socket { Pages::OfApplications } else { Pages::Own })?;
+    let (right, handler, rest) = routed?;
     let caller = match right {
-        Right::Anyone => None,
+        Right::Anyone | Right::Ticket => None,
         Right::User => login::caller(&visit.node, &head.headers)?,
     };
     match handler {
@@ -66,12 +93,25 @@ async fn serve(visit: &Visit, request: Request) -> Result<Response, Refusal> {
             let parameters = query::parameters(head.uri.query().unwrap_or_default())?;
             report(visit, Question { name: rest.to_owned(), parameters }, caller).await
         }
+        Handler::Tickets => tickets::issue(&visit.node, caller, body).await,
+        Handler::YWebsocket => {
+            let address = Address::of_y_websocket(rest, head.uri.query())?;
+            socket::upgrade(visit, head, address).await
+        }
+        Handler::Hocuspocus => {
+            let address = Address::of_hocuspocus(rest)?;
+            socket::upgrade(visit, head, address).await
+        }
     }
 }
 
 /// Also returns what the `*` stands for.
-fn route<'a>(method: &Method, path: &'a str) -> Result<(Right, Handler, &'a str), Refusal> {
-    let rows = ROUTES.into_iter().filter(|row| row.0 == method);
+fn route<'a>(
+    config: &WebConfig,
+    method: &Method,
+    path: &'a str,
+) -> Result<(Right, Handler, &'a str), Refusal> {
+    let rows = ROUTES.into_iter().filter(|row| row.0 == method && row.3.is_served(config));
     let mut matching = rows.filter_map(|(_, pattern, right, handler)| {
         let rest = match pattern.strip_suffix('*') {
             Some(prefix) => path.strip_prefix(prefix),

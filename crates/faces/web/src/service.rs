@@ -1,13 +1,15 @@
-//! Declares the console to the node.
+//! Declares the console and shared documents to the node.
 
+use crate::documents::Documents;
 use crate::files;
 use crate::front_end::{self, Port};
 use crate::history::{self, History};
 use crate::machine::DataDisk;
 use crate::pages::{self, OwnPages};
+use available_tasks::Databases;
 use node::{
     ClientPort, ConsolePart, Face, NodeConfig, NodeHandle, Pending, Protocol, Question, Reporting,
-    Service, Serving,
+    Service, Serving, WebPart,
 };
 use std::sync::Arc;
 use store::Caller;
@@ -17,17 +19,25 @@ pub(crate) const FACE: &str = "web";
 /// The protocols of its face.
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: FACE, usual_port: 2385 }];
 
-/// The console. A node without a web port keeps no history, but tells other members its state.
+/// The web port. A node without a console keeps no history, but tells other members its state.
 ///
-/// `long_polls` names the calls of all protocols that stay out of the latencies.
+/// `long_polls` names the calls of all protocols that stay out of the latencies. `databases` gives
+/// those that hold the documents.
 #[must_use]
-pub fn service(config: &NodeConfig, long_polls: Vec<&'static str>) -> Service {
+pub fn service(
+    config: &NodeConfig,
+    long_polls: Vec<&'static str>,
+    databases: impl Fn(NodeHandle) -> Arc<dyn Databases> + Send + Sync + 'static,
+) -> Service {
     let listen = config.faces.iter().find(|listen| listen.face == FACE);
     let advertised = listen.and_then(|listen| listen.advertised.as_deref());
+    let documents = Documents::new(Box::new(databases));
+    let port = Arc::new(Port::new(config.web.clone(), advertised, documents));
+    let has_console = listen.is_some() && config.web.serves(WebPart::Console);
     let face = WebFace {
-        port: Arc::new(Port::new(config.web.clone(), advertised)),
+        port: Arc::clone(&port),
         pages: OwnPages {
-            history: listen.map(|_| Arc::new(History::default())),
+            history: has_console.then(|| Arc::new(History::default())),
             disk: DataDisk::of(config),
             slow_from: config.observation.slow_request,
         },
@@ -35,7 +45,12 @@ pub fn service(config: &NodeConfig, long_polls: Vec<&'static str>) -> Service {
     };
     let console =
         ConsolePart { pages: pages::PAGES, files: files::OWN, questions: pages::QUESTIONS };
-    Service { faces: vec![Arc::new(face)], console, ..Service::named("console") }
+    Service {
+        faces: vec![Arc::new(face)],
+        console,
+        metrics: Some(Box::new(move |_, text| port.documents.render(text))),
+        ..Service::named("console")
+    }
 }
 
 struct WebFace {

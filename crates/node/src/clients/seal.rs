@@ -19,6 +19,8 @@ pub enum Seal {
     SimpleToken,
     /// A login at the web port.
     ConsoleToken,
+    /// The right to read or edit one shared document.
+    DocumentTicket,
 }
 
 /// Sealed text that has passed the check.
@@ -51,6 +53,7 @@ impl Seal {
         match self {
             Seal::SimpleToken => b"quorate simple token 1",
             Seal::ConsoleToken => b"quorate console token 1",
+            Seal::DocumentTicket => b"quorate document ticket 1",
         }
     }
 }

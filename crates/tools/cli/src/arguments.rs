@@ -148,6 +148,12 @@ pub enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
     },
+    /// Read updates of shared documents for the node that has started this process.
+    #[command(hide = true)]
+    DocumentJobs {
+        /// The memory that it may take.
+        memory_bytes: u64,
+    },
     /// Print the completion script for a shell.
     Completions {
         /// The shell.

@@ -1,0 +1,146 @@
+//! Shared documents on the web port: the node as the host of their rooms (the crate `documents`).
+//!
+//! ```text
+//! routes ─▶ socket ─▶ Conversation ─▶ rooms ─▶ available databases
+//!             └─ tickets                └─▶ children ─▶ job_process (another process)
+//! ```
+
+mod children;
+pub(crate) mod intake;
+pub(crate) mod job_process;
+pub(crate) mod socket;
+pub(crate) mod tickets;
+
+use available_tasks::{Clock, Databases};
+use children::Children;
+use clocks::{Monotonic, NodeId};
+use documents::limits::Sizes;
+use documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms};
+use memory::Pool;
+use node::{CallMeters, Counter, LabelledGauge, LogThrottle, NodeHandle, Pending, monotonic_now};
+use std::fmt::Write;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Gives the available databases of a node that runs.
+pub(crate) type OpenDatabases = Box<dyn Fn(NodeHandle) -> Arc<dyn Databases> + Send + Sync>;
+
+/// The documents of one node.
+pub(crate) struct Documents {
+    databases: OpenDatabases,
+    /// From the first connection on.
+    rooms: OnceLock<Arc<Rooms>>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    children: Children,
+    calls: Arc<CallMeters>,
+    skipped: Counter,
+    throttle: LogThrottle,
+}
+
+impl Documents {
+    pub(crate) fn new(databases: OpenDatabases) -> Documents {
+        let shared = Shared {
+            children: Children::default(),
+            calls: Arc::new(CallMeters::new("documents", Event::CALLS)),
+            skipped: Counter::default(),
+            throttle: LogThrottle::default(),
+        };
+        Documents { databases, rooms: OnceLock::new(), shared: Arc::new(shared) }
+    }
+
+    fn databases(&self, node: &NodeHandle) -> Arc<dyn Databases> {
+        (self.databases)(node.clone())
+    }
+
+    fn rooms(&self, node: &NodeHandle) -> Arc<Rooms> {
+        Arc::clone(self.rooms.get_or_init(|| {
+            node.meters().protocols.add(&self.shared.calls);
+            let (databases, shared) = (self.databases(node), Arc::clone(&self.shared));
+            let host = RoomHost { node: node.clone(), databases, shared: Arc::clone(&shared) };
+            host.spawn(Box::pin(async move { shared.children.end_idle_ones().await }));
+            Rooms::new(host, Sizes::default())
+        }))
+    }
+
+    pub(crate) fn render(&self, text: &mut String) {
+        let help = "Shared documents that clients of this node have open.";
+        let open = self.rooms.get().map_or(0, |rooms| rooms.count());
+        LabelledGauge::begin(text, "quorate_documents_open", help).sample(&[], open as f64);
+        let Shared { children, skipped, .. } = &*self.shared;
+        for (name, help, counter) in [
+            ("skipped_fields", "Reads of a document's field that holds no update.", skipped),
+            ("fatal_jobs", "Jobs on updates that ended their child process.", &children.fatal),
+        ] {
+            let (name, count) = (format!("quorate_documents_{name}_total"), counter.get());
+            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
+        }
+    }
+}
+
+struct RoomHost {
+    node: NodeHandle,
+    databases: Arc<dyn Databases>,
+    shared: Arc<Shared>,
+}
+
+impl Clock for RoomHost {
+    fn now(&self) -> Monotonic {
+        monotonic_now()
+    }
+
+    fn sleep(&self, length: Duration) -> Pending<()> {
+        Box::pin(tokio::time::sleep(length))
+    }
+}
+
+impl Host for RoomHost {
+    fn member(&self) -> NodeId {
+        self.node.member_id()
+    }
+
+    fn others(&self) -> Vec<NodeId> {
+        self.node.other_member_ids()
+    }
+
+    fn databases(&self) -> &dyn Databases {
+        &*self.databases
+    }
+
+    fn memory(&self) -> &Arc<Pool> {
+        self.node.memory()
+    }
+
+    fn spawn(&self, task: Pending<()>) {
+        let node = self.node.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = task => {}
+                () = node.stopping() => {}
+            }
+        });
+    }
+
+    fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>> {
+        let shared = Arc::clone(&self.shared);
+        Box::pin(async move { shared.children.run(job).await })
+    }
+
+    fn report(&self, DocumentId { database, name }: &DocumentId, event: Event<'_>) {
+        match event {
+            Event::Call { name, took, has_failed } => self.shared.calls.add(name, took, has_failed),
+            Event::Skipped { field } => {
+                self.shared.skipped.increment();
+                if self.shared.throttle.may_log() {
+                    let field = String::from_utf8_lossy(&field[..field.len().min(80)]);
+                    tracing::warn!(
+                        "skipped the field {field:?} of the document {name:?} in database \
+                         {database}: it holds no update. HDEL removes it"
+                    );
+                }
+            }
+        }
+    }
+}
