@@ -25,7 +25,7 @@ use available::refusals::{MENDING, NO_COPY};
 use available::{Ran, Urgent};
 use available_tasks::{HELD, Notice, Reach};
 use clocks::GroupId;
-use commands::{AvailableProgram, Call, Declared, Ending, Surroundings, ViewProgram};
+use commands::{AvailableProgram, Call, Conditions, Declared, Ending, Surroundings, ViewProgram};
 use keeper_thread::NodeHost;
 use leaderless::{Scope, Vector};
 use node::{NodeHandle, monotonic_now, processor_time, random_bytes, wall_now};
@@ -45,9 +45,11 @@ const DECLARED_WITHIN: Duration = Duration::from_secs(10);
 const BATCHES_WAITING: usize = 64;
 
 /// What a declared database is, in one number: the copies that its writes need, or the database
-/// that it shows and whether its quorum is one of a region. 0 if it is strong.
+/// that it shows and whether its quorum is one of a region, and whether it takes conditions. 0 if it
+/// is strong.
 const COPIES: u16 = 0xff;
 const SHOWS: u32 = 8;
+const CONDITIONS: u16 = 1 << 14;
 const REGIONAL: u16 = 1 << 15;
 
 /// What the threads of a node share.
@@ -114,7 +116,7 @@ impl Available {
                     let regional = if view.is_regional { REGIONAL } else { 0 };
                     u16::from(view.of) << SHOWS | regional
                 }
-                None => u16::from(known.copies),
+                None => u16::from(known.copies) | (u16::from(known.has_conditions) * CONDITIONS),
             };
             if let Some(declared) = self.declared.get(usize::from(*index)) {
                 declared.store(kind, Ordering::Release);
@@ -129,6 +131,10 @@ impl Available {
 
     fn copies(&self, database: u8) -> usize {
         usize::from(self.kind(database) & COPIES)
+    }
+
+    fn conditions(&self, database: u8) -> Conditions {
+        if self.kind(database) & CONDITIONS == 0 { Conditions::Refused } else { Conditions::Local }
     }
 
     fn is_any_declared(&self) -> bool {
@@ -163,7 +169,7 @@ impl Available {
 
     /// The database whose keys this one shows, if it is a quorum view.
     pub(crate) fn shown_by(&self, database: u8) -> Option<u8> {
-        let shown = (self.kind(database) & !REGIONAL) >> SHOWS;
+        let shown = (self.kind(database) & !(REGIONAL | CONDITIONS)) >> SHOWS;
         u8::try_from(shown).ok().filter(|shown| *shown > 0)
     }
 
@@ -177,12 +183,14 @@ impl Available {
         declared: Declared,
     ) -> Result<(), String> {
         let (copies, view) = match declared {
-            Declared::Available { copies } => (copies, None),
+            Declared::Available { copies, .. } => (copies, None),
             Declared::View { of, is_regional } => {
                 (0, Some(cluster::QuorumView { of, is_regional }))
             }
         };
-        let command = cluster::Command::DeclareDatabase { index, copies, view };
+        let has_conditions =
+            matches!(declared, Declared::Available { conditions: Conditions::Local, .. });
+        let command = cluster::Command::DeclareDatabase { index, copies, view, has_conditions };
         let declared = node.write(GroupId::CONSISTENT_CORE, command, DECLARED_WITHIN).await;
         declared.map(drop).map_err(|error| error.to_string())
     }
@@ -206,6 +214,7 @@ impl Available {
     ) -> Result<(Ending, Option<Written>), String> {
         let copies = calls.iter().map(|call| self.copies(call.index())).max().unwrap_or(1);
         let program = AvailableProgram::new(calls).with_clock(processor_time);
+        let program = program.with_conditions(|database| self.conditions(database));
         self.run(program, copies).await.map(ending_of)
     }
 

@@ -30,6 +30,9 @@ const ANSWERS_OLD: Duration = Duration::from_secs(10);
 /// How long a write waits for other members that must have it.
 const COPIED_WITHIN: Duration = Duration::from_secs(10);
 
+/// See [`Limits::resumed_within`]. The next tick ends the wait.
+const RESUMED_WITHIN: Duration = Duration::from_millis(500);
+
 /// Bounds of a keeper that its host can lower.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -37,11 +40,18 @@ pub struct Limits {
     pub log_bytes: u64,
     /// Own elements that one batch compares with those of another member.
     pub compared_at_once: usize,
+    /// How long writes wait after a start, until the others have told whether the member can go on
+    /// in its last origin. `None`: it never does.
+    pub resumed_within: Option<Duration>,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { log_bytes: LOG_BYTES_MAX, compared_at_once: COMPARED_AT_ONCE }
+        Limits {
+            log_bytes: LOG_BYTES_MAX,
+            compared_at_once: COMPARED_AT_ONCE,
+            resumed_within: Some(RESUMED_WITHIN),
+        }
     }
 }
 
@@ -72,6 +82,8 @@ pub struct Keeper<H: Host> {
     held_back: Vec<(NodeId, H::Reply<Question>)>,
     /// Whether housekeeping goes on before the next tick.
     is_tidying: bool,
+    /// Until then, it writes nothing while its origin is open.
+    resumes_until: Monotonic,
 }
 
 struct Waiting<H: Host> {
@@ -101,8 +113,12 @@ impl<H: Host> Keeper<H> {
         merger.log_bytes_max = merger.log_bytes_max.min(limits.log_bytes);
         merger.compared_at_once = limits.compared_at_once;
         salvage.advanced = host.now();
+        if limits.resumed_within.is_none() || salvage.has_damage() {
+            merger.forgo_resumption();
+        }
         let mut keeper = Keeper {
             compared: host.now(),
+            resumes_until: host.now().after(limits.resumed_within.unwrap_or_default()),
             host,
             member,
             engine,
@@ -152,7 +168,7 @@ impl<H: Host> Keeper<H> {
             is_busy |= self.is_tidying;
         }
         self.turn()?;
-        Ok(is_busy || !self.running.is_empty())
+        Ok(is_busy || !self.running.is_empty() && !self.waits_for_origin())
     }
 
     /// Adds an input to the batch.
@@ -190,7 +206,25 @@ impl<H: Host> Keeper<H> {
         Ok(())
     }
 
+    /// Whether writes wait until the member knows if it goes on in its last origin.
+    fn waits_for_origin(&self) -> bool {
+        self.merger.may_resume() && self.host.now() < self.resumes_until
+    }
+
+    fn choose_origin(&mut self) {
+        if self.merger.may_resume()
+            && self.electorate.members.contains(&self.member)
+            && let Some(others) = self.exchange.vectors()
+        {
+            self.merger.try_to_resume(&others);
+        }
+    }
+
     fn tidy(&mut self) -> Result<(), StoreFailure> {
+        self.choose_origin();
+        if self.waits_for_origin() {
+            return Ok(());
+        }
         let vectors = self.exchange.vectors();
         let settled = self.compared.after(ANSWERS_OLD);
         if let Some(others) = vectors.as_deref()
@@ -254,10 +288,12 @@ impl<H: Host> Keeper<H> {
         Ok(is_of_use)
     }
 
-    /// Runs the programs, syncs what has changed, and answers.
-    fn turn(&mut self) -> Result<(), StoreFailure> {
-        self.merger.pass_time(self.host.now());
-        let round = self.views.calls.next_round();
+    /// Returns the programs that have ended, each with the copies that it needs.
+    fn run_programs(&mut self) -> Result<Vec<(Ran, usize, Done<H>)>, StoreFailure> {
+        self.choose_origin();
+        if self.waits_for_origin() {
+            return Ok(Vec::new());
+        }
         self.run_views()?;
         let (mut done, mut bytes) = (Vec::new(), 0);
         for _ in 0..self.running.len() {
@@ -279,6 +315,14 @@ impl<H: Host> Keeper<H> {
                 }
             }
         }
+        Ok(done)
+    }
+
+    /// Runs the programs, syncs what has changed, and answers.
+    fn turn(&mut self) -> Result<(), StoreFailure> {
+        self.merger.pass_time(self.host.now());
+        let round = self.views.calls.next_round();
+        let mut done = self.run_programs()?;
         if planted(Bug::CountUnsynced) {
             for (ran, _, done) in done.extract_if(.., |(_, copies, _)| *copies == 1) {
                 H::reply(done, Ok(ran));

@@ -36,6 +36,11 @@ impl Salvage {
         Salvage { entries: stored.unwrap_or_default(), is_stored, is_copying, ..Salvage::default() }
     }
 
+    /// Whether the member has lost something, and has not dealt with that yet.
+    pub(crate) fn has_damage(&self) -> bool {
+        self.is_stored || self.is_copying
+    }
+
     /// Whether clients have to wait, since they would miss writes that they have seen here.
     pub(crate) fn is_mending(&self, host: &impl Host) -> bool {
         !self.entries.is_empty() && host.now().since(self.advanced) < CLIENTS_WAIT

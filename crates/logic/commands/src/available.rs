@@ -1,7 +1,8 @@
 //! Commands in available databases, which each member runs alone (`merging`).
 //!
 //! A command works there if its results can be merged later. All others are refused, so nothing has
-//! another meaning than in a database with one order of all writes.
+//! another meaning than in a database with one order of all writes. The exception is chosen for each
+//! database: its members may judge conditions alone.
 
 pub(crate) mod declarations;
 pub(crate) mod events;
@@ -10,13 +11,15 @@ pub(crate) mod records;
 pub(crate) mod writes;
 
 use crate::answer::Answer;
+use crate::arguments::{CONDITIONS, is_word};
+use crate::available::declarations::Conditions;
 use crate::available::records::AvailableRecords;
 use crate::available::writes::{Cause, Effect};
 use crate::command::{Access, Command, Merging};
 use crate::command_table::find;
 use crate::decider::{BROKEN, call_in, read_all};
 use crate::failure::{Failure, Result};
-use crate::limits::COPIED_PER_BYTE;
+use crate::limits::{COPIED_PER_BYTE, DATABASES};
 use crate::program::{Call, Ending};
 use crate::records::Records;
 use crate::state::State;
@@ -41,17 +44,37 @@ pub fn check_available(
     command: &Command,
     arguments: &[Bytes],
     database: u8,
+    conditions: Conditions,
 ) -> std::result::Result<(), String> {
     let option = (command.ordering_option)(arguments);
-    if command.merging != Merging::Refused && option.is_none() {
+    let is_conditional = command.merging == Merging::WritesIf || option.is_some();
+    if command.merging != Merging::Refused && !is_conditional {
+        return Ok(());
+    }
+    let other = other_option(command, arguments);
+    let is_possible = command.merging != Merging::Refused && other.is_none();
+    if is_possible && conditions == Conditions::Local {
         return Ok(());
     }
     let name = command.name.to_ascii_uppercase();
-    let option = option.map(|option| {
+    let option = other.as_ref().or(option).map(|option| {
         let shown = &option[..option.len().min(16)];
         format!(" with {}", String::from_utf8_lossy(shown).to_ascii_uppercase())
     });
-    Err(needs_one_order(&format!("{name}{}", option.unwrap_or_default()), database))
+    let refusal = needs_one_order(&format!("{name}{}", option.unwrap_or_default()), database);
+    let advice = ". With conditions=local in its declaration, each node judges this alone";
+    Err(if is_possible { refusal + advice } else { refusal })
+}
+
+/// An option that needs one order of all writes, and is no condition.
+fn other_option(command: &Command, arguments: &[Bytes]) -> Option<Bytes> {
+    let is_condition = |word: &Bytes| CONDITIONS.iter().any(|known| is_word(word, known));
+    let found = (command.ordering_option)(arguments)?;
+    let first = arguments.iter().position(|argument| std::ptr::eq(argument, found))?;
+    let (before, rest) = arguments.split_at(first);
+    let rest = rest.iter().filter(|word| !is_condition(word));
+    let without: Vec<Bytes> = before.iter().chain(rest).cloned().collect();
+    (command.ordering_option)(&without).cloned()
 }
 
 /// The answer to what does not work in an available database.
@@ -92,6 +115,8 @@ pub struct AvailableProgram {
     marks: bool,
     /// Whether no call runs after one that was refused.
     is_chain: bool,
+    /// Those of each database.
+    conditions: [Conditions; DATABASES as usize],
 }
 
 /// The answers of a program, and its last change.
@@ -114,6 +139,7 @@ impl AvailableProgram {
             last: None,
             marks: false,
             is_chain: false,
+            conditions: Default::default(),
         }
     }
 
@@ -121,6 +147,13 @@ impl AvailableProgram {
     #[must_use]
     pub fn with_clock(self, clock: Clock) -> AvailableProgram {
         AvailableProgram { budget: Budget::of_write(Some(clock)), ..self }
+    }
+
+    /// With what each database has chosen. Otherwise conditions are refused.
+    #[must_use]
+    pub fn with_conditions(self, of: impl Fn(u8) -> Conditions) -> AvailableProgram {
+        let conditions = std::array::from_fn(|index| of(u8::try_from(index).unwrap_or(u8::MAX)));
+        AvailableProgram { conditions, ..self }
     }
 
     /// Each call relies on those before it: after a refusal, no further one runs.
@@ -187,7 +220,8 @@ impl AvailableProgram {
                 self.answers.push(Answer::Error(AFTER_REFUSAL.to_owned()));
                 continue;
             }
-            match decide(merger, call, now, &mut self.budget) {
+            let conditions = self.conditions.get(usize::from(call.index())).copied();
+            match decide(merger, call, conditions.unwrap_or_default(), now, &mut self.budget) {
                 Ok(mut open) => {
                     if self.marks {
                         let removals = open.effect.removals.into_iter();
@@ -207,9 +241,16 @@ impl AvailableProgram {
 
 /// Runs a call as a strong database does, and finds out what it changes. If it is refused, it
 /// changes nothing.
-fn decide(merger: &mut Merger, call: &Call, date: WallTime, budget: &mut Budget) -> Result<Open> {
+fn decide(
+    merger: &mut Merger,
+    call: &Call,
+    conditions: Conditions,
+    date: WallTime,
+    budget: &mut Budget,
+) -> Result<Open> {
     let command = find(&call.arguments[0]).map_err(Failure::Refused)?;
-    check_available(command, &call.arguments, call.index()).map_err(Failure::Refused)?;
+    check_available(command, &call.arguments, call.index(), conditions)
+        .map_err(Failure::Refused)?;
     let time_ms = merger.time_ms();
     let (known, pending) = (AvailableRecords::new(merger.keys()), Pending::default());
     let records = Records::for_writes(&known, &pending);

@@ -31,6 +31,8 @@ pub enum Access {
 pub enum Merging {
     /// It needs one order of all writes.
     Refused,
+    /// It writes under a condition, which a database may have the client's member judge.
+    WritesIf,
     Reads,
     /// Gives elements new values, adds to their numbers, or removes them.
     Writes,

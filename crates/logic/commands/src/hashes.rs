@@ -5,7 +5,7 @@ pub(crate) mod field_deadlines;
 use crate::answer::Answer;
 use crate::arguments::{Arguments, check_name, float, integer};
 use crate::command::Access::{Free, Read, Write};
-use crate::command::Merging::{Reads, Refused, Writes};
+use crate::command::Merging::{Reads, Refused, Writes, WritesIf};
 use crate::command::{Command, command};
 use crate::failure::{Result, refuse};
 use crate::numbers;
@@ -71,7 +71,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "2.0.0",
         "Sets fields",
     ),
-    command("hsetnx", 4, Write, Refused, set_new).plain().event("hset").docs(
+    command("hsetnx", 4, Write, WritesIf, set_new).plain().event("hset").docs(
         "hash",
         "2.0.0",
         "Sets a field unless it exists",

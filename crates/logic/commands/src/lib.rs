@@ -47,7 +47,7 @@ mod value;
 mod watched_keys;
 
 pub use answer::Answer;
-pub use available::declarations::{Declared, declared_by};
+pub use available::declarations::{Conditions, Declared, declared_by};
 pub use available::events::messages_of;
 pub use available::quorum_view::{ViewProgram, Viewed, check_view};
 pub use available::{AvailableProgram, check_available, needs_one_order, read_available};

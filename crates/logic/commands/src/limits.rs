@@ -68,6 +68,8 @@ pub(crate) const SETTING_BYTES_MAX: usize = 1000;
 pub(crate) const HASH_DEADLINES_FEATURE_LEVEL: u32 = 4;
 /// From this feature level on, all members know the settings.
 pub(crate) const SETTINGS_FEATURE_LEVEL: u32 = 4;
+/// From this feature level on, an available database may take conditions.
+pub(crate) const CONDITIONS_FEATURE_LEVEL: u32 = 5;
 /// From this feature level on, all members know that a watched key has another value once its
 /// database was exchanged.
 pub(crate) const SWAPS_FEATURE_LEVEL: u32 = 4;

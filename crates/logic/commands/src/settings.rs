@@ -245,6 +245,9 @@ fn declare(
     };
     let is_view = |declared| matches!(declared, Some(Declared::View { .. }));
     let declared = find(changed, name);
+    if declared.is_some_and(|it| it.feature_level() > state.records.reader.feature_level()) {
+        return Ok(Err("conditions can be chosen once all members have been upgraded"));
+    }
     if let Some(Declared::View { of, .. }) = declared {
         let shown = find(changed, &format!("{DATABASE}{of}"));
         if !matches!(shown, Some(Declared::Available { .. })) {
@@ -287,10 +290,8 @@ fn check(kind: Kind, value: &Bytes, fixed: &str) -> std::result::Result<Bytes, &
         Kind::Database if value.eq_ignore_ascii_case(STRONG.as_bytes()) => Ok(STRONG.into()),
         Kind::Database => match Declared::parse(value) {
             Some(declared) => Ok(declared.to_string().into()),
-            None => {
-                Err("argument must be 'strong', 'available w=1' or such as 'view-of 8 w=quorum \
-                 r=quorum'")
-            }
+            None => Err("argument must be 'strong', 'available w=1', 'available w=1 \
+                 conditions=local' or such as 'view-of 8 w=quorum r=quorum'"),
         },
         Kind::Notices => match Notices::parse(value) {
             Some(notices) => Ok(notices.text().into()),

@@ -9,7 +9,7 @@ pub(crate) mod throttle;
 use crate::answer::Answer;
 use crate::arguments::{Arguments, check_name, find_word, float, has_word, integer, slice};
 use crate::command::Access::{Free, Read, Write};
-use crate::command::Merging::{Reads, Refused, Touches, Writes};
+use crate::command::Merging::{Reads, Refused, Touches, Writes, WritesIf};
 use crate::command::{Command, command};
 use crate::failure::{NO_INTEGER, Result, SYNTAX, refuse};
 use crate::key_places::Keys;
@@ -86,13 +86,14 @@ pub(crate) const COMMANDS: &[Command] = &[
         .linearizable_if(|_| true)
         .event("set")
         .docs("string", "1.0.1", "Sets several strings"),
-    command("msetnx", -3, Write, Refused, set_several_new)
+    command("msetnx", -3, Write, WritesIf, set_several_new)
         .plain()
         .keys(Keys::at(1, -1, 2))
         .event("set")
         .docs("string", "1.0.1", "Sets several strings unless one of the keys exists"),
     command("psetex", 4, Write, Writes, set_expiring_ms)
         .plain()
+        .linearizable_if(|_| true)
         .tells_nothing()
         .event("set")
         .sets_deadline_if(|_| true)
@@ -101,17 +102,18 @@ pub(crate) const COMMANDS: &[Command] = &[
         .plain()
         .tells_only_if(|call| has_word(call, 3, &["GET"]))
         .ordered_by(|call| find_word(call, 3, &["NX", "XX", "GET"]))
-        .linearizable_if(|call| call.len() <= 3)
+        .linearizable_if(|call| !has_word(call, 3, &["KEEPTTL"]))
         .event("set")
         .sets_deadline_if(|call| has_word(call, 3, &["EX", "PX", "EXAT", "PXAT"]))
         .docs("string", "1.0.0", "Gives a key a text"),
     command("setex", 4, Write, Writes, set_expiring)
         .plain()
+        .linearizable_if(|_| true)
         .tells_nothing()
         .event("set")
         .sets_deadline_if(|_| true)
         .docs("string", "2.0.0", "Sets a string that expires after seconds"),
-    command("setnx", 3, Write, Refused, set_new).plain().event("set").docs(
+    command("setnx", 3, Write, WritesIf, set_new).plain().event("set").docs(
         "string",
         "1.0.0",
         "Sets a string unless the key exists",

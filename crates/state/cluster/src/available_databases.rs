@@ -16,12 +16,18 @@ use store::{
     Batch, DecodeError, EngineSnapshot, Layout, PREFIX_LENGTH, Stop, StoreFailure, as_slices,
 };
 
+const REGIONAL: u8 = 1;
+/// From feature level 5 on.
+const CONDITIONS: u8 = 2;
+
 /// A declared database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AvailableDatabase {
     /// Members that must have a write before it is acknowledged. 0 for a view.
     pub copies: u8,
     pub view: Option<QuorumView>,
+    /// Whether it takes conditions such as `NX`, which the client's member judges alone.
+    pub has_conditions: bool,
     /// The members at the time of the first declaration, which began without keys.
     pub founders: BTreeSet<NodeId>,
 }
@@ -42,6 +48,7 @@ pub(crate) fn declare(
     index: u8,
     copies: u8,
     view: Option<QuorumView>,
+    has_conditions: bool,
 ) -> Result<(), Stop> {
     if !Table::at(batch)?.is_founded() {
         return Err(ClusterError::Membership(MembershipRefusal::NotFounded).into());
@@ -51,7 +58,7 @@ pub(crate) fn declare(
         Some(known) => known.founders,
         None => members(&batch.overlay, batch.layout)?.iter().map(|member| member.id).collect(),
     };
-    put(batch, index, &AvailableDatabase { copies, view, founders });
+    put(batch, index, &AvailableDatabase { copies, view, has_conditions, founders });
     Ok(())
 }
 
@@ -66,7 +73,7 @@ pub(crate) fn refound(batch: &mut Batch, founders: &BTreeSet<NodeId>) -> Result<
 fn put(batch: &mut Batch, index: u8, database: &AvailableDatabase) {
     let mut out = BytesMut::with_capacity(7 + 8 * database.founders.len());
     out.put_u8(database.copies);
-    put_view(&mut out, database.view);
+    put_options(&mut out, database.view, database.has_conditions);
     put_count(&mut out, database.founders.len());
     database.founders.iter().for_each(|founder| out.put_u64(founder.0));
     let record = out.freeze();
@@ -74,16 +81,18 @@ fn put(batch: &mut Batch, index: u8, database: &AvailableDatabase) {
     batch.overlay.put(key_layout::available_database(batch.layout, index), record);
 }
 
-/// Writes a view as the database with the keys, which is never 0, and a flag.
-pub(crate) fn put_view(out: &mut BytesMut, view: Option<QuorumView>) {
+/// Writes a view as the database with the keys, which is never 0, and the flags.
+pub(crate) fn put_options(out: &mut BytesMut, view: Option<QuorumView>, has_conditions: bool) {
     let QuorumView { of, is_regional } = view.unwrap_or_default();
     out.put_u8(of);
-    out.put_u8(u8::from(is_regional));
+    out.put_u8((u8::from(is_regional) * REGIONAL) | (u8::from(has_conditions) * CONDITIONS));
 }
 
-pub(crate) fn get_view(input: &mut Bytes) -> Result<Option<QuorumView>, DecodeError> {
-    let (of, is_regional) = (get_u8(input)?, get_flags(input, 1)? == 1);
-    Ok((of > 0).then_some(QuorumView { of, is_regional }))
+/// Also returns whether the database takes conditions.
+pub(crate) fn get_options(input: &mut Bytes) -> Result<(Option<QuorumView>, bool), DecodeError> {
+    let (of, flags) = (get_u8(input)?, get_flags(input, REGIONAL | CONDITIONS)?);
+    let view = QuorumView { of, is_regional: flags & REGIONAL != 0 };
+    Ok(((of > 0).then_some(view), flags & CONDITIONS != 0))
 }
 
 /// Reads a record. `name` is the part of its key after the space.
@@ -92,7 +101,7 @@ pub(crate) fn decode(
     mut record: Bytes,
 ) -> Result<(u8, AvailableDatabase), DecodeError> {
     let [index] = name else { return Err(DecodeError("a database's index has the wrong form")) };
-    let (copies, view) = (get_u8(&mut record)?, get_view(&mut record)?);
+    let (copies, (view, has_conditions)) = (get_u8(&mut record)?, get_options(&mut record)?);
     let count = get_u32(&mut record)? as usize;
     if count > MEMBERS_MAX {
         return Err(DecodeError("a database has too many founders"));
@@ -102,7 +111,7 @@ pub(crate) fn decode(
     if !record.is_empty() {
         return Err(DecodeError("bytes follow the end of a database's record"));
     }
-    Ok((*index, AvailableDatabase { copies, view, founders }))
+    Ok((*index, AvailableDatabase { copies, view, has_conditions, founders }))
 }
 
 pub(crate) fn read(

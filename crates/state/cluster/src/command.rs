@@ -1,7 +1,7 @@
 //! The commands of the consistent core, their answers and errors. The encoding is in
 //! docs/formats.md, Commands.
 
-use crate::available_databases::{QuorumView, get_view, put_view};
+use crate::available_databases::{QuorumView, get_options, put_options};
 use crate::member::{
     get_face_addresses, get_member, put_face_addresses, put_member, weigh_addresses,
 };
@@ -57,6 +57,7 @@ pub enum Command {
         copies: u8,
         /// Makes it a view instead, which has no keys of its own.
         view: Option<QuorumView>,
+        has_conditions: bool,
     },
     Topics(TopicCommand),
     Moves(MoveCommand),
@@ -98,7 +99,8 @@ impl Command {
             }
             DECLARE_DATABASE => {
                 let (index, copies) = (get_u8(input)?, get_u8(input)?);
-                Command::DeclareDatabase { index, copies, view: get_view(input)? }
+                let (view, has_conditions) = get_options(input)?;
+                Command::DeclareDatabase { index, copies, view, has_conditions }
             }
             kind if member_table::KINDS.contains(&kind) => {
                 Command::Membership(MembershipCommand::decode(kind, input)?)
@@ -148,11 +150,11 @@ impl Proposable for Command {
                 out.put_u64(id.0);
                 out.put_u8(u8::from(*drains));
             }
-            Command::DeclareDatabase { index, copies, view } => {
+            Command::DeclareDatabase { index, copies, view, has_conditions } => {
                 out.put_u8(DECLARE_DATABASE);
                 out.put_u8(*index);
                 out.put_u8(*copies);
-                put_view(out, *view);
+                put_options(out, *view, *has_conditions);
             }
             Command::RegisterAddresses { id, addresses } => {
                 out.put_u8(REGISTER_ADDRESSES);
@@ -195,6 +197,7 @@ impl Proposable for Command {
             | Command::DrainMember { .. }
             | Command::Topics(_)
             | Command::Moves(_) => 3,
+            Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
         };
         // Only a leader may log a refusal.

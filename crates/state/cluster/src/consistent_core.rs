@@ -100,8 +100,8 @@ impl Machine for ConsistentCore {
                 register_addresses(batch, id, &addresses)?;
                 Outcome::Registered
             }
-            Command::DeclareDatabase { index, copies, view } => {
-                available_databases::declare(batch, index, copies, view)?;
+            Command::DeclareDatabase { index, copies, view, has_conditions } => {
+                available_databases::declare(batch, index, copies, view, has_conditions)?;
                 Outcome::Registered
             }
             Command::Topics(command) => Outcome::Topic(command.run(batch)?),

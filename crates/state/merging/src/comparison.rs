@@ -318,6 +318,7 @@ impl Merger {
 
     /// Counts changes as merged that no log brings to this member.
     fn skip_to(&mut self, has: &Vector) {
+        self.expiries.unread.join(has);
         for dot in has.dots().filter(|dot| !self.seen.has(*dot)).collect::<Vec<_>>() {
             let past = self.origins.entry(dot.origin).or_default();
             (past.number, past.trimmed) = (dot.number, dot.number);

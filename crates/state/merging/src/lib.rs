@@ -31,6 +31,7 @@ mod merger;
 mod quorum_views;
 mod reader;
 mod records;
+mod resumption;
 pub mod salvage;
 mod steady_clock;
 mod time_left;

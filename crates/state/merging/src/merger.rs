@@ -11,6 +11,7 @@ use crate::key_writes::Removal;
 use crate::limits::{
     CLOCK_KEPT_MS, COMPARED_AT_ONCE, ENTRY_BYTES_MAX, LOG_BYTES_MAX, STAMPS_AHEAD_MS,
 };
+use crate::quorum_views::Expiries;
 use crate::reader::{Keys, read_element};
 use crate::records::{Origins, Past, StateRecord, SyncedBatch, read_origins, vector_of};
 use bytes::Bytes;
@@ -28,7 +29,7 @@ pub(crate) type Checked<T> = Result<T, StoreFailure>;
 #[derive(Clone, Copy, Debug)]
 pub struct Start {
     pub member: NodeId,
-    /// A random number that no start had before, and not 0.
+    /// A random number that no start had before, and not 0. It stays unused after a `resumption`.
     pub origin: Origin,
     /// Whether the member was there when the first database was declared. Others need a copy first.
     pub is_founder: bool,
@@ -39,6 +40,8 @@ pub struct Merger {
     /// `None` between batches, since a snapshot keeps deleted data on the disk.
     overlay: Option<Overlay>,
     pub(crate) start: Start,
+    /// The last own change that the disk had at the start, until a resumption is decided.
+    pub(crate) resumable: Option<Dot>,
     pub(crate) record: StateRecord,
     /// The record as the last batch holds it.
     written: Option<StateRecord>,
@@ -71,6 +74,7 @@ pub struct Merger {
     pub(crate) expiring: BTreeMap<Bytes, Removal>,
     /// Where housekeeping goes on looking for reset sums.
     pub(crate) settled_after: Bytes,
+    pub(crate) expiries: Expiries,
     /// Ended sums. Empty but for a planted bug.
     pub(crate) carried: BTreeMap<Bytes, Sum>,
 }
@@ -102,13 +106,15 @@ impl Merger {
             // this record, the next start reads the same time.
             engine.write(record.batch())?;
         }
-        Ok(Merger {
+        let mut merger = Merger {
             engine,
+            resumable: None,
             overlay: None,
             start,
             record,
             written,
             seen: vector_of(&origins),
+            expiries: Expiries::among(vector_of(&origins)),
             origins,
             log_bytes_max: LOG_BYTES_MAX,
             compared_at_once: COMPARED_AT_ONCE,
@@ -125,7 +131,9 @@ impl Merger {
             expiring: BTreeMap::new(),
             settled_after: Bytes::new(),
             carried: BTreeMap::new(),
-        })
+        };
+        merger.resumable = merger.last_own_change();
+        Ok(merger)
     }
 
     /// What is merged here, whether it is synced or not. Between batches, all of it is.
@@ -233,7 +241,7 @@ impl Merger {
 
     /// The earlier origins of this member that no change has ended. An older disk may not know all
     /// of them at first.
-    fn unended(&self) -> impl Iterator<Item = Origin> + '_ {
+    pub(crate) fn unended(&self) -> impl Iterator<Item = Origin> + '_ {
         let is_unended = |(origin, past): &(&Origin, &Past)| {
             past.member == self.start.member
                 && past.ended_by.is_none()
@@ -349,6 +357,7 @@ impl Merger {
         change: &ElementChange,
     ) -> Checked<()> {
         let name = &change.name;
+        self.expiries.note(dot, change);
         let old = read_element(self.overlay(), name)?;
         let mut new = old.clone();
         if (change.value.is_some() || change.marks) && !self.is_removed(name, dot)? {

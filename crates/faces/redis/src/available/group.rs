@@ -35,7 +35,10 @@ impl Connection {
         }
         match self.shared.available.shown_by(database) {
             Some(shown) => commands::check_view(command, arguments, (database, shown)),
-            None => commands::check_available(command, arguments, database),
+            None => {
+                let conditions = self.shared.available.conditions(database);
+                commands::check_available(command, arguments, database, conditions)
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Declarations: which databases each member changes alone, in the words of CONFIG SET.
 
 use crate::arguments::is_word;
-use crate::limits::{COPIES_MAX, DATABASES};
+use crate::limits::{CONDITIONS_FEATURE_LEVEL, COPIES_MAX, DATABASES, SETTINGS_FEATURE_LEVEL};
 use bytes::Bytes;
 use std::fmt;
 
@@ -13,6 +13,7 @@ pub enum Declared {
     Available {
         /// Members that must have a write before it is answered.
         copies: u8,
+        conditions: Conditions,
     },
     /// The keys of an available database, read and written by a quorum.
     View {
@@ -22,16 +23,21 @@ pub enum Declared {
     },
 }
 
+/// What an available database does with a write under a condition, such as `SET NX`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Conditions {
+    #[default]
+    Refused,
+    /// The client's member judges it by its own copy. So it may hold at several members at once.
+    Local,
+}
+
 impl Declared {
     /// Reads a text such as `available w=1` or `view-of 8 w=quorum r=quorum`.
     pub(crate) fn parse(text: &[u8]) -> Option<Declared> {
         let text = String::from_utf8_lossy(text).to_ascii_lowercase();
         match text.split_whitespace().collect::<Vec<_>>()[..] {
-            ["available"] => Some(Declared::Available { copies: 1 }),
-            ["available", copies] => {
-                let copies = copies.strip_prefix("w=")?.parse().ok()?;
-                (1..=COPIES_MAX).contains(&copies).then_some(Declared::Available { copies })
-            }
+            ["available", ref options @ ..] => Declared::available(options),
             ["view-of", of, one, other] => {
                 let of = of.parse().ok().filter(|of| (1..DATABASES).contains(of))?;
                 let quorum = match (one.split_once('=')?, other.split_once('=')?) {
@@ -46,12 +52,40 @@ impl Declared {
             _ => None,
         }
     }
+
+    fn available(options: &[&str]) -> Option<Declared> {
+        let (mut copies, mut conditions) = (None, None);
+        for option in options {
+            let is_repeated = match option.split_once('=')? {
+                ("w", count) => copies.replace(count.parse().ok()?).is_some(),
+                ("conditions", "local") => conditions.replace(Conditions::Local).is_some(),
+                ("conditions", "refused") => conditions.replace(Conditions::Refused).is_some(),
+                _ => return None,
+            };
+            if is_repeated {
+                return None;
+            }
+        }
+        let (copies, conditions) = (copies.unwrap_or(1), conditions.unwrap_or_default());
+        (1..=COPIES_MAX).contains(&copies).then_some(Declared::Available { copies, conditions })
+    }
+
+    /// All members must speak it.
+    pub(crate) fn feature_level(self) -> u32 {
+        match self {
+            Declared::Available { conditions: Conditions::Local, .. } => CONDITIONS_FEATURE_LEVEL,
+            _ => SETTINGS_FEATURE_LEVEL,
+        }
+    }
 }
 
 impl fmt::Display for Declared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Declared::Available { copies } => write!(f, "available w={copies}"),
+            Declared::Available { copies, conditions } => {
+                let local = if *conditions == Conditions::Local { " conditions=local" } else { "" };
+                write!(f, "available w={copies}{local}")
+            }
             Declared::View { of, is_regional } => {
                 let quorum = if *is_regional { "local-quorum" } else { "quorum" };
                 write!(f, "view-of {of} w={quorum} r={quorum}")
@@ -80,6 +114,7 @@ mod tests {
     fn declarations_are_read_as_written() {
         for text in [
             "available w=2",
+            "available w=1 conditions=local",
             "view-of 8 w=quorum r=quorum",
             "view-of 15 w=local-quorum r=local-quorum",
         ] {
@@ -91,6 +126,8 @@ mod tests {
         for text in [
             "available w=0",
             "available w=9",
+            "available w=1 w=2",
+            "available conditions=quorum",
             "view-of 8",
             "view-of 0 w=quorum r=quorum",
             "view-of 16 w=quorum r=quorum",

@@ -2,8 +2,12 @@
 //!
 //! Strings are linearizable there. What else only reads sees all that a quorum has. Other changes
 //! are refused: two members could give the same answer to two increments.
+//!
+//! Deadlines merge as in the database itself, and each member measures them alone. So a call that
+//! finds a key expired removes it, and gives the removal to a quorum before it answers.
 
 use crate::answer::Answer;
+use crate::available::declarations::Conditions;
 use crate::available::records::key_of;
 use crate::available::{AvailableProgram, check_available};
 use crate::command::{Command, Merging};
@@ -26,28 +30,37 @@ pub fn check_view(
     arguments: &[Bytes],
     (index, of): (u8, u8),
 ) -> std::result::Result<(), String> {
-    check_available(command, arguments, index)?;
-    let changes_no_key = command.only_reads(arguments) || command.merging == Merging::Apart;
-    if changes_no_key || (command.is_linearizable)(arguments) {
+    check_available(command, arguments, index, Conditions::Local)?;
+    let keeps_values = command.only_reads(arguments)
+        || matches!(command.merging, Merging::Apart | Merging::Touches);
+    let has_no_condition = (command.ordering_option)(arguments).is_none();
+    if has_no_condition && (keeps_values || (command.is_linearizable)(arguments)) {
         return Ok(());
     }
     let name = command.name.to_ascii_uppercase();
     Err(format!(
         "ERR this {name} is not linearizable, so the quorum view {index} refuses it. SELECT {of} \
-         has the same keys and takes it"
+         has the same keys"
     ))
 }
 
 /// The keys that a call reads or writes, if these are all that it looks at.
 fn keys(call: &Call) -> Option<impl Iterator<Item = &Bytes>> {
-    let step = match find(&call.arguments[0]).ok()?.name {
-        "del" | "exists" | "get" | "mget" | "set" | "strlen" | "type" | "unlink" => 1,
-        "mset" => 2,
+    let command = find(&call.arguments[0]).ok()?;
+    let (step, most) = match command.name {
+        "del" | "exists" | "mget" | "unlink" => (1, usize::MAX),
+        "mset" => (2, usize::MAX),
+        "get" | "psetex" | "pttl" | "set" | "setex" | "strlen" | "ttl" | "type" => (1, 1),
+        _ if command.merging == Merging::Touches => (1, 1),
         _ => return None,
     };
-    let most =
-        if step == 1 && call.arguments[0].eq_ignore_ascii_case(b"set") { 1 } else { usize::MAX };
     Some(call.arguments[1..].iter().step_by(step).take(most))
+}
+
+/// The keys of a call, by their names in `merging`.
+fn stored_keys(call: &Call) -> Option<impl Iterator<Item = Bytes>> {
+    let keys = keys(call)?.filter(|key| key.len() <= NAME_BYTES_MAX);
+    Some(keys.map(|key| key_of(&key_name(u32::from(call.index()), key))))
 }
 
 /// Calls of one client that run together, once a quorum has told what it has.
@@ -90,24 +103,25 @@ impl ViewProgram {
         merger: &mut Merger,
         now: WallTime,
     ) -> std::result::Result<Viewed, StoreFailure> {
+        merger.begin(now);
+        for key in self.0.calls().iter().filter_map(stored_keys).flatten() {
+            merger.remove_if_expired(&key)?;
+        }
+        let expiry = merger.end();
         let (answers, last) = loop {
             if let Some(done) = self.0.go_on(merger, now)? {
                 break done;
             }
         };
+        let last = last.or(expiry);
         let mut result: Vector = last.into_iter().collect();
         for call in self.0.calls() {
-            let Some(keys) = keys(call) else {
+            let Some(keys) = stored_keys(call) else {
                 result.join(merger.seen());
                 break;
             };
-            for key in keys.filter(|key| key.len() <= NAME_BYTES_MAX) {
-                let name = key_of(&key_name(u32::from(call.index()), key));
-                let changes = merger.changes_of(&name)?;
-                // It may be no string.
-                let is_other =
-                    changes.dots().next().is_none() && merger.keys().find(&name)?.is_some();
-                result.join(if is_other { merger.seen() } else { &changes });
+            for key in keys {
+                result.join(&merger.changes_of(&key)?);
             }
         }
         Ok(Viewed { answers, result, last })

@@ -127,7 +127,7 @@ impl Cause<'_> {
 
     /// Whether it gives texts new values.
     fn sets(&self) -> bool {
-        self.command.merging == Merging::Writes && self.added.is_none()
+        matches!(self.command.merging, Merging::Writes | Merging::WritesIf) && self.added.is_none()
     }
 
     fn write(

@@ -3,7 +3,10 @@
 use super::scripts::{blocks, scripts, show, sorted, words};
 use super::{Answer, Bytes, Call, Ending, Program, Server, Surroundings, text};
 use clocks::{Monotonic, NodeId, WallTime};
-use commands::{AvailableProgram, Merging, check_available, find, read_available};
+use commands::{
+    AvailableProgram, Conditions, Merging, ViewProgram, check_available, check_view, find,
+    read_available,
+};
 use leaderless::{Exchange, Origin};
 use merging::{Merger, Reader, Start};
 use std::collections::{BTreeSet, VecDeque};
@@ -21,6 +24,7 @@ struct Member {
     exchange: Exchange,
     now: Monotonic,
     date: WallTime,
+    conditions: Conditions,
 }
 
 impl Member {
@@ -31,7 +35,15 @@ impl Member {
         let merger = Merger::open(Arc::clone(&engine), start, now).expect("it is empty");
         let mut exchange = Exchange::default();
         exchange.set_members(1, &(1..4).filter(|other| *other != id).map(NodeId).collect());
-        Member { id: NodeId(id), engine, merger, exchange, now, date: WallTime(1_000_000) }
+        Member {
+            id: NodeId(id),
+            engine,
+            merger,
+            exchange,
+            now,
+            date: WallTime(1_000_000),
+            conditions: Conditions::Refused,
+        }
     }
 
     fn publish(&mut self) {
@@ -42,7 +54,7 @@ impl Member {
 
     /// Runs calls together. Returns their answers, and in how many steps they ran.
     fn run(&mut self, calls: Vec<Call>) -> (Vec<Answer>, usize) {
-        let mut program = AvailableProgram::new(calls);
+        let mut program = AvailableProgram::new(calls).with_conditions(|_| self.conditions);
         for steps in 1.. {
             self.merger.pass_time(self.now);
             let done = program.go_on(&mut self.merger, self.date).expect("memory works");
@@ -120,12 +132,13 @@ fn what_merges_is_answered_as_by_a_strong_database() {
     let mut compared = 0;
     for (name, script) in scripts() {
         let (mut strong, mut member) = (Server::new(), Member::new(1));
+        member.conditions = Conditions::Local;
         for (command, _) in blocks(&script) {
             let arguments = words(command);
             let merges = find(&arguments[0]).is_ok_and(|command| {
                 command.merging != Merging::Apart
                     && !command.name.contains("rand")
-                    && check_available(command, &arguments, DATABASE).is_ok()
+                    && check_available(command, &arguments, DATABASE, Conditions::Local).is_ok()
             });
             if !merges {
                 continue;
@@ -182,6 +195,82 @@ fn what_needs_one_order_is_refused() {
         ("set b 1 keepttl", "OK"),
         ("dbsize", "2"),
     ]);
+}
+
+#[test]
+fn a_local_condition_holds_once_at_each_side_of_a_cut() {
+    let [mut one, mut other] =
+        [1, 2].map(|id| Member { conditions: Conditions::Local, ..Member::new(id) });
+    other.date = WallTime(2_000_000);
+    one.expect(&[("setnx a one", "1"), ("setnx a again", "0"), ("set nx 1 nx ex 9", "OK")]);
+    other.expect(&[("set a other nx", "OK"), ("hsetnx h f 1", "1"), ("expire nx 5 xx", "0")]);
+    exchange(&mut one, &mut other);
+    one.expect(&[("get a", "other"), ("hsetnx h f 2", "0"), ("expire nx 5 gt", "0")]);
+    for line in ["set a 1 nx get", "set a 1 get xx", "getset a 1", "sort a store nx", "rpush a 1"] {
+        let answer = format!("{:?}", one.answer(call(line)));
+        assert!(answer.contains("needs one order") && !answer.contains("conditions="), "{answer}");
+    }
+    assert!(
+        format!("{:?}", Member::new(3).answer(call("set a 1 nx"))).contains("conditions=local")
+    );
+}
+
+#[test]
+fn conditions_are_chosen_only_once_all_members_know_them() {
+    for (level, expected) in [(4, "have been upgraded"), (5, "OK")] {
+        let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, level);
+        let words = ["config", "set", "database-8", "available conditions=local"];
+        let calls = vec![Call { database: 0, arguments: words.map(Bytes::from).into() }];
+        let answer = format!("{:?}", server.answer(&Program { calls, ..Program::default() }));
+        assert!(answer.contains(expected), "{answer}");
+    }
+}
+
+#[test]
+fn a_view_takes_deadlines_and_no_conditions() {
+    let is_taken = |line| {
+        let arguments = call(line).arguments;
+        check_view(find(&arguments[0]).expect("it exists"), &arguments, (9, DATABASE)).is_ok()
+    };
+    let taken = ["set a 1 ex 5", "setex a 5 1", "pexpire a 5", "persist a", "getex a px 5"];
+    assert_eq!(taken.map(is_taken), [true; 5]);
+    let refused = ["set a 1 nx", "set a 1 keepttl", "setnx a 1", "expire a 5 gt", "incr a"];
+    assert_eq!(refused.map(is_taken), [false; 5]);
+}
+
+/// The other member hears of the key later, so it would still show it.
+#[test]
+fn a_view_shows_an_expiry_only_once_a_quorum_has_it() {
+    let view = |member: &mut Member, line| {
+        member.merger.pass_time(member.now);
+        let viewed = ViewProgram::new(vec![call(line)]).run(&mut member.merger, member.date);
+        member.publish();
+        viewed.expect("memory works")
+    };
+    for is_tidied in [false, true] {
+        let (mut one, mut other) = (Member::new(1), Member::new(2));
+        view(&mut one, "set a 1 px 100");
+        other.learn(&one);
+        one.pass(Duration::from_millis(100));
+        if is_tidied {
+            one.tidy();
+        }
+        let viewed = view(&mut one, "get a");
+        assert_eq!(viewed.answers, [Answer::Null]);
+        assert!(!other.merger.seen().covers(&viewed.result));
+        other.learn(&one);
+        assert_eq!(view(&mut other, "get a").answers, [Answer::Null]);
+    }
+}
+
+#[test]
+fn a_chain_ends_with_its_first_refusal() {
+    let mut member = Member::new(1);
+    member.expect(&[("set a 1", "OK")]);
+    let mut chain = AvailableProgram::new(vec![call("hset a f 1"), call("del a")]).chained();
+    chain.go_on(&mut member.merger, member.date).expect("memory works");
+    member.publish();
+    member.expect(&[("get a", "1")]);
 }
 
 #[test]
@@ -373,12 +462,12 @@ fn transactions_that_replace_a_large_key_at_the_same_time_leave_the_elements_of_
 
 /// A member that starts again with what it had synced.
 fn restart(member: Member, origin: u64) -> Member {
-    let Member { id, engine, exchange: _, merger: _, now, date } = member;
+    let Member { id, engine, exchange: _, merger: _, now, date, conditions } = member;
     let start = Start { member: id, origin: Origin(origin), is_founder: true };
     let merger = Merger::open(Arc::clone(&engine), start, now).expect("it is sound");
     let mut exchange = Exchange::default();
     exchange.set_members(1, &(1..4).map(NodeId).filter(|other| *other != id).collect());
-    Member { id, engine, merger, exchange, now, date }
+    Member { id, engine, merger, exchange, now, date, conditions }
 }
 
 #[test]

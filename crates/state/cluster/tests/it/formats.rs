@@ -50,10 +50,12 @@ fn command() -> impl Strategy<Value = Command> {
         member().prop_map(Command::RegisterMember),
         any::<u32>().prop_map(|level| Command::RaiseFeatureLevel { level }),
         change().prop_map(Command::Membership),
-        any::<(u8, u8, u8, bool)>().prop_map(|(index, copies, of, is_regional)| {
-            let view = (of > 0).then_some(QuorumView { of, is_regional });
-            Command::DeclareDatabase { index, copies, view }
-        }),
+        any::<(u8, u8, u8, [bool; 2])>().prop_map(
+            |(index, copies, of, [is_regional, has_conditions])| {
+                let view = (of > 0).then_some(QuorumView { of, is_regional });
+                Command::DeclareDatabase { index, copies, view, has_conditions }
+            }
+        ),
         any::<(u8, u32, u32)>().prop_map(|(kind, wanted, since)| Command::FoundGroup {
             kind,
             wanted,

@@ -121,14 +121,20 @@ fn addresses_are_a_member_s_own_and_travel_with_the_state() {
 #[test]
 fn available_databases_have_the_founders_of_the_first_one_and_travel_with_the_state() {
     let mut core = renewed();
-    let declare = |index, copies| Command::DeclareDatabase { index, copies, view: None };
+    let declare = |index, copies| Command::DeclareDatabase {
+        index,
+        copies,
+        view: None,
+        has_conditions: index == 9,
+    };
     assert_eq!(core.enter(&declare(8, 1)), Ok(Outcome::Registered));
     change(&mut core, MembershipCommand::Remove { id: NodeId(3) });
     for (index, copies) in [(9, 1), (8, 2)] {
         assert_eq!(core.enter(&declare(index, copies)), Ok(Outcome::Registered));
     }
     let view = Some(QuorumView { of: 8, is_regional: true });
-    let declared = core.enter(&Command::DeclareDatabase { index: 10, copies: 0, view });
+    let declared =
+        core.enter(&Command::DeclareDatabase { index: 10, copies: 0, view, has_conditions: false });
     assert_eq!(declared, Ok(Outcome::Registered));
     let mut follower = Core::new();
     follower.install(&core);
@@ -137,6 +143,7 @@ fn available_databases_have_the_founders_of_the_first_one_and_travel_with_the_st
         let copies = databases.iter().map(|(index, known)| (*index, known.copies));
         assert_eq!(copies.collect::<Vec<_>>(), [(8, 2), (9, 1), (10, 0)]);
         assert_eq!(databases[&10].view, view);
+        assert!(databases.iter().all(|(index, known)| known.has_conditions == (*index == 9)));
         assert!(databases.values().all(|known| known.founders == [3, 4, 5].map(NodeId).into()));
     }
     let refused = Core::new().enter(&declare(8, 1));

@@ -118,7 +118,7 @@ fn declaration(index: u8) -> Command {
         COPIED => (2, None),
         _ => (1, None),
     };
-    Command::DeclareDatabase { index, copies, view }
+    Command::DeclareDatabase { index, copies, view, has_conditions: false }
 }
 
 impl crate::client::Call for Program {

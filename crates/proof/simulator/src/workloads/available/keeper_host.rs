@@ -95,6 +95,7 @@ impl KeeperThread {
             true => Limits {
                 log_bytes: world.rng.pick(&[0, 1 << 10, 4 << 10, 64 << 10]),
                 compared_at_once: world.rng.pick(&[2, 1_000]),
+                ..Limits::default()
             },
             false => Limits::default(),
         };
