@@ -23,6 +23,9 @@ use crate::sim_progress::Progress;
 /// Default seeds.
 const SEEDS: Range<u64> = 0..50;
 
+/// Clients of etcd at each member, beside chosen features.
+const FEW_CLIENTS: usize = 2;
+
 /// After the first number of seeds, nearly every rare branch must have run; after the second, all.
 const ENOUGH_SEEDS: (u64, u64) = (200, 1_999);
 
@@ -43,7 +46,11 @@ pub(crate) fn run(options: &SimOptions) -> Result<(), Failure> {
         (None, None) if options.hours.is_some() => 0..u64::MAX,
         (None, None) => SEEDS,
     };
-    let how = Options { profile: options.profile, nodes: options.nodes, ..Options::default() };
+    let mut how = Options { profile: options.profile, nodes: options.nodes, ..Options::default() };
+    if !options.features.is_empty() {
+        how.features = Some(options.features.iter().copied().collect());
+        how.clients = Some(FEW_CLIENTS);
+    }
     if let Some(path) = &options.trace {
         if seeds.end - seeds.start != 1 {
             return Err(Failure::Usage("--trace needs one seed: say --seed N".to_owned()));
@@ -159,7 +166,7 @@ fn each_report(
 
 fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Failure> {
     crate::say(&found.totals);
-    let draws_all = how.profile == Profile::Swarm && how.nodes.is_none();
+    let draws_all = how.profile == Profile::Swarm && how.nodes.is_none() && how.features.is_none();
     let never: Vec<_> = found.totals.marks.never().collect();
     if draws_all && found.totals.seeds >= ENOUGH_SEEDS.0 {
         never.iter().for_each(|mark| crate::say(format_args!("no seed reached {mark:?}")));
@@ -197,7 +204,10 @@ fn command(seed: u64, how: &Options) -> String {
     let profile = profiles.filter(|(_, profile)| *profile == how.profile);
     let profile: String = profile.map(|(name, _)| [" --profile ", name].concat()).collect();
     let nodes = how.nodes.map(|nodes| format!(" --nodes {nodes}")).unwrap_or_default();
-    format!("quorate sim --seed {seed}{profile}{nodes}")
+    let features = how.features.iter().flatten();
+    let features: Vec<String> =
+        features.map(|feature| format!(" --features {feature:?}")).collect();
+    format!("quorate sim --seed {seed}{profile}{nodes}{}", features.concat())
 }
 
 /// Shrinks a failure and writes a report about it.

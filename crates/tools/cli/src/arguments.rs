@@ -55,7 +55,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use simulator::Profile;
+use simulator::{Feature, Profile};
 
 /// A replicated store that serves the clients of etcd, Kafka, PostgreSQL, Redis and Temporal.
 #[derive(Debug, Parser)]
@@ -230,6 +230,10 @@ pub struct SimOptions {
     /// exceed what the guarantees cover; these runs must find a violation.
     #[arg(long, value_parser = parse_profile, default_value = "swarm")]
     pub profile: Profile,
+    /// Exercise only these features, such as Available,Documents, and with few clients of etcd
+    /// [default: chosen by the seed].
+    #[arg(long, value_parser = parse_feature, value_delimiter = ',')]
+    pub features: Vec<Feature>,
     /// Write the events of the single seed to this file, as lines of JSON (docs/testing.md).
     #[arg(long)]
     pub trace: Option<PathBuf>,
@@ -248,6 +252,11 @@ fn parse_profile(text: &str) -> Result<Profile, String> {
     let found = Profile::ALL.into_iter().find(|(name, _)| *name == text);
     let names = || Profile::ALL.map(|(name, _)| name).join(", ");
     found.map(|(_, profile)| profile).ok_or_else(|| format!("it must be one of {}", names()))
+}
+
+fn parse_feature(text: &str) -> Result<Feature, String> {
+    let found = Feature::all().find(|feature| format!("{feature:?}").eq_ignore_ascii_case(text));
+    found.ok_or_else(|| format!("it must be among {:?}", Feature::all().collect::<Vec<_>>()))
 }
 
 fn parse_nodes(text: &str) -> Result<usize, String> {
