@@ -10,7 +10,7 @@ use std::path::Path;
 use super::masked_source::mask;
 
 /// Directories that hold nothing of ours.
-const SKIPPED: [&str; 4] = ["target", ".git", "quorate-data", "generated"];
+const SKIPPED: [&str; 5] = ["target", "node_modules", ".git", "quorate-data", "generated"];
 
 /// One text file.
 pub(crate) struct SourceFile {

@@ -434,6 +434,12 @@ marks! {
     CrashedInJournalSync,
     /// A member started on an older copy of its available databases.
     OlderDiskOpened,
+    /// An editor was told that all edits of its document are saved.
+    DocumentSaved,
+    /// A room compacted its document.
+    DocumentCompacted,
+    /// An editor brought edits that it had made without a connection.
+    OfflineEditsMerged,
 }
 
 impl Mark {

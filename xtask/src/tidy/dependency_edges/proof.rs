@@ -17,6 +17,8 @@ pub(super) const ROWS: &[Row] = &[
         ours: &[
             "available",
             "available_tasks",
+            "documents",
+            "memory",
             "leaderless",
             "merging",
             "clocks",
@@ -47,7 +49,17 @@ pub(super) const ROWS: &[Row] = &[
             "temporal_api",
             "workflows",
         ],
-        external: &["bytes", "crc32c", "prost", "prost-types", "serde", "serde_json", "tokio"],
+        external: &[
+            "bytes",
+            "crc32c",
+            "prost",
+            "prost-types",
+            "serde",
+            "serde_json",
+            "tokio",
+            "yrs",
+            "yrs",
+        ],
         development: &["goldenscript", "proptest"],
     },
 ];

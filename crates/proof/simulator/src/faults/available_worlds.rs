@@ -30,6 +30,11 @@ pub(crate) const fn features(bug: Bug) -> &'static [Feature] {
         Bug::Unsettled | Bug::LateLeaver => {
             &[Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::OPERATOR]
         }
+        Bug::SavedBeforeSync
+        | Bug::UnreadFieldsRemoved
+        | Bug::OwnResultRemoved
+        | Bug::WaitingUpdatesDropped
+        | Bug::MergedNotPassedOn => &[Feature::AVAILABLE, Feature::DOCUMENTS],
         _ => &[],
     }
 }
@@ -55,6 +60,11 @@ pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
         Bug::ForeignClock => often(swarm, &[(FaultKind::WallStep, 2_000)]),
         Bug::ReuseOrigin | Bug::CountUnsynced | Bug::SendUnsynced => {
             often(swarm, &[(FaultKind::PowerLoss, 400), (FaultKind::ConnectionReset, 6_000)]);
+        }
+        Bug::SavedBeforeSync => {
+            // Editors look at their messages while a sync is under way.
+            swarm.disk.mean_latency = 15 * MILLISECOND;
+            often(swarm, &[(FaultKind::PowerLoss, 1_000), (FaultKind::ConnectionReset, 6_000)]);
         }
         Bug::BareDelete => {
             // Calls overlap, and reach the members in different orders.

@@ -7,6 +7,7 @@
 //! Not here: damaged journals and their salvage, and backups. Tests with real processes have them.
 
 mod clients;
+mod documents;
 mod gossip_host;
 mod history;
 mod judge;
@@ -19,7 +20,9 @@ use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
 use crate::feature::Feature;
 use crate::workloads::Workload;
-use crate::workloads::available::clients::{AvailableClient, Mixed, Registers, Sessions};
+use crate::workloads::available::clients::{
+    AvailableClient, DocumentDatabases, Mixed, Registers, Sessions,
+};
 use crate::workloads::available::judge::AvailableJudge;
 use crate::workloads::roster::Roster;
 use clocks::{GroupId, NodeId};
@@ -36,6 +39,10 @@ impl Feature {
     pub const SHORT_LOGS: Feature = Feature::new(62, "ShortLogs", 50);
     /// A member may start on an older copy of its available databases.
     pub const OLDER_DISKS: Feature = Feature::new(63, "OlderDisks", 30);
+    /// Editors share Yjs documents, which lie in available databases.
+    pub const DOCUMENTS: Feature = Feature::new(64, "Documents", 50);
+    /// A member that starts again waits for the others, and may go on in its last origin.
+    pub const RESUMPTION: Feature = Feature::new(65, "Resumption", 80);
 }
 
 const MIXED_CLIENTS: usize = 5;
@@ -46,7 +53,14 @@ pub(super) struct Available;
 
 impl Workload for Available {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::SHORT_LOGS, Feature::OLDER_DISKS]
+        &[
+            Feature::AVAILABLE,
+            Feature::QUORUM_VIEWS,
+            Feature::SHORT_LOGS,
+            Feature::OLDER_DISKS,
+            Feature::DOCUMENTS,
+            Feature::RESUMPTION,
+        ]
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
@@ -57,11 +71,13 @@ impl Workload for Available {
         roster.add(Feature::QUORUM_VIEWS, REGISTER_CLIENTS, |number, rng| {
             AvailableClient::new(Registers::new(number), rng)
         });
+        roster.add(Feature::DOCUMENTS, 1, |_, rng| AvailableClient::new(DocumentDatabases, rng));
     }
 
     fn check_final(&self, world: &mut World) -> Result<(), Violation> {
         let copies = member::copies(world);
-        judge(world).check_final(&copies)
+        judge(world).check_final(&copies)?;
+        documents::check_final(world, &copies)
     }
 
     fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
@@ -73,11 +89,20 @@ impl Workload for Available {
         if rely_on_disks.iter().any(|feature| drawn.contains(feature)) {
             drawn.remove(&Feature::OLDER_DISKS);
         }
+        // So do editors that close a saved document. And a member would give the numbers of changes
+        // anew that no disk has any more, which the judge keeps.
+        if drawn.contains(&Feature::OLDER_DISKS) {
+            drawn.remove(&Feature::DOCUMENTS);
+            drawn.remove(&Feature::RESUMPTION);
+        }
     }
 
-    fn on_created(&self, world: &mut World, _: Seed) {
+    fn on_created(&self, world: &mut World, seed: Seed) {
         if is_on(world) {
             questions::plan_outage(world);
+        }
+        if world.swarm.features.contains(&Feature::DOCUMENTS) {
+            documents::begin(world, seed);
         }
     }
 
@@ -106,7 +131,10 @@ impl Workload for Available {
     }
 
     fn check_settled(&self, world: &mut World) -> Result<(), Violation> {
-        if is_on(world) { member::check_settled(world) } else { Ok(()) }
+        if is_on(world) {
+            member::check_settled(world)?;
+        }
+        documents::check_settled(world)
     }
 }
 

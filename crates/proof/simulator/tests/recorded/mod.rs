@@ -163,6 +163,16 @@ macro_rules! recorded {
                 Mutant::Core(Bug::Unsettled), 1, "members change once a quorum has caught up";
             fn a_late_answer_of_a_removed_member_is_caught() =
                 Mutant::Core(Bug::LateLeaver), 0, "changes come from members alone";
+            fn an_edit_called_saved_before_its_sync_is_caught() =
+                Mutant::Core(Bug::SavedBeforeSync), 0, "a saved edit stays";
+            fn a_compaction_that_removes_unread_updates_is_caught() =
+                Mutant::Core(Bug::UnreadFieldsRemoved), 0, "a saved edit stays";
+            fn a_compaction_that_removes_its_result_is_caught() =
+                Mutant::Core(Bug::OwnResultRemoved), 0, "a saved edit stays";
+            fn a_compaction_that_drops_waiting_updates_is_caught() =
+                Mutant::Core(Bug::WaitingUpdatesDropped), 0, "a saved edit stays";
+            fn a_merged_update_that_is_not_passed_on_is_caught() =
+                Mutant::Core(Bug::MergedNotPassedOn), 0, "an editor gets what its member has";
             fn a_later_completion_that_replaces_the_winner_is_caught() =
                 Mutant::Core(Bug::LaterCompletionWins), 0,
                 "each task contributes its first completion";

@@ -152,6 +152,22 @@ fn copies_of_available_databases_merge() {
     }
 }
 
+/// Editors go offline and change their members, which compare their states. Twice the same.
+#[test]
+fn editors_of_a_document_end_with_the_same_text() {
+    let features = Some(
+        [Feature::AVAILABLE, Feature::SHORT_LOGS, Feature::RESUMPTION, Feature::DOCUMENTS].into(),
+    );
+    let plan = Plan { safety: 12 * SECOND, liveness: 15 * SECOND, settle: 30 * SECOND };
+    let options = Options { features, plan, clients: Some(2), ..Options::default() };
+    let report = run_seed(0, &options);
+    assert!(report.violation.is_none(), "{report}");
+    for mark in [Mark::DocumentSaved, Mark::DocumentCompacted, Mark::OfflineEditsMerged] {
+        assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
+    }
+    assert_eq!(report, run_seed(0, &options));
+}
+
 /// Workers die and stand still, and jobs complete all the same.
 #[test]
 fn jobs_equal_sequential_runs() {

@@ -29,6 +29,9 @@ pub(super) const SESSIONS: u8 = 10;
 /// Its keys are written only through the view.
 const REGISTERS: u8 = 11;
 const VIEW: u8 = 12;
+/// They hold shared documents. An edit needs one copy, or two.
+pub(super) const DOCUMENTS: u8 = 13;
+pub(super) const COPIED_DOCUMENTS: u8 = 14;
 
 /// Nanoseconds after which clients of the view move to a new key, so that unknown outcomes do not
 /// pile up.
@@ -115,7 +118,7 @@ impl<P: Programs> Client for AvailableClient<P> {
 fn declaration(index: u8) -> Command {
     let (copies, view) = match index {
         VIEW => (0, Some(QuorumView { of: REGISTERS, is_regional: false })),
-        COPIED => (2, None),
+        COPIED | COPIED_DOCUMENTS => (2, None),
         _ => (1, None),
     };
     Command::DeclareDatabase { index, copies, view, has_conditions: false }
@@ -251,6 +254,18 @@ impl Programs for Sessions {
         if matches!(outcome, Outcome::Answered(_)) {
             judge.follow_ups.extend(self.follow_up.take());
         }
+    }
+}
+
+/// Only sees to it that the databases of documents are declared.
+pub(super) struct DocumentDatabases;
+
+impl Programs for DocumentDatabases {
+    const PAUSE: u64 = 300 * MILLISECOND;
+
+    fn program(&mut self, _: Instant, rng: &mut Rng, _: &mut AvailableJudge) -> Program {
+        let database = rng.pick(&[DOCUMENTS, COPIED_DOCUMENTS]);
+        Program { database, commands: vec!["exists nothing".to_owned()] }
     }
 }
 

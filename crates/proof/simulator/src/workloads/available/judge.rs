@@ -37,7 +37,7 @@ pub(super) struct AvailableJudge {
     viewed: Vector,
     /// A member counts changes as merged of which it has only a part: it was comparing with a
     /// member that is gone, and no other one had them.
-    has_lost_changes: bool,
+    pub(super) has_lost_changes: bool,
     /// Whether a member has gone back to an older disk.
     has_older_disks: bool,
 }

@@ -14,7 +14,7 @@ use crate::cluster::world::{Phase, World};
 use crate::feature::Feature;
 use crate::mark::Mark;
 use available::{Electorate, Keeper, KeyChanges, Limits, Salvage, Urgent};
-use available_tasks::Host;
+use available_tasks::{Host, Notice};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
 use determinism::{Chance, MILLISECOND};
@@ -24,7 +24,7 @@ use replica::LogEvent;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{Engine, EngineError, MemEngine, StoreFailure};
-use tokio::sync::oneshot;
+use tokio::sync::{broadcast, oneshot};
 
 /// How often the engine is flushed after a batch, so that the journal can go.
 const FLUSHES: Chance = Chance::percent(2);
@@ -61,6 +61,8 @@ pub(super) struct KeeperHost {
     version: u64,
     urgent: Vec<Urgent>,
     settled: Vec<LogEvent>,
+    /// For the rooms of documents, from the first one on.
+    notices: Option<broadcast::Sender<Notice>>,
 }
 
 pub(super) struct KeeperThread {
@@ -91,7 +93,7 @@ impl KeeperThread {
             merging::replay(&disk.engine, batch.clone()).expect("the journal is whole");
         }
         let engine = disk.engine.clone();
-        let limits = match world.swarm.features.contains(&Feature::SHORT_LOGS) {
+        let mut limits = match world.swarm.features.contains(&Feature::SHORT_LOGS) {
             true => Limits {
                 log_bytes: world.rng.pick(&[0, 1 << 10, 4 << 10, 64 << 10]),
                 compared_at_once: world.rng.pick(&[2, 1_000]),
@@ -99,6 +101,9 @@ impl KeeperThread {
             },
             false => Limits::default(),
         };
+        if !world.swarm.features.contains(&Feature::RESUMPTION) {
+            limits.resumed_within = None;
+        }
         let start = Start { member, origin: Origin(world.rng.bits().max(1)), is_founder };
         let now = world.nodes[slot].clock.monotonic(world.heap.now());
         let (host, shared) =
@@ -126,6 +131,10 @@ impl KeeperThread {
 
     pub(super) fn version(&self) -> u64 {
         self.keeper.version()
+    }
+
+    pub(super) fn notices(&mut self) -> broadcast::Receiver<Notice> {
+        self.keeper.host().notices.get_or_insert_with(|| broadcast::Sender::new(4)).subscribe()
     }
 
     /// Runs a batch of all inputs. Returns whether there is more to do.
@@ -296,10 +305,13 @@ impl available::Host for KeeperHost {
     }
 
     fn has_listeners(&self) -> bool {
-        false
+        self.notices.as_ref().is_some_and(|notices| notices.receiver_count() > 0)
     }
 
-    fn published(&mut self, version: u64, _: Option<KeyChanges>) -> Result<(), StoreFailure> {
+    fn published(&mut self, version: u64, keys: Option<KeyChanges>) -> Result<(), StoreFailure> {
+        if let Some((notices, keys)) = self.notices.as_ref().zip(keys) {
+            drop(notices.send(keys.map(Arc::new)));
+        }
         self.version = version;
         Ok(())
     }

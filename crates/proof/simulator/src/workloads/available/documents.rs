@@ -1,0 +1,72 @@
+//! Shared documents: editors with `yrs` speak Hocuspocus' protocol to the shipped rooms.
+//!
+//! Editors go offline, change their members and send updates late. After some seconds each closes
+//! its document for good and begins the next one, so that no copy makes up for what a member loses.
+//! Each insertion is a word that occurs once (`word_judge`).
+//!
+//! Not here: tickets, sockets and child processes. Tests with real processes have them.
+
+mod editor;
+mod room_host;
+mod word_judge;
+
+use super::judge::{Checked, require};
+use crate::cluster::world::World;
+use clocks::NodeId;
+use determinism::Seed;
+use documents::limits::Sizes;
+use editor::Editor;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use store::Engine;
+use word_judge::{Updates, WordJudge};
+
+const EDITORS: u64 = 5;
+
+#[derive(Default)]
+struct Editors {
+    /// An editor is taken out during its step.
+    all: Vec<Option<Editor>>,
+    sizes: Sizes,
+    judge: WordJudge,
+}
+
+fn editors(world: &mut World) -> &mut Editors {
+    world.workloads.of()
+}
+
+pub(super) fn begin(world: &mut World, seed: Seed) {
+    let rng = &mut seed.stream("documents", 0);
+    let (field_bytes, compacted_after) = (rng.pick(&[100, 1 << 20]), rng.pick(&[2, 5, 12]));
+    editors(world).sizes = Sizes { field_bytes, compacted_after, ..Sizes::default() };
+    for number in 0..EDITORS {
+        let index = editors(world).all.len();
+        editors(world).all.push(Some(Editor::new(index, seed.stream("editor", number))));
+        editor::plan_step(world, index, 0);
+    }
+}
+
+/// All editors have saved their edits, and show what the members have of the last document.
+pub(super) fn check_settled(world: &mut World) -> Checked {
+    let copies = super::member::copies(world);
+    if super::judge(world).has_lost_changes {
+        return Ok(());
+    }
+    for editor in editors(world).all.iter_mut().flatten() {
+        for (member, engine) in &copies {
+            let stored = Updates::stored(engine, &editor.document).text();
+            let (shown, is_saved) = (editor.known.text(), editor.is_saved());
+            require(is_saved && shown == stored, "all copies of a document become equal", || {
+                format!("{shown:?} (saved: {is_saved}), and {stored:?} at member {member}")
+            })?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn check_final(
+    world: &mut World,
+    copies: &BTreeMap<NodeId, Arc<dyn Engine>>,
+) -> Checked {
+    if super::judge(world).has_lost_changes { Ok(()) } else { editors(world).judge.check(copies) }
+}
