@@ -5,7 +5,7 @@
 #   docker run -p 2379:2379 -v quorate:/var/lib/quorate quorate
 #
 # Other protocols are off until they have an address, as with -e QUORATE_REDIS=0.0.0.0:6379 and
-# -e QUORATE_ADVERTISE_REDIS=HOST:6379. The same holds for KAFKA, POSTGRES and TEMPORAL.
+# -e QUORATE_ADVERTISE_REDIS=HOST:6379. The same holds for KAFKA, POSTGRES, TEMPORAL and WEB.
 #
 # The base must not be older than the system on which the binary was built.
 FROM debian:stable-slim

@@ -8,7 +8,7 @@ x-member: &member
   pull_policy: never
   command: [start]
   restart: unless-stopped
-  # Caches and buffers follow the limit.
+  # Caches and buffers follow the limit. So do the child processes for shared documents.
   mem_limit: 1g
   stop_grace_period: 30s
   healthcheck:

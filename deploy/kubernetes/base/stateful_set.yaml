@@ -82,7 +82,7 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # Caches and buffers follow the limit.
+          # Caches and buffers follow the limit. So do the child processes for shared documents.
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}
