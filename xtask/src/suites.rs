@@ -132,7 +132,7 @@ pub(crate) struct Suite {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 23] = [
+pub(crate) const DEEP: [(&str, Suite); 24] = [
     ("core", Suite { steps: deep::CORE, profile: "release" }),
     ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
     ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),
@@ -149,6 +149,7 @@ pub(crate) const DEEP: [(&str, Suite); 23] = [
     ("healing", Suite { steps: deep::HEALING, profile: "release" }),
     ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
     ("console", Suite { steps: client_suites::console::DEEP, profile: "release" }),
+    ("documents", Suite { steps: client_suites::documents::DEEP, profile: "release" }),
     ("neighbours", Suite { steps: deep::NEIGHBOURS, profile: "release" }),
     ("instructions", Suite { steps: deep::INSTRUCTIONS, profile: "release" }),
     ("break-it", Suite { steps: operations_steps::BREAK_IT, profile: "release" }),

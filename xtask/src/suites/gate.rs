@@ -26,6 +26,7 @@ pub(super) const STEPS: &[Step] = &[
     ("psql", postgres_steps::psql),
     ("redis", redis_clients::python),
     ("temporal", temporal_clients::python),
+    ("documents", super::client_suites::documents::quick),
     ("readme", readme),
 ];
 

@@ -129,14 +129,16 @@ fn eslint(context: &Context, files: &[&str]) -> Result<(), String> {
     run_to_end(eslint.args(files).current_dir(&context.root))
 }
 
-/// The scripts of all folders named `page` are served side by side, and import one another so.
+/// The scripts of all folders named `page` are served side by side, and import one another so. The
+/// libraries of examples are among the tools, for their types.
 fn tsc(context: &Context, files: &[&str]) -> Result<(), String> {
     let tools = node_tools(context)?;
     let whole = |path: &&str| context.root.join(path);
     let folders = by_folder(files);
     let pages: Vec<_> = folders.keys().filter(|path| path.ends_with("/page")).map(whole).collect();
     let files: Vec<_> = files.iter().map(whole).collect();
-    let settings = serde_json::json!({ "compilerOptions": { "rootDirs": pages }, "files": files });
+    let options = serde_json::json!({ "rootDirs": pages, "paths": { "*": ["./node_modules/*"] } });
+    let settings = serde_json::json!({ "compilerOptions": options, "files": files });
     let project = tools.join("tsconfig.json");
     let written = std::fs::write(&project, settings.to_string());
     written.map_err(|error| format!("{}: {error}", project.display()))?;
