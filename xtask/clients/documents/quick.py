@@ -3,6 +3,7 @@
 Usage: quick.py QUORATE DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -87,6 +88,11 @@ def wrong_requests_are_told_why() -> None:
         (f"ws://{node.at['web']}/yjs/0/notes", b"\0\0\1\0", 4404),
     ]:
         equal(closing(plain_socket(address), message)[0], code)
+    flooding = plain_socket(f"ws://{node.at['web']}/hocuspocus/{DATABASE}")
+    with contextlib.suppress(websockets.ConnectionClosed):
+        for _ in range(1000):
+            flooding.pong()
+    equal(closing(flooding), (4400, "too many pings"))
 
 
 def status_for(origin: str, path: str = f"/yjs/{DATABASE}/notes") -> int:

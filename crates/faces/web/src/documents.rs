@@ -137,7 +137,7 @@ impl Host for RoomHost {
                     let field = String::from_utf8_lossy(&field[..field.len().min(80)]);
                     tracing::warn!(
                         "skipped the field {field:?} of the document {name:?} in database \
-                         {database}: it holds no update. HDEL removes it"
+                         {database}: it holds no readable update"
                     );
                 }
             }

@@ -103,7 +103,8 @@ async fn converse(visit: Visit, stream: SecureStream) {
         connection.as_mut().graceful_shutdown();
         timeout(CLOSING_TIMEOUT, connection).await.unwrap_or(Ok(()))
     };
-    // No request changes anything, so a node that stops waits for none. WebSockets end by themselves.
+    // No request changes anything, so a node that stops waits for none. WebSockets end by
+    // themselves.
     tokio::select! {
         result = ended => if let Err(error) = result {
             tracing::debug!(%error, "a browser's connection broke");

@@ -13,6 +13,9 @@ pub(crate) const LOGINS_MAX: usize = 32;
 /// A ticket for a document is valid this long, unless another time is asked for.
 pub(crate) const TICKET_TIME: Duration = Duration::from_secs(3600);
 pub(crate) const TICKET_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Pings and pongs of a WebSocket between two of its ticks, which are five seconds apart at most.
+/// The library queues an answer to each ping, whether the client reads or not.
+pub(crate) const PINGS_MAX: usize = 100;
 /// What a WebSocket reads at once.
 pub(crate) const SOCKET_BUFFER_BYTES: usize = 8 << 10;
 

@@ -36,7 +36,7 @@ pub struct JobOutput {
 /// Why a job has no output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobFailure {
-    /// The job has ended its process, or took too long. It would do so again.
+    /// The job has ended its process, or a merge took too long. It would do so again.
     Fatal,
     /// It was not the job's fault. The text says why.
     NotRun(String),

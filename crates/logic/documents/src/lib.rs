@@ -1,4 +1,4 @@
-//! Shared documents: many clients edit one Yjs document, at any member and also offline.
+//! Shared documents: many clients edit one sequence CRDT of Yjs, at any member and also offline.
 //!
 //! ```text
 //! client ─▶ Conversation ─▶ room: saving ──▶ hash `doc:NAME` of an available database ◀─ gossip

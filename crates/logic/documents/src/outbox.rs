@@ -13,6 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
+/// A message with its route.
+type Routed = (Option<Arc<str>>, Message);
+
 pub struct Outbox {
     queues: Mutex<Queues>,
     has_unsent: Notify,
@@ -20,8 +23,7 @@ pub struct Outbox {
 }
 
 struct Queues {
-    /// With the route of each.
-    unsent: VecDeque<(Option<Arc<str>>, Message)>,
+    unsent: VecDeque<Routed>,
     unsent_bytes: usize,
     /// Of the client's messages that rooms have not dealt with yet.
     waiting_bytes: usize,
@@ -114,7 +116,7 @@ impl Queues {
         Ok(self.count()?)
     }
 
-    fn pop(&mut self) -> Result<Option<(Option<Arc<str>>, Message)>, Closing> {
+    fn pop(&mut self) -> Result<Option<Routed>, Closing> {
         let Some((route, message)) = self.unsent.pop_front() else {
             return self.closing.clone().map_or(Ok(None), Err);
         };

@@ -1,7 +1,7 @@
 //! What jobs compute. The only file that uses `yrs`.
 //!
-//! Bad input can overflow the stack in `yrs`, panic there, or have it ask for gigabytes. So a member
-//! never calls this in its own process.
+//! Bad input can overflow the stack in `yrs`, panic there, or have it ask for gigabytes. So a
+//! member never calls this in its own process.
 
 use crate::job::{Job, JobKind, JobOutput};
 use bytes::Bytes;

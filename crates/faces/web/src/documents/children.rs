@@ -1,7 +1,8 @@
 //! Children: two processes that run the jobs of all rooms, one for checks and one for the rest.
 //!
-//! Bulkhead: a job that overflows the stack, or takes too much memory or time, ends only its child.
-//! The next job starts another one. Children keep no state, and end after a minute without a job.
+//! Bulkhead by process: a job that overflows the stack, or takes too much memory or time, ends only
+//! its child. The next job starts another one. Children keep no state, and end after a minute
+//! without a job.
 //!
 //! A frame in either direction is a length (u32, big-endian) and so many bytes.
 
@@ -20,6 +21,9 @@ use tokio::time::{sleep, timeout};
 
 /// The program that runs, even if an upgrade has replaced or removed its file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
+
+/// The exit code of a Rust program whose main thread panics.
+const PANICKED: i32 = 101;
 
 #[derive(Default)]
 pub(super) struct Children {
@@ -57,9 +61,11 @@ impl Children {
             }
             Ok(Err(error)) => match timeout(JOB_TIME, child.wait()).await {
                 Ok(Ok(status)) if is_own_doing(status) => format!("ended with {status}"),
-                Ok(Ok(status)) => return Err(self.not_run(&format!("was ended by {status}"))),
+                Ok(Ok(status)) => return Err(self.not_run(&format!("has ended with {status}"))),
                 _ => format!("gave no output: {error}"),
             },
+            // The machine may have stood still. An update must not count as bad for that.
+            Err(_) if job.kind == JobKind::Check => return Err(self.not_run("is too slow")),
             Err(_) => format!("took more than {} s", JOB_TIME.as_secs()),
         };
         self.fatal.increment();
@@ -130,8 +136,8 @@ async fn exchange(child: &mut Child, job: &Job) -> io::Result<JobOutput> {
     JobOutput::decode(frame.into()).map_err(|malformed| io::Error::other(malformed.0))
 }
 
-/// Whether the child has panicked or crashed. An operator or the kernel sends other signals.
+/// Whether the child has panicked or crashed. Other ends are not the fault of its job.
 fn is_own_doing(status: ExitStatus) -> bool {
     let crashes = [Signal::ABORT, Signal::SEGV, Signal::BUS, Signal::ILL].map(Signal::as_raw);
-    status.signal().is_none_or(|signal| crashes.contains(&signal))
+    status.code() == Some(PANICKED) || status.signal().is_some_and(|it| crashes.contains(&it))
 }

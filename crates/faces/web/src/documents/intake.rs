@@ -1,7 +1,7 @@
 //! Intake: counts the buffers of a WebSocket as clients' memory.
 //!
-//! The library shows a message only once it is whole, so the bytes are counted as they are read. Its
-//! two buffers stay as large as the longest message in each direction.
+//! The library shows a message only once it is whole, so the bytes are counted as they are read.
+//! Its two buffers stay as large as the longest message in each direction.
 
 use memory::{Pool, Share, Shortage};
 use std::io;

@@ -12,7 +12,10 @@ use std::io::{self, Read, Write};
 /// Runs the hidden command `document-jobs`.
 ///
 /// # Errors
-/// One sentence: the process cannot be limited, the node has sent no job, or a job has panicked.
+/// One sentence: the process cannot be limited, or the node has sent no job.
+///
+/// # Panics
+/// If a job does.
 pub fn run_jobs(memory_bytes: u64) -> Result<(), String> {
     confine(memory_bytes).map_err(|error| format!("cannot limit this process: {error}"))?;
     let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
@@ -21,7 +24,7 @@ pub fn run_jobs(memory_bytes: u64) -> Result<(), String> {
         let stack = if job.kind == JobKind::Check { CHECK_STACK_BYTES } else { MERGE_STACK_BYTES };
         let thread = std::thread::Builder::new().stack_size(stack).spawn(move || job.run());
         let done = thread.map_err(|error| format!("cannot start a thread: {error}"))?.join();
-        let frame = done.map_err(|_| "a job has panicked")?.encode();
+        let frame = done.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).encode();
         let length = u32::try_from(frame.len()).map_err(|_| "an output is too long")?;
         let parts = [&length.to_be_bytes()[..], &frame];
         let sent = parts.iter().try_for_each(|part| output.write_all(part));

@@ -5,7 +5,7 @@
 
 use super::tickets::TicketGate;
 use crate::front_end::Visit;
-use crate::limits::{CLOSING_TIMEOUT, REQUEST_TIMEOUT, SOCKET_BUFFER_BYTES};
+use crate::limits::{CLOSING_TIMEOUT, PINGS_MAX, REQUEST_TIMEOUT, SOCKET_BUFFER_BYTES};
 use crate::query;
 use crate::refusal::Refusal;
 use axum::extract::FromRequestParts;
@@ -77,12 +77,14 @@ async fn converse(visit: &Visit, address: Address, socket: &mut WebSocket) -> Op
         Ok(conversation) => conversation,
         Err(closing) => return Some(closing),
     };
-    let outbox = Arc::clone(conversation.outbox());
+    let (outbox, mut pings) = (Arc::clone(conversation.outbox()), 0);
+    let malformed = |why| Some(Reason::Malformed.because(why));
     loop {
         let until_tick = conversation.next_tick().since(monotonic_now());
         // A busy connection never reaches its timer.
         if until_tick.is_zero() {
             conversation.tick();
+            pings = 0;
             continue;
         }
         tokio::select! {
@@ -97,11 +99,14 @@ async fn converse(visit: &Visit, address: Address, socket: &mut WebSocket) -> Op
                 }
             }
             received = async { outbox.has_room().await; socket.recv().await } => {
-                visit.intake.on_message();
                 match received? {
-                    Ok(Message::Binary(message)) => conversation.receive(message),
-                    Ok(Message::Text(_)) => return Some(Reason::Malformed.because("messages are binary")),
-                    Ok(Message::Ping(_) | Message::Pong(_)) => {}
+                    Ok(Message::Binary(message)) => {
+                        visit.intake.on_message();
+                        conversation.receive(message);
+                    }
+                    Ok(Message::Ping(_) | Message::Pong(_)) if pings < PINGS_MAX => pings += 1,
+                    Ok(Message::Ping(_) | Message::Pong(_)) => return malformed("too many pings"),
+                    Ok(Message::Text(_)) => return malformed("messages are binary"),
                     Ok(Message::Close(_)) => return None,
                     Err(error) => return closing_for(&error),
                 }

@@ -3,9 +3,9 @@
 //! A *join* merges the plain updates. A *rebuild* takes all updates and drops deleted content; it
 //! costs the whole document, so it waits until the rest exceeds a quarter of the largest update.
 //!
-//! Invariant: one change writes the result and removes the fields that went into it. Several members
-//! may do so at once. Each write outlives the removals that have not seen it, so the last results
-//! stay, and together they contain everything.
+//! Invariant: one change writes the result and removes the fields that went into it. Several
+//! members may do so at once. Each write outlives the removals that have not seen it, so the last
+//! results stay, and together they contain everything.
 
 use super::Room;
 use super::loading::{Loaded, bytes_of};

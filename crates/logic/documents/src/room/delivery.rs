@@ -93,7 +93,10 @@ impl Room {
     pub(crate) fn sync(&self, seat: &Arc<Seat>, vector: Bytes) -> Result<(), Closing> {
         let vector = StateVector::decode(vector)?.encode();
         let waiting = seat.wait_with(vector.len())?;
-        self.state().delivery.requests.push_back((vector, waiting));
+        let requests = &mut self.state().delivery.requests;
+        // Each may cost a load, so a client has one at a time.
+        requests.retain(|(_, earlier)| earlier.seat.number != seat.number);
+        requests.push_back((vector, waiting));
         self.wake.delivery.notify_one();
         Ok(())
     }

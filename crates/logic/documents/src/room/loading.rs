@@ -5,7 +5,7 @@
 
 use super::Room;
 use crate::closing::{Closing, Reason};
-use crate::fields::{Contents, Field, Stored};
+use crate::fields::{Contents, Field, Stored, is_merged_or_cut};
 use crate::host::Event;
 use crate::job::{Job, JobFailure, JobKind};
 use crate::limits::UNREADABLE_MAX;
@@ -13,6 +13,7 @@ use available_tasks::Words;
 use bytes::Bytes;
 use commands::Answer;
 use memory::Share;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
@@ -96,29 +97,38 @@ impl Room {
         updates
     }
 
-    /// The places of the updates that cannot be read, or that end the job which tries.
-    pub(super) async fn check(&self, updates: Vec<Bytes>) -> Result<Vec<usize>, JobFailure> {
+    /// The places of the updates that cannot be read, or that end the job which tries. Each comes
+    /// with its sender, whose further ones are not tried after such an end.
+    pub(super) async fn check(&self, updates: Vec<(u64, Bytes)>) -> Result<Vec<usize>, JobFailure> {
         let job = |updates| Job { kind: JobKind::Check, updates, vectors: Vec::new() };
-        match self.host().run(job(updates.clone())).await {
+        let all = updates.iter().map(|(_, update)| update.clone()).collect();
+        match self.host().run(job(all)).await {
             Err(JobFailure::Fatal) if updates.len() == 1 => return Ok(vec![0]),
             Err(JobFailure::Fatal) => {}
             checked => return Ok(checked?.unreadable),
         }
-        let mut unreadable = Vec::new();
-        for (place, update) in updates.into_iter().enumerate() {
-            match self.host().run(job(vec![update])).await {
-                Ok(output) if output.unreadable.is_empty() => {}
-                Ok(_) | Err(JobFailure::Fatal) => unreadable.push(place),
-                Err(other) => return Err(other),
+        let (mut unreadable, mut failed) = (Vec::new(), BTreeSet::new());
+        for (place, (sender, update)) in updates.into_iter().enumerate() {
+            if !failed.contains(&sender) {
+                match self.host().run(job(vec![update])).await {
+                    Ok(output) if output.unreadable.is_empty() => continue,
+                    Ok(_) | Err(JobFailure::Fatal) => failed.insert(sender),
+                    Err(other) => return Err(other),
+                };
             }
+            unreadable.push(place);
         }
         Ok(unreadable)
     }
 
-    /// Takes the unreadable ones out of stored updates. Returns whether there were any.
+    /// Takes the unreadable ones out of stored updates. Returns whether there were any. Merged and
+    /// cut ones stay: a sound one may be too large for the memory of a check.
     pub(super) async fn screen(&self, updates: &mut Vec<Stored>) -> Result<bool, JobFailure> {
-        let unreadable = self.check(contents_of(updates)).await?;
-        self.take_out(updates, &unreadable);
+        let is_small = |one: &mut Stored| !one.names.iter().any(|name| is_merged_or_cut(name));
+        let mut small: Vec<Stored> = updates.extract_if(.., is_small).collect();
+        let unreadable = self.check((0..).zip(contents_of(&small)).collect()).await?;
+        self.take_out(&mut small, &unreadable);
+        updates.append(&mut small);
         Ok(!unreadable.is_empty())
     }
 

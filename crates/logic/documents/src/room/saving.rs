@@ -1,7 +1,8 @@
 //! Saving: checks the updates of a room's clients, and writes all that wait with one command.
 //!
 //! Invariants: only checked updates are stored. A client hears *saved* once for each update, in
-//! order, and only when the database has its `w` copies. Nothing of a seat is stored after a refusal.
+//! order, and only when the database has its `w` copies. After a refusal, nothing of its seat is
+//! stored.
 
 use super::Room;
 use crate::closing::{Closing, Reason};
@@ -59,6 +60,8 @@ impl Edit {
 impl Room {
     pub(crate) fn save(&self, seat: &Arc<Seat>, update: Bytes) -> Result<(), Closing> {
         let waiting = seat.wait_with(update.len())?;
+        // Otherwise it would keep its whole message, which may be much longer.
+        let update = Bytes::copy_from_slice(&update);
         self.state().saving.edits.push_back(Edit { update, waiting });
         self.wake.saving.notify_one();
         Ok(())
@@ -112,7 +115,9 @@ impl Room {
     }
 
     async fn refuse_what_is_unfit(&self, edits: &mut Vec<Edit>) -> Result<(), Closing> {
-        let unreadable = self.check(edits.iter().map(|edit| edit.update.clone()).collect()).await?;
+        edits.retain(|edit| !edit.seat().is_closed());
+        let sent = edits.iter().map(|edit| (edit.seat().number, edit.update.clone()));
+        let unreadable = self.check(sent.collect()).await?;
         let insertions = edits.iter().filter(|edit| !only_deletes(&edit.update));
         let mut bytes = self.stored_bytes(insertions.map(|edit| edit.update.len()).sum()).await?;
         let (limit, began) = (self.rooms.sizes.document_bytes, self.host().now());

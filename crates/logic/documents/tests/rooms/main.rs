@@ -241,6 +241,40 @@ fn a_document_stays_readable_if_its_rebuild_or_every_merge_is_fatal() {
 }
 
 #[test]
+fn a_merged_update_that_is_too_large_for_every_job_still_reaches_clients() {
+    let scene = scene();
+    let mut ann = writer(&scene, 1);
+    ann.save(ann.insert(0, &"x".repeat(100)));
+    drop(ann);
+    close_room(&scene);
+    scene.0.state().is_fatal = |job| job.updates.iter().any(|update| update.len() > 100);
+    assert_eq!((stored_text(&scene).len(), scene.0.state().skipped), (100, 0));
+}
+
+#[test]
+fn a_client_costs_one_sync_and_one_fatal_update_at_a_time() {
+    let scene = scene();
+    scene.0.state().is_fatal = |job| job.updates.iter().any(|update| update == "fatal");
+    let mut ann = writer(&scene, 1);
+    (1..100).for_each(|clock| ann.send(&Message::StateVector(vec![1, 1, clock].into())));
+    let answers = ann.hear().into_iter().filter(|one| matches!(one, Message::MissingPart(_)));
+    assert_eq!(answers.count(), 1);
+    (0..3000).for_each(|_| ann.send(&Message::Update("fatal".into())));
+    assert_eq!((saved(&ann.hear()), scene.0.state().fatal_jobs), (vec![false], 2));
+}
+
+#[test]
+fn a_waiting_update_does_not_keep_its_message() {
+    let scene = scene();
+    let mut ann = writer(&scene, 1);
+    let update = Message::Update(ann.insert(0, "a")).encode(Some(NAME));
+    let padded = Bytes::from([&update[..], &[0; 1000]].concat());
+    ann.conversation.receive(padded.clone());
+    assert!(padded.is_unique());
+    assert_eq!(saved(&ann.hear()), [true]);
+}
+
+#[test]
 fn a_full_document_takes_only_deletions_and_stays_readable() {
     let scene = Member::start(Sizes { document_bytes: 1000, ..Sizes::default() });
     let (mut ann, long) = (writer(&scene, 1), "x".repeat(600));

@@ -34,6 +34,7 @@ pub(crate) struct State {
     pub(crate) lacks_copies: bool,
     /// Whether a job ends its process.
     pub(crate) is_fatal: fn(&Job) -> bool,
+    pub(crate) fatal_jobs: usize,
     pub(crate) skipped: usize,
 }
 
@@ -56,6 +57,7 @@ impl Member {
             tasks: Vec::new(),
             lacks_copies: false,
             is_fatal: |_| false,
+            fatal_jobs: 0,
             skipped: 0,
         };
         let (memory, notices) = (Arc::new(Pool::new(usize::MAX)), broadcast::Sender::new(64));
@@ -177,6 +179,7 @@ impl Host for Member {
 
     fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>> {
         let is_fatal = (self.state().is_fatal)(&job);
+        self.state().fatal_jobs += usize::from(is_fatal);
         Box::pin(ready(if is_fatal { Err(JobFailure::Fatal) } else { Ok(job.run()) }))
     }
 
