@@ -49,14 +49,16 @@ pub(super) fn begin(world: &mut World, seed: Seed) {
 /// All editors have saved their edits, and show what the members have of the last document.
 pub(super) fn check_settled(world: &mut World) -> Checked {
     let copies = super::member::copies(world);
-    if super::judge(world).has_lost_changes {
+    if !can_be_judged(world, &copies) {
         return Ok(());
     }
     for editor in editors(world).all.iter_mut().flatten() {
         for (member, engine) in &copies {
-            let stored = Updates::stored(engine, &editor.document).text();
-            let (shown, is_saved) = (editor.known.text(), editor.is_saved());
-            require(is_saved && shown == stored, "all copies of a document become equal", || {
+            let (mut stored, is_saved) =
+                (Updates::stored(engine, &editor.document), editor.is_saved());
+            let is_equal = is_saved && stored.ids() == editor.known.ids();
+            require(is_equal, "all copies of a document become equal", || {
+                let (shown, stored) = (editor.known.text(), stored.text());
                 format!("{shown:?} (saved: {is_saved}), and {stored:?} at member {member}")
             })?;
         }
@@ -68,5 +70,13 @@ pub(super) fn check_final(
     world: &mut World,
     copies: &BTreeMap<NodeId, Arc<dyn Engine>>,
 ) -> Checked {
-    if super::judge(world).has_lost_changes { Ok(()) } else { editors(world).judge.check(copies) }
+    if can_be_judged(world, copies) { editors(world).judge.check(copies) } else { Ok(()) }
+}
+
+/// A comparison with a member that is gone may have brought only a part of a compaction.
+fn can_be_judged(world: &mut World, copies: &BTreeMap<NodeId, Arc<dyn Engine>>) -> bool {
+    let is_whole = |engine: &Arc<dyn Engine>| {
+        merging::inspection::is_whole(&*engine.snapshot()).expect("memory does not fail")
+    };
+    !super::judge(world).has_lost_changes && copies.values().all(is_whole)
 }

@@ -51,7 +51,11 @@ impl WordJudge {
             require(other.is_none(), "all copies of a document become equal", || {
                 format!("{document:?} is {text:?} and {other:?}")
             })?;
-            words.check(&text, |member| copies.contains_key(&member))
+            let engine = copies.values().next().expect("it has a text");
+            let stored = Updates::stored(engine, document).merged();
+            words.check(&text, &String::from_utf8_lossy(&stored), |member| {
+                copies.contains_key(&member)
+            })
         })
     }
 }
@@ -63,15 +67,18 @@ impl Words {
         saved.deletions.append(&mut edits.deletions);
     }
 
-    fn check(&self, text: &str, is_member: impl Fn(NodeId) -> bool) -> Checked {
+    /// `stored` also has the words that wait for an update which its editor has never sent. `yrs`
+    /// may show such a word to an editor, which then writes beside it.
+    fn check(&self, text: &str, stored: &str, is_member: impl Fn(NodeId) -> bool) -> Checked {
         let mut shown = BTreeSet::new();
         for word in text.split_whitespace() {
             let is_sound = self.inserted.contains(word) && shown.insert(word);
             require(is_sound, "a document has each word once", || format!("{word:?} in {text:?}"))?;
         }
         for (member, saved) in self.saved.iter().filter(|(member, _)| is_member(**member)) {
-            let is_lost =
-                |word: &&String| !shown.contains(&***word) && !self.deleted.contains(*word);
+            let is_lost = |word: &&String| {
+                !stored.contains(&format!("{word} ")) && !self.deleted.contains(*word)
+            };
             let lost = saved.insertions.iter().find(is_lost);
             require(lost.is_none(), STAYS, || {
                 format!("member {member} has saved {lost:?}, which {text:?} lacks")
@@ -148,7 +155,7 @@ mod tests {
         let mut words = Words { inserted, deleted, ..Words::default() };
         words.on_saved(NodeId(1), Edits { insertions: all("a b"), deletions: all("b") });
         words.on_saved(NodeId(2), Edits { insertions: all("d"), deletions: Vec::new() });
-        let holds = |text| words.check(text, |member| member == NodeId(1)).is_ok();
+        let holds = |text| words.check(text, text, |member| member == NodeId(1)).is_ok();
         assert_eq!(["a ", "c a d "].map(holds), [true; 2]);
         assert_eq!(["c ", "a a ", "a e ", "a b "].map(holds), [false; 4]);
     }
