@@ -165,10 +165,11 @@ def plain_socket(address: str, **options: object) -> websockets.sync.client.Clie
 def closing(socket: websockets.sync.client.ClientConnection, *messages: bytes | str) -> tuple:
     """Sends messages, and returns the code and the reason with which the node then closes."""
     try:
-        for message in messages:
-            socket.send(message)
-        while True:
-            socket.recv(PATIENCE)
+        with socket as connection:
+            for message in messages:
+                connection.send(message)
+            while True:
+                connection.recv(PATIENCE)
     except websockets.ConnectionClosed as closed:
         return (closed.rcvd.code, closed.rcvd.reason) if closed.rcvd else (1006, "")
 

@@ -39,8 +39,13 @@ def nested_types_that_are_deleted() -> bytes:
 
 
 def children() -> list[int]:
-    lists = pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/children")
-    return [int(child) for path in lists for child in path.read_text().split()]
+    found = []
+    for thread in os.listdir(f"/proc/{node.process.pid}/task"):
+        # The thread may have ended.
+        with contextlib.suppress(OSError):
+            listed = pathlib.Path(f"/proc/{node.process.pid}/task/{thread}/children").read_text()
+            found += map(int, listed.split())
+    return found
 
 
 def is_running(process: int) -> bool:
@@ -88,11 +93,11 @@ def wrong_requests_are_told_why() -> None:
         (f"ws://{node.at['web']}/yjs/0/notes", b"\0\0\1\0", 4404),
     ]:
         equal(closing(plain_socket(address), message)[0], code)
-    flooding = plain_socket(f"ws://{node.at['web']}/hocuspocus/{DATABASE}")
-    with contextlib.suppress(websockets.ConnectionClosed):
-        for _ in range(1000):
-            flooding.pong()
-    equal(closing(flooding), (4400, "too many pings"))
+    with plain_socket(f"ws://{node.at['web']}/hocuspocus/{DATABASE}") as flooding:
+        with contextlib.suppress(websockets.ConnectionClosed):
+            for _ in range(1000):
+                flooding.pong()
+        equal(closing(flooding), (4400, "too many pings"))
 
 
 def status_for(origin: str, path: str = f"/yjs/{DATABASE}/notes") -> int:

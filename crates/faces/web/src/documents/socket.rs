@@ -155,11 +155,14 @@ fn closing_for(error: &axum::Error) -> Option<Closing> {
 
 /// Reads on until the client has answered: a reset could overtake the close frame.
 async fn close(mut socket: WebSocket, closing: Option<Closing>) {
-    if let Some(Closing { reason, sentence }) = closing {
-        let text = &sentence[..sentence.floor_char_boundary(REASON_BYTES_MAX)];
-        let frame = CloseFrame { code: reason as u16, reason: text.into() };
-        // The client may have gone.
-        let _ = socket.send(Message::Close(Some(frame))).await;
+    let Some(Closing { reason, sentence }) = closing else {
+        // This sends the answer to a client's close frame.
+        socket.recv().await;
+        return;
+    };
+    let text = &sentence[..sentence.floor_char_boundary(REASON_BYTES_MAX)];
+    let frame = CloseFrame { code: reason as u16, reason: text.into() };
+    if socket.send(Message::Close(Some(frame))).await.is_ok() {
+        while let Some(Ok(_)) = socket.recv().await {}
     }
-    while let Some(Ok(_)) = socket.recv().await {}
 }
