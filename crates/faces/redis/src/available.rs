@@ -45,8 +45,8 @@ const DECLARED_WITHIN: Duration = Duration::from_secs(10);
 const BATCHES_WAITING: usize = 64;
 
 /// What a declared database is, in one number: the copies that its writes need, or the database
-/// that it shows and whether its quorum is one of a region, and whether it takes conditions. 0 if it
-/// is strong.
+/// that it shows and whether its quorum is one of a region, and whether it takes conditions. 0 if
+/// it is strong.
 const COPIES: u16 = 0xff;
 const SHOWS: u32 = 8;
 const CONDITIONS: u16 = 1 << 14;

@@ -1,8 +1,8 @@
 //! Commands in available databases, which each member runs alone (`merging`).
 //!
 //! A command works there if its results can be merged later. All others are refused, so nothing has
-//! another meaning than in a database with one order of all writes. The exception is chosen for each
-//! database: its members may judge conditions alone.
+//! another meaning than in a database with one order of all writes. The exception is chosen for
+//! each database: its members may judge conditions alone.
 
 pub(crate) mod declarations;
 pub(crate) mod events;

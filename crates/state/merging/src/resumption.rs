@@ -5,8 +5,9 @@
 //! Nothing on the disk can tell that, since it may be an older copy or have lost its last batch. So
 //! all other members must have said what they have. A start that writes earlier takes a new origin.
 //!
-//! Assumes that no answer of the earlier process still waits at a member that has answered this one.
-//! That matters only if the disk has lost the changes in that answer.
+//! Assumes that no answer of the earlier process still waits at a member that has answered this
+//! one. And that none holds later changes of the origin by an unfinished comparison, which its
+//! vector leaves out. Both matter only if the disk has lost the changes in question.
 
 use crate::merger::Merger;
 use leaderless::{Dot, Vector};
