@@ -14,20 +14,20 @@ mod gossip_host;
 pub(crate) mod group;
 mod keeper_thread;
 mod node_hooks;
+mod other_services;
 mod report;
 mod salvage;
 
 pub(crate) use gossip_host::{OtherMember, gossip};
+pub use other_services::AvailableDatabases;
 
 use available::refusals::{MENDING, NO_COPY};
 use available::{Ran, Urgent};
-use available_tasks::{HELD, Reach};
+use available_tasks::{HELD, Notice, Reach};
 use clocks::GroupId;
-use cluster::AvailableDatabases;
-use commands::{AvailableProgram, Call, Declared, Ending, Surroundings, ViewProgram};
+use commands::{AvailableProgram, Call, Conditions, Declared, Ending, Surroundings, ViewProgram};
 use keeper_thread::NodeHost;
 use leaderless::{Scope, Vector};
-use merging::ChangedKey;
 use node::{NodeHandle, monotonic_now, processor_time, random_bytes, wall_now};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
@@ -45,9 +45,11 @@ const DECLARED_WITHIN: Duration = Duration::from_secs(10);
 const BATCHES_WAITING: usize = 64;
 
 /// What a declared database is, in one number: the copies that its writes need, or the database
-/// that it shows and whether its quorum is one of a region. 0 if it is strong.
+/// that it shows and whether its quorum is one of a region, and whether it takes conditions. 0 if
+/// it is strong.
 const COPIES: u16 = 0xff;
 const SHOWS: u32 = 8;
+const CONDITIONS: u16 = 1 << 14;
 const REGIONAL: u16 = 1 << 15;
 
 /// What the threads of a node share.
@@ -56,7 +58,7 @@ pub(crate) struct Available {
     waiting: Mutex<Option<mpsc::Receiver<Message>>>,
     /// Counts what is published. 0 until this member has opened its copy.
     version: watch::Sender<u64>,
-    changes: broadcast::Sender<KeyChanges>,
+    changes: broadcast::Sender<Notice>,
     /// Whether clients have to wait, since writes that they have seen here are being salvaged.
     is_mending: AtomicBool,
     /// A random number of this process, which names its log to other members.
@@ -74,9 +76,6 @@ pub(crate) struct Available {
 /// write without effect rests on everything that this member had seen.
 #[derive(Clone, Debug)]
 pub(crate) struct Written(Vector);
-
-/// The keys of one batch. `None`: any key may have changed.
-pub(crate) type KeyChanges = Option<Arc<Vec<ChangedKey>>>;
 
 /// What the keeper's thread is asked to do.
 enum Message {
@@ -110,14 +109,14 @@ impl Default for Available {
 
 impl Available {
     /// Takes what the consistent core says.
-    fn declare(&self, databases: &AvailableDatabases) {
+    fn declare(&self, databases: &cluster::AvailableDatabases) {
         for (index, known) in databases {
             let kind = match known.view {
                 Some(view) => {
                     let regional = if view.is_regional { REGIONAL } else { 0 };
                     u16::from(view.of) << SHOWS | regional
                 }
-                None => u16::from(known.copies),
+                None => u16::from(known.copies) | (u16::from(known.has_conditions) * CONDITIONS),
             };
             if let Some(declared) = self.declared.get(usize::from(*index)) {
                 declared.store(kind, Ordering::Release);
@@ -132,6 +131,10 @@ impl Available {
 
     fn copies(&self, database: u8) -> usize {
         usize::from(self.kind(database) & COPIES)
+    }
+
+    fn conditions(&self, database: u8) -> Conditions {
+        if self.kind(database) & CONDITIONS == 0 { Conditions::Refused } else { Conditions::Local }
     }
 
     fn is_any_declared(&self) -> bool {
@@ -155,7 +158,7 @@ impl Available {
     }
 
     /// The changes of keys from now on. A reader that hears of a change sees it.
-    pub(crate) fn changes(&self) -> broadcast::Receiver<KeyChanges> {
+    pub(crate) fn changes(&self) -> broadcast::Receiver<Notice> {
         self.changes.subscribe()
     }
 
@@ -166,7 +169,7 @@ impl Available {
 
     /// The database whose keys this one shows, if it is a quorum view.
     pub(crate) fn shown_by(&self, database: u8) -> Option<u8> {
-        let shown = (self.kind(database) & !REGIONAL) >> SHOWS;
+        let shown = (self.kind(database) & !(REGIONAL | CONDITIONS)) >> SHOWS;
         u8::try_from(shown).ok().filter(|shown| *shown > 0)
     }
 
@@ -180,12 +183,14 @@ impl Available {
         declared: Declared,
     ) -> Result<(), String> {
         let (copies, view) = match declared {
-            Declared::Available { copies } => (copies, None),
+            Declared::Available { copies, .. } => (copies, None),
             Declared::View { of, is_regional } => {
                 (0, Some(cluster::QuorumView { of, is_regional }))
             }
         };
-        let command = cluster::Command::DeclareDatabase { index, copies, view };
+        let has_conditions =
+            matches!(declared, Declared::Available { conditions: Conditions::Local, .. });
+        let command = cluster::Command::DeclareDatabase { index, copies, view, has_conditions };
         let declared = node.write(GroupId::CONSISTENT_CORE, command, DECLARED_WITHIN).await;
         declared.map(drop).map_err(|error| error.to_string())
     }
@@ -208,21 +213,24 @@ impl Available {
         calls: Vec<Call>,
     ) -> Result<(Ending, Option<Written>), String> {
         let copies = calls.iter().map(|call| self.copies(call.index())).max().unwrap_or(1);
-        let (done, answers) = oneshot::channel();
         let program = AvailableProgram::new(calls).with_clock(processor_time);
-        let input = Input::Run { program, copies, done };
-        self.run_there(input, answers).await
+        let program = program.with_conditions(|database| self.conditions(database));
+        self.run(program, copies).await.map(ending_of)
+    }
+
+    async fn run(&self, program: AvailableProgram, copies: usize) -> Result<Ran, String> {
+        let (done, ran) = oneshot::channel();
+        self.run_there(Input::Run { program, copies, done }, ran).await
     }
 
     async fn run_there(
         &self,
         input: Input,
         ran: oneshot::Receiver<Result<Ran, String>>,
-    ) -> Result<(Ending, Option<Written>), String> {
+    ) -> Result<Ran, String> {
         let sent = self.inputs.try_send(Message::Keeper(Box::new(input)));
         sent.map_err(|_| "ERR this node is overloaded or stopping")?;
-        let Ran { answers, rests_on } = ran.await.map_err(|_| "ERR this node is stopping")??;
-        Ok((Ending::Done(answers), rests_on.map(Written)))
+        ran.await.map_err(|_| "ERR this node is stopping")?
     }
 
     /// Runs calls through a quorum view. They see what a quorum has, and a quorum has what they
@@ -241,7 +249,7 @@ impl Available {
         let scope = if is_regional { Scope::Region } else { Scope::Cluster };
         let (done, ran) = oneshot::channel();
         let input = Input::View { program: ViewProgram::new(calls), scope, done };
-        self.run_there(input, ran).await
+        self.run_there(input, ran).await.map(ending_of)
     }
 
     /// How many other members have a change. Waits until it is as many as wanted, or the time is
@@ -298,6 +306,10 @@ impl Available {
         let beside = Surroundings { wall_ms, seed, stop: Some(stop), ..Surroundings::default() };
         commands::read_available(&reader, calls, &beside).map(Ok)
     }
+}
+
+fn ending_of(Ran { answers, rests_on }: Ran) -> (Ending, Option<Written>) {
+    (Ending::Done(answers), rests_on.map(Written))
 }
 
 /// What clients of a member are told that has just started.
