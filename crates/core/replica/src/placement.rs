@@ -13,7 +13,7 @@
 //! (`membership_reconciler`), and when placements are looked at (`log_machine::placement`).
 
 use clocks::{GroupId, NodeId};
-use cluster::{FoundedGroup, GroupTable, MemberTable};
+use cluster::{Duty, FoundedGroup, GroupTable, MemberTable};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of members that vote in a founded group, if the cluster has as many.
@@ -42,7 +42,7 @@ pub(crate) fn table_of(group: &FoundedGroup, table: &MemberTable) -> MemberTable
 }
 
 /// The member that is to lead a group.
-pub(crate) fn wanted_leader(group: &FoundedGroup, table: &MemberTable) -> Option<NodeId> {
+pub(crate) fn wanted_leader(group: &FoundedGroup, groups: &GroupTable, table: &MemberTable) -> Option<NodeId> {
     let can_lead =
         |member: &NodeId| table.voters.contains(member) && !table.drained.contains(member);
     if !group.placement.is_empty() {
@@ -50,7 +50,14 @@ pub(crate) fn wanted_leader(group: &FoundedGroup, table: &MemberTable) -> Option
     }
     // Without a placement, the group's number chooses among all voters.
     let voters: Vec<NodeId> = table.voters.iter().copied().filter(can_lead).collect();
-    voters.get(group.id.0 as usize % voters.len().max(1)).copied()
+    // The numbers of groups with a share may have gaps, so these are counted from the first one.
+    let shares = groups.values().filter(|one| one.kind == group.kind && one.duty == Duty::Share);
+    let shares: Vec<GroupId> = shares.map(|one| one.id).collect();
+    let number = match shares.binary_search(&group.id) {
+        Ok(rank) => shares[0].0 as usize + rank,
+        Err(_) => group.id.0 as usize,
+    };
+    voters.get(number % voters.len().max(1)).copied()
 }
 
 /// The next change of a placement. Only groups change that are steady: they have a leader, and have
@@ -86,9 +93,11 @@ pub(crate) fn next_placement(
         (!is_same || group.placement.len() < GROUP_VOTERS).then_some((group.id, placement))
     });
     completed.next().or_else(|| {
-        let movable = steady().filter(|group| is_complete(group)).collect::<Vec<_>>();
+        let movable = steady().filter(|group| is_complete(group) && group.duty != Duty::Idle);
+        let movable = movable.collect::<Vec<_>>();
         spread_over_racks(&movable, (groups, table), &fit)
             .or_else(|| levelled(&movable, (groups, table), &fit))
+            .or_else(|| led_along_a_chain(&movable, groups, &fit))
     })
 }
 
@@ -115,7 +124,7 @@ fn completed(
     (groups, table): (&GroupTable, &MemberTable),
     [fit, makeshift]: [&BTreeSet<NodeId>; 2],
 ) -> Option<Vec<NodeId>> {
-    let others = || groups.values().filter(|other| other.id != group.id);
+    let others = || groups.values().filter(|other| other.id != group.id && other.duty != Duty::Idle);
     while placement.len() < GROUP_VOTERS {
         let load = |member: &NodeId| {
             let (mut of_kind, mut all) = (0, 0);
@@ -144,7 +153,7 @@ fn loads<'a>(
     members: impl Fn(&'a FoundedGroup) -> &'a [NodeId],
 ) -> BTreeMap<NodeId, usize> {
     let mut loads: BTreeMap<NodeId, usize> = fit.iter().map(|member| (*member, 0)).collect();
-    for group in groups.values().filter(|group| group.kind == kind) {
+    for group in groups.values().filter(|group| group.kind == kind && group.duty != Duty::Idle) {
         for member in members(group) {
             *loads.entry(*member).or_default() += 1;
         }
@@ -204,12 +213,48 @@ fn levelled(
             let next = others.iter().filter(|member| fit.contains(member));
             let Some(next) = next.min_by_key(|member| led[member]) else { continue };
             if led[first] > led[next] + 1 {
-                let rest = group.placement.iter().filter(|member| *member != next);
-                return Some((group.id, [next].into_iter().chain(rest).copied().collect()));
+                return Some(led_by(group, *next));
             }
         }
     }
     None
+}
+
+fn led_by(group: &FoundedGroup, leader: NodeId) -> (GroupId, Vec<NodeId>) {
+    let rest = group.placement.iter().copied().filter(|member| *member != leader);
+    (group.id, [leader].into_iter().chain(rest).collect())
+}
+
+/// A member with two shares to lead may vote in no group with one that leads none. Then leaderships
+/// move along a chain of members between them (an augmenting path). This finds a shortest chain,
+/// and moves its last link, so the next chain is shorter.
+fn led_along_a_chain(
+    movable: &[&FoundedGroup],
+    groups: &GroupTable,
+    fit: &BTreeSet<NodeId>,
+) -> Option<(GroupId, Vec<NodeId>)> {
+    let shares = || movable.iter().filter(|group| group.duty == Duty::Share);
+    let kinds: BTreeSet<u8> = shares().map(|group| group.kind).collect();
+    kinds.into_iter().find_map(|kind| {
+        let led = loads(groups, fit, kind, |group| group.placement.get(..1).unwrap_or_default());
+        let most = led.values().copied().max()?;
+        let mut reached: Vec<NodeId> = led.keys().copied().filter(|id| led[id] == most).collect();
+        let mut visited = 0;
+        while let Some(giver) = reached.get(visited).copied() {
+            visited += 1;
+            for group in shares().filter(|one| one.kind == kind && one.placement[0] == giver) {
+                for taker in group.placement[1..].iter().filter(|member| fit.contains(member)) {
+                    if led[taker] + 1 < most {
+                        return Some(led_by(group, *taker));
+                    }
+                    if !reached.contains(taker) {
+                        reached.push(*taker);
+                    }
+                }
+            }
+        }
+        None
+    })
 }
 
 #[cfg(test)]
@@ -226,7 +271,7 @@ mod tests {
         let group = |(number, kind): (usize, &u8)| {
             let id = GroupId(16 + number as u32);
             let (voters, placement) = (BTreeSet::new(), Vec::new());
-            (id, FoundedGroup { id, kind: *kind, voters, placement })
+            (id, FoundedGroup { id, kind: *kind, voters, placement, duty: Duty::Unknown })
         };
         kinds.iter().enumerate().map(group).collect()
     }
@@ -313,7 +358,7 @@ mod tests {
             groups.values().filter(|group| group.placement.contains(&NodeId(id))).count()
         };
         assert_eq!([1, 2, 3, 4, 5].map(|id| votes(&groups, id)), [5, 0, 5, 5, 0]);
-        let leader = wanted_leader(&groups[&GroupId(16)], &table);
+        let leader = wanted_leader(&groups[&GroupId(16)], &groups, &table);
         assert!(leader.is_some_and(|leader| ![2, 5].contains(&leader.0)));
         table.drained.clear();
         settle(&table, &mut groups, |_| true);
@@ -336,7 +381,7 @@ mod tests {
         settle(&table, &mut groups, |_| true);
         let is_led_well = |group: &FoundedGroup| {
             group.placement.len() == 3
-                && wanted_leader(group, &table).is_some_and(|leader| leader.0 > 2)
+                && wanted_leader(group, &groups, &table).is_some_and(|leader| leader.0 > 2)
         };
         assert!(groups.values().all(is_led_well), "{groups:?}");
     }
@@ -364,7 +409,41 @@ mod tests {
         assert_eq!(table_of(group, &others), others, "none of its members is left");
     }
 
+    /// Gives the first groups a share, and the others none.
+    fn share(groups: &mut GroupTable, shares: u64) {
+        for (rank, group) in (0..).zip(groups.values_mut()) {
+            group.duty = if rank < shares { Duty::Share } else { Duty::Idle };
+        }
+    }
+
+    fn leaders_of_shares(table: &MemberTable, groups: &GroupTable) -> BTreeSet<NodeId> {
+        let shares = groups.values().filter(|group| group.duty == Duty::Share);
+        shares.filter_map(|group| wanted_leader(group, groups, table)).collect()
+    }
+
+    #[test]
+    fn three_members_lead_one_share_each_whatever_the_numbers_of_the_groups() {
+        let (table, mut groups) = (table(1..=3), groups(&[8; 4]));
+        share(&mut groups, 4);
+        groups.get_mut(&GroupId(17)).expect("it exists").duty = Duty::Idle;
+        assert_eq!(leaders_of_shares(&table, &groups), table.voters);
+    }
+
     proptest! {
+        #[test]
+        fn each_member_leads_one_share_as_the_cluster_grows_and_shrinks(
+            sizes in proptest::collection::vec(4_u64..13, 1..5),
+        ) {
+            let mut groups = groups(&[8; 12]);
+            for members in sizes {
+                let mut table = table(1..=12);
+                table.drained.extend((members + 1..=12).map(NodeId));
+                share(&mut groups, members);
+                settle(&table, &mut groups, |_| true);
+                prop_assert_eq!(leaders_of_shares(&table, &groups).len() as u64, members);
+            }
+        }
+
         #[test]
         fn votes_and_leaders_of_each_kind_end_up_level(
             members in 4_u64..9,

@@ -7,6 +7,7 @@ use crate::member::{
 };
 use crate::member_table::{self, ListedMember, MembershipCommand, MembershipRefusal};
 use crate::partition_moves::{self, MoveCommand};
+use crate::slot_map::{SLOT_COMMAND, SLOTS_LEVEL, SlotCommand};
 use crate::topic_table::{self, TopicCommand, TopicRefusal};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -60,6 +61,7 @@ pub enum Command {
     },
     Topics(TopicCommand),
     Moves(MoveCommand),
+    Slots(SlotCommand),
 }
 
 const REGISTER_MEMBER: u8 = 6;
@@ -100,6 +102,7 @@ impl Command {
                 let (index, copies) = (get_u8(input)?, get_u8(input)?);
                 Command::DeclareDatabase { index, copies, view: get_view(input)? }
             }
+            SLOT_COMMAND => Command::Slots(SlotCommand::decode(input)?),
             kind if member_table::KINDS.contains(&kind) => {
                 Command::Membership(MembershipCommand::decode(kind, input)?)
             }
@@ -132,6 +135,7 @@ impl Proposable for Command {
             Command::Membership(command) => command.encode(out),
             Command::Topics(command) => command.encode(out),
             Command::Moves(command) => command.encode(out),
+            Command::Slots(command) => command.encode(out),
             Command::FoundGroup { kind, wanted, since } => {
                 out.put_u8(FOUND_GROUP);
                 out.put_u8(*kind);
@@ -172,6 +176,7 @@ impl Proposable for Command {
                 }
                 Command::Membership(command) => command.weight(),
                 Command::Topics(command) => command.weight(),
+Command::Slots(command) => command.weight(),
                 Command::RegisterAddresses { addresses, .. } => {
                     let texts = addresses.iter().flat_map(|one| [&one.face, &one.address]);
                     weigh_addresses(texts)
@@ -196,6 +201,7 @@ impl Proposable for Command {
             | Command::Topics(_)
             | Command::Moves(_) => 3,
             Command::DeclareDatabase { .. } => 4,
+Command::Slots(_) => SLOTS_LEVEL,
         };
         // Only a leader may log a refusal.
         let is_leaders = matches!(self, Command::Membership(MembershipCommand::Refuse { .. }));
@@ -218,6 +224,8 @@ pub enum Outcome {
     Groups(Vec<FoundedGroup>),
     /// The changed or deleted topic.
     Topic(Option<Topic>),
+    /// The map of slots has taken the change, unless that came too late.
+    Slots,
 }
 
 /// Why the consistent core refuses a command.

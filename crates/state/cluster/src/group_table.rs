@@ -14,7 +14,8 @@
 
 use crate::command::ClusterError;
 use crate::key_layout;
-use crate::limits::{GROUPS_MAX, MEMBERS_MAX};
+use crate::limits::{EARLIER_GROUPS_MAX, GROUPS_MAX, MEMBERS_MAX};
+use crate::slot_map::SLOTS_LEVEL;
 use crate::member_table::{MembershipRefusal, Table};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, NodeId};
@@ -39,6 +40,18 @@ pub struct FoundedGroup {
     /// The members that are to vote now, beginning with the one that is to lead. The others only
     /// keep a copy. Empty: all voters of the cluster.
     pub placement: Vec<NodeId>,
+    pub duty: Duty,
+}
+
+/// What the consistent core knows of the load of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Duty {
+    #[default]
+    Unknown = 0,
+    /// It has a share of its kind's data, and there is about one such group for each member.
+    Share = 1,
+    /// It is empty, or becomes so.
+    Idle = 2,
 }
 
 pub type GroupTable = BTreeMap<GroupId, FoundedGroup>;
@@ -52,7 +65,8 @@ pub(crate) fn found(batch: &mut Batch, kind: u8, wanted: u32) -> Result<Vec<Foun
     if there.len() >= wanted as usize {
         return Ok(there);
     }
-    if groups.len() >= GROUPS_MAX {
+    let most = if batch.feature_level >= SLOTS_LEVEL { GROUPS_MAX } else { EARLIER_GROUPS_MAX };
+    if groups.len() >= most {
         return Err(ClusterError::Membership(MembershipRefusal::TooManyGroups).into());
     }
     let table = Table::at(batch)?;
@@ -64,7 +78,7 @@ pub(crate) fn found(batch: &mut Batch, kind: u8, wanted: u32) -> Result<Vec<Foun
         return Err(ClusterError::Membership(MembershipRefusal::NotEnoughStarted).into());
     }
     let last = groups.last_key_value().map_or(FIRST_ID - 1, |(id, _)| id.0);
-    let group = FoundedGroup { id: GroupId(last + 1), kind, voters, placement: Vec::new() };
+    let group = FoundedGroup { id: GroupId(last + 1), kind, voters, placement: Vec::new(), duty: Duty::Unknown };
     put(batch, &group);
     there.push(group);
     Ok(there)
@@ -119,6 +133,10 @@ fn encode(group: &FoundedGroup) -> Bytes {
     put_count(&mut out, group.voters.len());
     group.voters.iter().for_each(|voter| out.put_u64(voter.0));
     put_placement(&mut out, &group.placement);
+    // Older members know no such byte, and no group that has one.
+    if group.duty != Duty::Unknown {
+        out.put_u8(group.duty as u8);
+    }
     out.freeze()
 }
 
@@ -132,10 +150,13 @@ pub(crate) fn decode(name: &[u8], mut record: Bytes) -> Result<FoundedGroup, Dec
     let voters = (0..count).map(|_| Ok(NodeId(get_u64(&mut record)?)));
     let voters = voters.collect::<Result<_, DecodeError>>()?;
     let placement = get_placement(&mut record)?;
-    if !record.is_empty() {
-        return Err(DecodeError("bytes follow the end of a group's record"));
-    }
-    Ok(FoundedGroup { id: GroupId(u32::from_be_bytes(id)), kind, voters, placement })
+    let duty = match record[..] {
+        [] => Duty::Unknown,
+        [1] => Duty::Share,
+        [2] => Duty::Idle,
+        _ => return Err(DecodeError("bytes follow the end of a group's record")),
+    };
+    Ok(FoundedGroup { id: GroupId(u32::from_be_bytes(id)), kind, voters, placement, duty })
 }
 
 pub(crate) fn read(

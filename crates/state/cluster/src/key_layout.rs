@@ -25,6 +25,8 @@ pub(crate) const PARTITION_MOVES: u8 = 18;
 pub(crate) const AVAILABLE_DATABASES: u8 = 19;
 /// The single record that counts partitions.
 pub(crate) const META_TOPICS: u8 = b't';
+/// The single record of the map of slots.
+pub(crate) const META_SLOTS: u8 = b'r';
 /// The single record of the member table.
 pub(crate) const META_CLUSTER: u8 = b'c';
 

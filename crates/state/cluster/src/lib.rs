@@ -1,5 +1,5 @@
 //! Consistent Core: a small group that holds the metadata of the cluster: its members, its feature
-//! level, its other groups and its topics.
+//! level, its other groups, its topics and its map of slots.
 //!
 //! Used by Kafka (KRaft controller), CockroachDB (liveness and gossip of node descriptors), and by
 //! HDFS and Kubernetes through ZooKeeper and etcd. This crate is a state machine on top of `store`.
@@ -17,17 +17,19 @@ mod member_table;
 mod partition_moves;
 mod reader;
 mod refounding;
+mod slot_map;
 mod snapshot;
 mod topic_table;
 
 pub use available_databases::{AvailableDatabase, AvailableDatabases, QuorumView};
 pub use command::{ClusterError, Command, Outcome};
 pub use consistent_core::kind;
-pub use group_table::{FoundedGroup, GroupTable};
+pub use group_table::{Duty, FoundedGroup, GroupTable};
 pub use member::{FaceAddress, Member, RACK, REGION};
 pub use member_table::{ListedMember, MemberTable, MembershipCommand, MembershipRefusal};
 pub use partition_moves::{MoveCommand, PartitionMove};
 pub use reader::Reader;
 pub use refounding::refound;
+pub use slot_map::{RANGES, RangeMove, RangePlace, RangeWork, SLOTS_KIND, SLOTS_LEVEL, Settled, SlotCommand, SlotMap};
 pub use snapshot::is_topic;
 pub use topic_table::{PartitionPlace, Topic, TopicCommand, TopicRefusal};

@@ -8,7 +8,9 @@ pub const LEARNERS_MAX: usize = 1;
 pub const MEMBER_ADDRESSES_MAX: usize = 64;
 /// Most groups that can be created while the cluster runs. Each has its own elections and
 /// heartbeats.
-pub const GROUPS_MAX: usize = 64;
+pub const GROUPS_MAX: usize = 256;
+/// The same below the feature level of slots.
+pub const EARLIER_GROUPS_MAX: usize = 64;
 
 /// Longest name of a topic, as in Kafka.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;

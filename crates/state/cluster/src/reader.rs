@@ -5,6 +5,7 @@ use crate::consistent_core::members;
 use crate::group_table::{self, GroupTable};
 use crate::member_table::{self, ListedMember, MemberTable};
 use crate::partition_moves::{self, PartitionMove};
+use crate::slot_map::{self, SlotMap};
 use crate::topic_table::{self, PartitionPlace, Topic};
 use crate::{FaceAddress, Member};
 use bytes::Bytes;
@@ -113,6 +114,14 @@ impl Reader {
     /// If the engine fails.
     pub fn available_databases(&self) -> Result<AvailableDatabases, StoreFailure> {
         available_databases::read(self.view.snapshot(), self.view.layout())
+    }
+
+    /// Where Redis Cluster's slots are. `None` until a client has used them.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn slot_map(&self) -> Result<Option<SlotMap>, StoreFailure> {
+        slot_map::read(self.view.snapshot(), self.view.layout())
     }
 
     /// The registered addresses of a member for the clients of each protocol.

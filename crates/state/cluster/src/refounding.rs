@@ -6,7 +6,7 @@
 
 use crate::consistent_core::{OWN_RECORD, kind, put};
 use crate::key_layout::{ADDRESSES, DRAINED, MEMBERS, META_CLUSTER, META_TOPICS, REMOVED_MEMBERS};
-use crate::{Member, Reader, available_databases, group_table};
+use crate::{Member, Reader, available_databases, group_table, slot_map};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use std::collections::BTreeSet;
@@ -72,6 +72,7 @@ impl NewBeginning {
             group_table::put(batch, &group);
         }
         available_databases::refound(batch, &voters)?;
+        slot_map::refound(batch)?;
         let counter = batch.layout.meta(META_TOPICS);
         if let Some(mut record) = batch.overlay.get(&counter)? {
             let corrupt = |_| StoreFailure::CorruptState {

@@ -1,12 +1,12 @@
 //! The consistent core's records in snapshots.
 
 use crate::key_layout::{
-    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, DRAINED, GROUPS, MEMBERS, META_CLUSTER, META_TOPICS,
+    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, DRAINED, GROUPS, MEMBERS, META_CLUSTER, META_SLOTS, META_TOPICS,
     PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
 };
 use crate::member::{get_face_addresses, get_member};
 use crate::member_table::{ClusterRecord, parse_id};
-use crate::{available_databases, group_table, partition_moves, topic_table};
+use crate::{SlotMap, available_databases, group_table, partition_moves, topic_table};
 use bytes::Bytes;
 use store::SnapshotPart::{Single, Space};
 use store::{DecodeError, META, PREFIX_LENGTH, SnapshotRecords, TakenRecord};
@@ -27,6 +27,7 @@ pub(crate) const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: DRAINED, tag: 25 },
         Space { space: PARTITION_MOVES, tag: 26 },
         Space { space: AVAILABLE_DATABASES, tag: 27 },
+Single(META_SLOTS),
     ],
     // Older versions send only these.
     before_sessions: 3,
@@ -45,6 +46,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
     let id = parse_id(&name);
     match space {
         META if name[..] == [META_CLUSTER] => ClusterRecord::decode(record).map(drop),
+        META if name[..] == [META_SLOTS] => SlotMap::decode(record).map(drop),
         META => topic_table::check_counter(record),
         MEMBERS => {
             let named = id == Some(get_member(&mut record.clone())?.id);

@@ -186,6 +186,12 @@ impl AuthCommand {
         match self {
             AuthCommand::RoleGrantResource { resource, .. }
             | AuthCommand::RoleRevokeResource { resource, .. }
+                if resource.starts_with("slots:") =>
+            {
+                5
+            }
+            AuthCommand::RoleGrantResource { resource, .. }
+            | AuthCommand::RoleRevokeResource { resource, .. }
                 if LATER_KINDS.iter().any(|kind| resource.starts_with(kind)) =>
             {
                 4

@@ -37,4 +37,4 @@ pub use pending::Pending;
 pub use progress::Progress;
 pub use reader::Reader;
 pub use space::Space;
-pub use structure_machine::{CODE, NewDecider, kind, kind_with};
+pub use structure_machine::{CODE, NewDecider, kind, kind_with, watched_kind};

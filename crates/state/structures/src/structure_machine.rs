@@ -27,19 +27,28 @@ pub type NewDecider = fn() -> Box<dyn Decider>;
 /// The kind of groups that hold data structures.
 #[must_use]
 pub fn kind(decider: NewDecider) -> Kind {
-    kind_with(CODE, Shortage::Streams, decider)
+    watched_kind(CODE, None, decider)
+}
+
+/// A kind of groups whose keys clients can watch. Their leaders should serve the protocol `face`.
+#[must_use]
+pub fn watched_kind(code: u8, face: Option<&'static str>, decider: NewDecider) -> Kind {
+    let gives_way_at = Shortage::Streams;
+    Arc::new(StructureKind { code, gives_way_at, decider, is_watched: true, face })
 }
 
 /// Another kind of groups whose records a leader changes. They give way at this shortage of space.
 #[must_use]
 pub fn kind_with(code: u8, gives_way_at: Shortage, decider: NewDecider) -> Kind {
-    Arc::new(StructureKind { code, gives_way_at, decider })
+    Arc::new(StructureKind { code, gives_way_at, decider, is_watched: false, face: None })
 }
 
 struct StructureKind {
     code: u8,
     gives_way_at: Shortage,
     decider: NewDecider,
+    is_watched: bool,
+    face: Option<&'static str>,
 }
 
 impl fmt::Debug for StructureKind {
@@ -59,8 +68,7 @@ impl MachineKind for StructureKind {
         let deadlines = FirstDeadlines::open(view.snapshot(), view.layout())?;
         let deletion = BackgroundDeletion::open(view)?;
         let (told, has_changed) = (None, false);
-        // Only Redis' clients watch keys.
-        let deleted = (self.code == CODE).then(|| Deletions::since(progress.number));
+        let deleted = self.is_watched.then(|| Deletions::since(progress.number));
         Ok(Box::new(StructureMachine { progress, deadlines, told, has_changed, deletion, deleted }))
     }
 
@@ -82,6 +90,10 @@ impl MachineKind for StructureKind {
 
     fn gives_way_at(&self) -> Option<Shortage> {
         Some(self.gives_way_at)
+    }
+
+    fn face(&self, _: u32) -> Option<&'static str> {
+        self.face
     }
 
     fn decider(&self) -> Option<Box<dyn Decider>> {

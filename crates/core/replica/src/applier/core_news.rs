@@ -14,15 +14,15 @@ use store::{Answered, Parcel, Refusal, StateMachine, StoreFailure};
 pub(super) fn changes_members(answers: &[Answered]) -> bool {
     answers.iter().any(|answered| {
         let store::Outcome::Done(answer) = &answered.outcome else { return false };
-        !matches!(answer.open(), None | Some(Outcome::Groups(_)))
+        !matches!(answer.open(), None | Some(Outcome::Groups(_) | Outcome::Slots))
     })
 }
 
-/// Whether a request asked for a new group. None may have been created if there were enough.
+/// Whether a request may have created a group, or changed the placement or the duty of one.
 pub(super) fn asks_for_groups(answers: &[Answered]) -> bool {
     answers.iter().any(|answered| {
         let store::Outcome::Done(answer) = &answered.outcome else { return false };
-        matches!(answer.open(), Some(Outcome::Groups(_)))
+        matches!(answer.open(), Some(Outcome::Groups(_) | Outcome::Slots))
     })
 }
 

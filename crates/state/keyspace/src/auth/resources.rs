@@ -12,8 +12,8 @@ use store::DecodeError;
 use store::codec::{get_string, get_u8, get_u32, put_bytes, put_count};
 
 /// The prefixes of names, one for each kind of resource.
-pub const RESOURCE_KINDS: [&str; 5] =
-    ["topic:", "database:", "namespace:", "group:", "transaction:"];
+pub const RESOURCE_KINDS: [&str; 6] =
+    ["topic:", "database:", "namespace:", "group:", "transaction:", "slots:"];
 
 /// Those that members know from feature level 4 on.
 pub(crate) const LATER_KINDS: [&str; 2] = ["group:", "transaction:"];
