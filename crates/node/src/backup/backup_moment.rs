@@ -37,7 +37,7 @@ impl NodeHandle {
     /// first part contains the total length.
     ///
     /// # Errors
-    /// If the engine fails; the node is stopping then.
+    /// If the engine fails, or a service finds no moment at which its groups hold all its data.
     pub async fn begin_backup(&self) -> Result<BackupWriter, StoreFailure> {
         let patience = PATIENCE.max(self.timings().election_timeout * ELECTIONS);
         let known = self.all_groups()?;
@@ -54,7 +54,14 @@ impl NodeHandle {
         }
         let begun = Instant::now();
         loop {
-            let (writer, agrees) = self.open_backup(&heard).await?;
+            let (writer, agrees) = match self.open_backup(&heard).await {
+                // A service may refuse these snapshots, and accept later ones.
+                Err(_) if begun.elapsed() < SEARCH => {
+                    tokio::time::sleep(SEARCH_INTERVAL).await;
+                    continue;
+                }
+                opened => opened?,
+            };
             let writer = writer.counted_in(&self.shared.meters);
             if agrees {
                 return Ok(writer);

@@ -48,7 +48,8 @@ pub trait BackupRules: Send + Sync {
 /// The snapshots of a backup.
 pub type Snapshots = BTreeMap<GroupId, SnapshotReader>;
 
-/// Whether the snapshots agree with each other. It may read the engine, which has moved on.
+/// Whether the snapshots agree with each other. It may read the engine, which has moved on. With
+/// an error, no backup is made of them, however long the search has taken.
 type Check = Box<dyn FnOnce(&Snapshots) -> Result<bool, StoreFailure> + Send>;
 
 /// What one attempt at a backup owes a service.

@@ -127,11 +127,10 @@ impl Opening {
     }
 
     fn agree(&mut self) -> Result<bool, StoreFailure> {
+        let mut agree = true;
         for agreement in self.agreements.drain(..) {
-            if !(agreement.check)(&self.snapshots)? {
-                return Ok(false);
-            }
+            agree &= (agreement.check)(&self.snapshots)?;
         }
-        Ok(cluster::Reader::open(&self.engine)?.groups()?.len() == self.founded.len())
+        Ok(agree && cluster::Reader::open(&self.engine)?.groups()?.len() == self.founded.len())
     }
 }
