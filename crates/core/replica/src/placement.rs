@@ -42,7 +42,11 @@ pub(crate) fn table_of(group: &FoundedGroup, table: &MemberTable) -> MemberTable
 }
 
 /// The member that is to lead a group.
-pub(crate) fn wanted_leader(group: &FoundedGroup, groups: &GroupTable, table: &MemberTable) -> Option<NodeId> {
+pub(crate) fn wanted_leader(
+    group: &FoundedGroup,
+    groups: &GroupTable,
+    table: &MemberTable,
+) -> Option<NodeId> {
     let can_lead =
         |member: &NodeId| table.voters.contains(member) && !table.drained.contains(member);
     if !group.placement.is_empty() {
@@ -124,7 +128,8 @@ fn completed(
     (groups, table): (&GroupTable, &MemberTable),
     [fit, makeshift]: [&BTreeSet<NodeId>; 2],
 ) -> Option<Vec<NodeId>> {
-    let others = || groups.values().filter(|other| other.id != group.id && other.duty != Duty::Idle);
+    let others =
+        || groups.values().filter(|other| other.id != group.id && other.duty != Duty::Idle);
     while placement.len() < GROUP_VOTERS {
         let load = |member: &NodeId| {
             let (mut of_kind, mut all) = (0, 0);

@@ -1,7 +1,9 @@
 //! Answer: the result of a command, for either version of the protocol.
 
 use crate::limits::ANSWER_DEPTH_MAX;
+use crate::ranges::{get_group, put_group};
 use bytes::{BufMut, Bytes, BytesMut};
+use clocks::GroupId;
 use store::DecodeError;
 use store::codec::{
     get_bytes, get_i64, get_string, get_u8, get_u32, get_u64, put_bytes, put_count,
@@ -29,6 +31,9 @@ pub enum Answer {
     Pairs(Vec<Answer>),
     /// Keys and values in turn, which version 2 of the protocol groups in pairs.
     Table(Vec<Answer>),
+    /// The call did not run, since the group does not serve its slot. It names the group that does,
+    /// if it knows. No command gives this answer, and no client gets it.
+    Moved(Option<GroupId>),
 }
 
 const STATUS: u8 = 1;
@@ -44,6 +49,7 @@ const SET: u8 = 10;
 const PAIRS: u8 = 11;
 const TABLE: u8 = 12;
 const DECIMAL: u8 = 13;
+const MOVED: u8 = 14;
 
 impl Answer {
     pub const OK: Answer = Answer::Status(Bytes::from_static(b"OK"));
@@ -71,7 +77,11 @@ impl Answer {
             | Answer::Set(items)
             | Answer::Pairs(items)
             | Answer::Table(items) => items.iter().map(Answer::weight).sum(),
-            Answer::Integer(_) | Answer::Double(_) | Answer::Null | Answer::NullList => 0,
+            Answer::Integer(_)
+            | Answer::Double(_)
+            | Answer::Null
+            | Answer::NullList
+            | Answer::Moved(_) => 0,
         };
         size_of::<Answer>() + own
     }
@@ -116,6 +126,10 @@ impl Answer {
                 out.put_u8(DOUBLE);
                 out.put_u64(number.to_bits());
             }
+            Answer::Moved(to) => {
+                out.put_u8(MOVED);
+                put_group(out, *to);
+            }
             Answer::Null => out.put_u8(NULL),
             Answer::NullList => out.put_u8(NULL_LIST),
         }
@@ -139,6 +153,7 @@ impl Answer {
             INTEGER => Answer::Integer(get_i64(input)?),
             TEXT => Answer::Text(get_bytes(input)?),
             DOUBLE => Answer::Double(f64::from_bits(get_u64(input)?)),
+            MOVED => Answer::Moved(get_group(input)?),
             NULL => Answer::Null,
             NULL_LIST => Answer::NullList,
             LIST => Answer::List(list(input)?),

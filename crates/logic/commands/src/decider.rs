@@ -11,6 +11,7 @@ use crate::limits::{
 use crate::notifications::changed_keys::{self, ChangedKeys};
 use crate::notifications::events::{self, Notices};
 use crate::program::{Call, Ending, Program, Watched};
+use crate::ranges::{self, Order};
 use crate::records::Records;
 use crate::records::key_reader::KeyReader;
 use crate::scripts::{Clock, ScriptRunner};
@@ -24,7 +25,7 @@ use bytes::Bytes;
 use clocks::Monotonic;
 use mutants::{Bug, planted};
 use std::sync::Arc;
-use store::{Decider, Parcel, StateView, StoreFailure};
+use store::{Decider, DecodeError, Parcel, StateView, StoreFailure};
 use structures::frame::{self, Budget, Stopped};
 use structures::limits::DECISION_BYTES;
 use structures::{Change, Decisions, Deletions, Input, Pending, Reader};
@@ -49,14 +50,97 @@ pub struct Clocks {
 /// As [`decider`], with limits of time.
 #[must_use]
 pub fn decider_with_clocks(clocks: Clocks) -> Box<dyn Decider> {
-    let mut sequencer = Sequencer { processor: Some(clocks.processor), ..Sequencer::default() };
-    sequencer.scripts.clock = Some(clocks.monotonic);
-    Box::new(sequencer)
+    Box::new(Sequencer::new(Layout::Databases, Some(clocks)))
+}
+
+/// Decides the orders of a group with [`ranges`]. Without clocks, only work is limited.
+#[must_use]
+pub fn range_decider(clocks: Option<Clocks>) -> Box<dyn Decider> {
+    Box::new(Sequencer::new(Layout::Ranges, clocks))
+}
+
+/// How a group holds its keys.
+#[derive(Clone, Copy, Default)]
+enum Layout {
+    #[default]
+    Databases,
+    Ranges,
+}
+
+/// What the leader is asked to decide.
+enum Work {
+    Program(Program),
+    Order(Order),
+    Expiry(Layout),
+    Unreadable(DecodeError),
+}
+
+impl Work {
+    fn decode(request: Bytes, layout: Layout) -> Work {
+        let work = match (Input::decode(request), layout) {
+            (Input::Request(body), Layout::Databases) => Program::decode(body).map(Work::Program),
+            (Input::Request(body), Layout::Ranges) => Order::decode(body).map(Work::Order),
+            (Input::DueTimers, _) => Ok(Work::Expiry(layout)),
+            (Input::Unreadable, _) => Err(DecodeError("its version is unknown")),
+        };
+        work.unwrap_or_else(Work::Unreadable)
+    }
+
+    /// The date at the client's member. `None` for the cluster's own work, which comes in small
+    /// portions and must be done however slow the machine is.
+    fn wall_ms(&self) -> Option<u64> {
+        match self {
+            Work::Program(program) => Some(program.wall_ms),
+            Work::Order(Order::Run(program)) => Some(program.wall_ms),
+            Work::Order(_) | Work::Expiry(_) | Work::Unreadable(_) => None,
+        }
+    }
+
+    fn answers(&self) -> usize {
+        match self {
+            Work::Program(program) => program.calls.len(),
+            Work::Order(order) => order.answers(),
+            Work::Expiry(_) | Work::Unreadable(_) => 0,
+        }
+    }
+
+    /// No key has a deadline before `expired_ms`.
+    fn run(
+        &self,
+        state: &mut State<'_>,
+        deletions: &Deletions,
+        expired_ms: &mut u64,
+    ) -> Checked<Ending> {
+        let ending = match self {
+            Work::Program(program) => match objection(state, &program.watched, deletions)? {
+                Some(ending) => ending,
+                None => run_each(state, &program.calls, DECISION_BYTES, call_in)?,
+            },
+            Work::Order(order) => ranges::decide(state, order, deletions)?,
+            Work::Expiry(layout) => {
+                *expired_ms = match layout {
+                    Layout::Databases => expiry::delete_expired(state, *expired_ms)?,
+                    Layout::Ranges => ranges::delete_expired(state, *expired_ms)?,
+                };
+                Ending::Done(Vec::new())
+            }
+            Work::Unreadable(error) => {
+                Ending::Done(vec![Answer::Error(format!("ERR the request: {error}"))])
+            }
+        };
+        Ok(match ending {
+            Ending::Done(all) if all.iter().any(|one| one.weight() > ANSWER_WEIGHT_MAX) => {
+                Ending::TooLarge
+            }
+            ending => ending,
+        })
+    }
 }
 
 /// What the leader knows of one leadership.
 #[derive(Default)]
 struct Sequencer {
+    layout: Layout,
     decisions: Decisions,
     /// `None` before the first decision.
     round: Option<Round>,
@@ -84,6 +168,13 @@ impl Round {
 }
 
 impl Sequencer {
+    fn new(layout: Layout, clocks: Option<Clocks>) -> Sequencer {
+        let processor = clocks.map(|clocks| clocks.processor);
+        let mut sequencer = Sequencer { layout, processor, ..Sequencer::default() };
+        sequencer.scripts.clock = clocks.map(|clocks| clocks.monotonic);
+        sequencer
+    }
+
     /// Prepares for the next decision. After a loss, it relies on the applied state alone.
     fn catch_up(&mut self, reader: &Reader, now: Monotonic) -> Checked<Round> {
         let progress = reader.progress();
@@ -121,16 +212,9 @@ impl Decider for Sequencer {
         let reader = Reader::of(state)?;
         let mut round = self.catch_up(&reader, now)?;
         let time_ms = round.time_ms(now);
-        let input = Input::decode(request.clone());
-        let is_for_expired = input == Input::DueTimers;
-        // Expired keys go a few at a time, and must go however slow the machine is.
-        let mut budget = Budget::of_decision(&request, self.processor.filter(|_| !is_for_expired));
-        let program = Program::decode(match input {
-            Input::Request(body) => body,
-            Input::DueTimers => Bytes::new(),
-            Input::Unreadable => Bytes::from_static(&[0]),
-        });
-        let wall_ms = program.as_ref().map_or(0, |program| program.wall_ms);
+        let work = Work::decode(request.clone(), self.layout);
+        let mut budget = Budget::of_decision(&request, work.wall_ms().and(self.processor));
+        let wall_ms = work.wall_ms().unwrap_or(0);
         let nothing = Pending::default();
         let is_unread = planted(Bug::PendingUnread);
         let pending = if is_unread { &nothing } else { self.decisions.pending() };
@@ -145,16 +229,7 @@ impl Decider for Sequencer {
         let applied = reader.progress().number;
         let deletions = &*self.deletions.get_or_insert_with(|| Deletions::since(applied));
         let ran = budget.run(|| {
-            let ending = match &program {
-                _ if is_for_expired => {
-                    expired_ms = expiry::delete_expired(&mut state, expired_ms)?;
-                    Ending::Done(Vec::new())
-                }
-                Ok(program) => run(&mut state, program, deletions)?,
-                Err(error) => {
-                    Ending::Done(vec![Answer::Error(format!("ERR the request: {error}"))])
-                }
-            };
+            let ending = work.run(&mut state, deletions, &mut expired_ms)?;
             tell_of_changes(&mut state).map(|()| ending)
         });
         let scripts = std::mem::take(&mut state.scripts);
@@ -167,9 +242,7 @@ impl Decider for Sequencer {
                 (ending, if keeps { state.records.into_changes() } else { Vec::new() })
             }
             // The interpreter is dropped, since it may have been left anywhere.
-            Err(why) => {
-                (stopped(why, program.map_or(0, |program| program.calls.len())), Vec::new())
-            }
+            Err(why) => (stopped(why, work.answers()), Vec::new()),
         };
         if let Some((_, new)) = changes.iter().find(|(name, _)| **name == *SETTINGS) {
             round.notices = settings::notices(&reader, new.clone())?;
@@ -216,39 +289,54 @@ pub(crate) fn read_all(
     calls: &[Call],
     beside: &Surroundings<'_>,
 ) -> Checked<Ending> {
+    read_each(state, calls, beside, call_in)
+}
+
+/// As [`read_all`], for calls that `run` knows.
+pub(crate) fn read_each<C>(
+    state: &mut State<'_>,
+    calls: &[C],
+    beside: &Surroundings<'_>,
+    run: impl Fn(&mut State<'_>, &C) -> Result<Answer>,
+) -> Checked<Ending> {
     let most = if beside.is_transaction { TRANSACTION_BYTES } else { READ_TOGETHER_BYTES };
     let mut budget = Budget::of_read(None, None);
     if let Some(has_left) = beside.stop {
         budget = budget.until(Arc::clone(has_left));
     }
-    let ran = budget.run(|| run_all(state, calls, most));
+    let ran = budget.run(|| run_each(state, calls, most, run));
     ran.unwrap_or_else(|why| Ok(stopped(why, calls.len())))
 }
 
-fn run(state: &mut State<'_>, program: &Program, deletions: &Deletions) -> Checked<Ending> {
-    for watched in program.watched.iter().filter(|_| !planted(Bug::WatchIgnored)) {
+/// How a program ends that must not run because of its watched keys.
+pub(crate) fn objection(
+    state: &mut State<'_>,
+    watched: &[Watched],
+    deletions: &Deletions,
+) -> Checked<Option<Ending>> {
+    for watched in watched.iter().filter(|_| !planted(Bug::WatchIgnored)) {
         match watched_keys::objection(state, watched, deletions) {
             Ok(None) => {}
-            Ok(Some(ending)) => return Ok(ending),
+            Ok(Some(ending)) => return Ok(Some(ending)),
             // The database has become available.
-            Err(Failure::Refused(_)) => return Ok(Ending::Changed),
-            Err(Failure::TooLarge) => return Ok(Ending::TooLarge),
+            Err(Failure::Refused(_)) => return Ok(Some(Ending::Changed)),
+            Err(Failure::TooLarge) => return Ok(Some(Ending::TooLarge)),
             Err(Failure::Broken(failure)) => return Err(failure),
         }
     }
-    Ok(match run_all(state, &program.calls, DECISION_BYTES)? {
-        Ending::Done(all) if all.iter().any(|one| one.weight() > ANSWER_WEIGHT_MAX) => {
-            Ending::TooLarge
-        }
-        ending => ending,
-    })
+    Ok(None)
 }
 
 /// Runs calls until their answers and changes take too much memory.
-fn run_all(state: &mut State<'_>, calls: &[Call], bytes_max: usize) -> Checked<Ending> {
+pub(crate) fn run_each<C>(
+    state: &mut State<'_>,
+    calls: &[C],
+    bytes_max: usize,
+    run: impl Fn(&mut State<'_>, &C) -> Result<Answer>,
+) -> Checked<Ending> {
     let (mut answers, mut answered) = (Vec::with_capacity(calls.len()), 0);
     for call in calls {
-        let done = call_in(state, call);
+        let done = run(state, call);
         // A call that is refused changes nothing. The others of its program do.
         state.records.end_call(done.is_ok());
         let answer = match done {
@@ -333,7 +421,7 @@ pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
     }
 }
 
-fn reading<'a>(
+pub(crate) fn reading<'a>(
     reader: &'a KeyReader,
     pending: &'a Pending,
     beside: &Surroundings<'a>,

@@ -183,18 +183,26 @@ fn empty(state: &mut State<'_>) -> Result<()> {
     if keys == 0 {
         return Ok(());
     }
-    let number = state.new_number(NEXT_DATABASE)?;
-    let Ok(number) = u32::try_from(number) else {
-        return refuse("ERR databases were emptied too often");
-    };
-    let deleted = [&[Space::Deleted as u8][..], &old.to_be_bytes()].concat();
-    state.records.put(deleted.into(), Bytes::new());
+    let number = new_database(state)?;
+    delete_database(state, old);
     state.put_database(DatabaseRecord { number, keys: 0, expiring: 0 });
     let index = state.index;
     if let Some(changed) = &mut state.changed {
         changed.add_all(index);
     }
     Ok(())
+}
+
+/// A number that no database of the group has had.
+pub(crate) fn new_database(state: &mut State<'_>) -> Result<u32> {
+    let number = u32::try_from(state.new_number(NEXT_DATABASE)?);
+    number.or_else(|_| refuse("ERR databases were emptied too often"))
+}
+
+/// Has the records of a database removed in the background.
+pub(crate) fn delete_database(state: &mut State<'_>, number: u32) {
+    let deleted = [&[Space::Deleted as u8][..], &number.to_be_bytes()].concat();
+    state.records.put(deleted.into(), Bytes::new());
 }
 
 pub(crate) fn index(argument: &Bytes) -> Result<u8> {

@@ -7,6 +7,8 @@
 //! Commands that only read run on any member ([`read`]). All others run at the leader, which logs
 //! the records that they change. So a corrected command needs no agreement between members.
 //!
+//! The same commands run in the [`ranges`] of a cluster of slots.
+//!
 //! Not here: the protocol and what belongs to one connection (`redis`), and the records in the
 //! engine (`structures`).
 #![forbid(unsafe_code)]
@@ -33,6 +35,7 @@ mod notifications;
 mod numbers;
 mod program;
 mod random_elements;
+pub mod ranges;
 mod records;
 mod scan;
 mod scripts;
@@ -54,7 +57,8 @@ pub use available::{AvailableProgram, check_available, needs_one_order, read_ava
 pub use command::{Access, Command, Docs, Merging};
 pub use command_table::{all, find, named};
 pub use decider::{
-    BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, read, stamps,
+    BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, range_decider, read,
+    stamps,
 };
 pub use glob::{fits, fits_within};
 pub use key_places::{KeyPlaces, keys_in};

@@ -123,3 +123,14 @@ pub(crate) const SCRIPT_STEP: u32 = 100;
 pub(crate) const COMPILED_MAX: usize = 500;
 /// Scripts that are remembered because they were run, not loaded.
 pub(crate) const EVALUATED_MAX: u64 = 500;
+
+/// Bytes that a program changes in ranges. Each of its records also fits into a part of a move.
+pub(crate) const RANGE_CHANGES_BYTES: usize = structures::limits::DECISION_BYTES - (4 << 10);
+/// Bytes of the names that change in a range during one attempt to move it. More end the attempt.
+pub(crate) const NOTED_BYTES_MAX: u64 = 64 << 20;
+/// So do more than these in one decision, if that is large.
+pub(crate) const NOTED_AT_ONCE_BYTES: usize = 1 << 20;
+/// What a record takes in a part of a move beside its name and value, about.
+pub(crate) const PART_RECORD_BYTES: usize = 64;
+/// Names that a pass of a move remembers, so that it sends their records once.
+pub(crate) const SENT_NAMES_BYTES: usize = 4 << 20;

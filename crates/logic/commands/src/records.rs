@@ -244,7 +244,8 @@ impl<'a> Records<'a> {
         })
     }
 
-    fn own_between<'s>(
+    /// What this program has changed from one name up to another.
+    pub(crate) fn own_between<'s>(
         &'s self,
         from: &[u8],
         to: &[u8],

@@ -15,7 +15,7 @@ mod message_pack;
 mod packed_struct;
 mod patterns;
 mod shape;
-mod store;
+pub(crate) mod store;
 mod values;
 
 use crate::answer::Answer;
@@ -337,6 +337,9 @@ fn allowed(state: &State<'_>, call: &[Bytes], may: May) -> Result<&'static Comma
     }
     if may == May::Read && !command.only_reads(call) {
         return refuse("ERR Write commands are not allowed from read-only scripts.");
+    }
+    if let Some(scope) = &state.scope {
+        scope.check_script(command, call)?;
     }
     if state.is_confined && command.spans_databases(call) {
         return refuse(CONFINED);

@@ -184,7 +184,11 @@ fn get(state: &State<'_>, patterns: &[Bytes]) -> Result<Answer> {
         .filter(|(name, ..)| patterns.iter().any(|pattern| fits(pattern, name.as_bytes())));
     let pairs = asked.flat_map(|(name, _, value)| {
         let changed = changed.get(name.as_bytes()).cloned();
-        let value = changed.unwrap_or_else(|| standard(name, value).into());
+        let value = match *name {
+            "cluster-enabled" if state.scope.is_some() => "yes".into(),
+            "databases" if state.scope.is_some() => "1".into(),
+            _ => changed.unwrap_or_else(|| standard(name, value).into()),
+        };
         [Answer::Text(Bytes::from_static(name.as_bytes())), Answer::Text(value)]
     });
     Ok(Answer::Map(pairs.collect()))

@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result, WRONG_TYPE, refuse};
 use crate::limits::DATABASES;
 use crate::notifications::changed_keys::ChangedKeys;
 use crate::notifications::events::{Fate, Notices, Touched};
+use crate::ranges::Scope;
 use crate::records::Records;
 use crate::scripts::ScriptRunner;
 use crate::streams::groups::forget_groups;
@@ -53,6 +54,8 @@ pub(crate) struct State<'a> {
     pub(crate) expired: u64,
     /// The number of this program's first message.
     pub(crate) first_message: Option<u64>,
+    /// In a group with ranges of slots. The times and the stamp above are then those of a range.
+    pub(crate) scope: Option<Box<Scope>>,
 }
 
 impl<'a> State<'a> {
@@ -77,6 +80,7 @@ impl<'a> State<'a> {
             added: None,
             expired: 0,
             first_message: None,
+            scope: None,
         }
     }
 
@@ -101,28 +105,49 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn database_at(&self, index: u8) -> Result<DatabaseRecord> {
-        self.records.database(index)
+        match &self.scope {
+            None => self.records.database(index),
+            Some(scope) => scope.database(self, index),
+        }
     }
 
     /// Gives the current database another record.
     pub(crate) fn put_database(&mut self, database: DatabaseRecord) {
         self.database = database;
-        self.records.put_database(self.index, database);
+        match self.scope {
+            None => self.records.put_database(self.index, database),
+            Some(_) => self.put_range_database(database),
+        }
     }
 
     pub(crate) fn corrupt(&self, record: &'static str) -> StoreFailure {
         self.records.reader.corrupt(record)
     }
 
-    /// The next number of a counter: `NEXT_STRUCTURE` or `NEXT_DATABASE`.
+    /// The next number of a counter: `NEXT_STRUCTURE` or `NEXT_DATABASE`. A range counts its
+    /// structures itself, since their numbers move with it.
     pub(crate) fn new_number(&mut self, counter: &'static [u8]) -> Result<u64> {
-        let next = match self.records.get(counter)? {
-            Some(mut next) => get_u64(&mut next).map_err(|_| self.corrupt("the next number"))?,
-            None => FIRST_NUMBER,
-        };
-        let after = Bytes::copy_from_slice(&(next + 1).to_be_bytes());
-        self.records.put(Bytes::from_static(counter), after);
+        let of_range = self.scope.as_deref().and_then(Scope::counter);
+        match of_range.filter(|_| counter == NEXT_STRUCTURE) {
+            Some(counter) => self.count_up(&counter),
+            None => self.count_up(counter),
+        }
+    }
+
+    pub(crate) fn count_up(&mut self, counter: &[u8]) -> Result<u64> {
+        let next = self.counter(counter)?;
+        self.put_counter(counter, next + 1);
         Ok(next)
+    }
+
+    pub(crate) fn counter(&self, name: &[u8]) -> Result<u64> {
+        let Some(mut next) = self.records.get(name)? else { return Ok(FIRST_NUMBER) };
+        get_u64(&mut next).map_err(|_| self.broken("the next number"))
+    }
+
+    pub(crate) fn put_counter(&mut self, name: &[u8], number: u64) {
+        let name = self.records.join(name, &[]);
+        self.records.put(name, self.records.join(&number.to_be_bytes(), &[]));
     }
 
     /// A random number below `bound`.
@@ -148,6 +173,9 @@ impl<'a> State<'a> {
 
     /// The record of a key, also if the key has expired.
     fn stored(&self, key: &[u8]) -> Result<Option<KeyRecord>> {
+        if let Some(scope) = &self.scope {
+            scope.check_key(key)?;
+        }
         let record = self.records.key(self.database.number, key)?;
         let record = record.map(KeyRecord::decode).transpose();
         Ok(record.map_err(|_| self.corrupt("a key"))?)
@@ -273,26 +301,34 @@ impl<'a> State<'a> {
     }
 
     fn move_deadline(&mut self, key: &[u8], from: Option<u64>, to: Option<u64>) {
-        let name = |deadline: u64| deadline_name(deadline, self.database.number, key);
-        if let Some(from) = from.map(name) {
-            self.records.delete(from);
+        if let Some(from) = from {
+            self.records.delete(self.deadline_name(from, key));
         }
         if let Some(to) = to {
             let date = self.wall_ms + to.saturating_sub(self.time_ms);
-            self.records.put(name(to), Bytes::copy_from_slice(&date.to_be_bytes()));
+            self.records
+                .put(self.deadline_name(to, key), Bytes::copy_from_slice(&date.to_be_bytes()));
         }
     }
 
     /// The date of a key's deadline, as the client named it or as it was when the deadline was set.
     /// `None` if a member without dates has set it.
     pub(crate) fn date_of(&self, key: &[u8], deadline_ms: u64) -> Result<Option<Bytes>> {
-        let date = self.records.get(&deadline_name(deadline_ms, self.database.number, key))?;
+        let date = self.records.get(&self.deadline_name(deadline_ms, key))?;
         Ok(date.filter(|date| date.len() == size_of::<u64>()))
     }
 
     /// Gives the deadline of a key the date that it has under another name.
     pub(crate) fn put_date(&mut self, key: &[u8], deadline_ms: u64, date: Bytes) {
-        self.records.put(deadline_name(deadline_ms, self.database.number, key), date);
+        self.records.put(self.deadline_name(deadline_ms, key), date);
+    }
+
+    /// The name of a deadline's record in the current database.
+    pub(crate) fn deadline_name(&self, deadline_ms: u64, key: &[u8]) -> Bytes {
+        match self.scope {
+            None => deadline_name(deadline_ms, self.database.number, key),
+            Some(_) => range_deadline_name(deadline_ms, self.database.number, key),
+        }
     }
 
     /// The start of the names of a structure's records in a space.
@@ -323,6 +359,20 @@ pub(crate) fn deadline_name(deadline_ms: u64, database: u32, key: &[u8]) -> Byte
     name.put_u8(Space::Deadlines as u8);
     name.put_u64(deadline_ms);
     name.put_u32(database);
+    name.put_slice(key);
+    name.freeze()
+}
+
+/// What the names of a range's deadlines have in common.
+pub(crate) const RANGE_DEADLINES_PREFIX: usize = 13;
+
+/// The same in a range, whose deadlines are the order of a structure with the unused number 0.
+pub(crate) fn range_deadline_name(deadline_ms: u64, database: u32, key: &[u8]) -> Bytes {
+    let mut name = BytesMut::with_capacity(RANGE_DEADLINES_PREFIX + 8 + key.len());
+    name.put_u8(Space::Order as u8);
+    name.put_u32(database);
+    name.put_u64(0);
+    name.put_u64(deadline_ms);
     name.put_slice(key);
     name.freeze()
 }

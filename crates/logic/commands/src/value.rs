@@ -7,8 +7,8 @@ use store::DecodeError;
 use store::codec::{get_i64, get_u8, get_u32, get_u64};
 use structures::Space;
 
-/// Clients that shard by themselves use this many slots.
-const SLOTS: u16 = 16_384;
+/// Slots of Redis Cluster.
+pub const SLOTS: u16 = 16_384;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -201,7 +201,8 @@ pub(crate) fn hash(name: &[u8]) -> u32 {
 }
 
 /// Redis Cluster's slot: of the part in braces, if there is one.
-pub(crate) fn slot(key: &[u8]) -> u16 {
+#[must_use]
+pub fn slot(key: &[u8]) -> u16 {
     let tagged = || {
         let from = key.iter().position(|byte| *byte == b'{')? + 1;
         let length = key[from..].iter().position(|byte| *byte == b'}').filter(|end| *end > 0)?;

@@ -25,6 +25,12 @@ impl DecidedGroup {
         DecidedGroup { kind: GroupKind { code, since }, id: OnceLock::new() }
     }
 
+    /// One of several groups of a kind, which exists already.
+    #[must_use]
+    pub fn existing(kind: GroupKind, id: GroupId) -> DecidedGroup {
+        DecidedGroup { kind, id: OnceLock::from(id) }
+    }
+
     /// The group, if there is one already.
     pub fn known(&self, host: &(impl DirectHost + ?Sized)) -> Option<GroupId> {
         if let Some(id) = self.id.get() {

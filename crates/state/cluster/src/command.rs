@@ -176,7 +176,7 @@ impl Proposable for Command {
                 }
                 Command::Membership(command) => command.weight(),
                 Command::Topics(command) => command.weight(),
-Command::Slots(command) => command.weight(),
+                Command::Slots(command) => command.weight(),
                 Command::RegisterAddresses { addresses, .. } => {
                     let texts = addresses.iter().flat_map(|one| [&one.face, &one.address]);
                     weigh_addresses(texts)
@@ -201,7 +201,7 @@ Command::Slots(command) => command.weight(),
             | Command::Topics(_)
             | Command::Moves(_) => 3,
             Command::DeclareDatabase { .. } => 4,
-Command::Slots(_) => SLOTS_LEVEL,
+            Command::Slots(_) => SLOTS_LEVEL,
         };
         // Only a leader may log a refusal.
         let is_leaders = matches!(self, Command::Membership(MembershipCommand::Refuse { .. }));

@@ -106,7 +106,7 @@ impl Machine for ConsistentCore {
             }
             Command::Topics(command) => Outcome::Topic(command.run(batch)?),
             Command::Moves(command) => Outcome::Topic(command.run(batch)?),
-Command::Slots(command) => command.run(batch).map(|()| Outcome::Slots)?,
+            Command::Slots(command) => command.run(batch).map(|()| Outcome::Slots)?,
         };
         Ok(Parcel::new(outcome))
     }

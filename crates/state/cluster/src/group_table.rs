@@ -15,8 +15,8 @@
 use crate::command::ClusterError;
 use crate::key_layout;
 use crate::limits::{EARLIER_GROUPS_MAX, GROUPS_MAX, MEMBERS_MAX};
-use crate::slot_map::SLOTS_LEVEL;
 use crate::member_table::{MembershipRefusal, Table};
+use crate::slot_map::SLOTS_LEVEL;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +78,13 @@ pub(crate) fn found(batch: &mut Batch, kind: u8, wanted: u32) -> Result<Vec<Foun
         return Err(ClusterError::Membership(MembershipRefusal::NotEnoughStarted).into());
     }
     let last = groups.last_key_value().map_or(FIRST_ID - 1, |(id, _)| id.0);
-    let group = FoundedGroup { id: GroupId(last + 1), kind, voters, placement: Vec::new(), duty: Duty::Unknown };
+    let group = FoundedGroup {
+        id: GroupId(last + 1),
+        kind,
+        voters,
+        placement: Vec::new(),
+        duty: Duty::Unknown,
+    };
     put(batch, &group);
     there.push(group);
     Ok(there)

@@ -30,6 +30,9 @@ pub use member_table::{ListedMember, MemberTable, MembershipCommand, MembershipR
 pub use partition_moves::{MoveCommand, PartitionMove};
 pub use reader::Reader;
 pub use refounding::refound;
-pub use slot_map::{RANGES, RangeMove, RangePlace, RangeWork, SLOTS_KIND, SLOTS_LEVEL, Settled, SlotCommand, SlotMap};
+pub use slot_map::{
+    RANGES, RangeMove, RangePlace, RangeWork, SLOTS_KIND, SLOTS_LEVEL, Settled, SlotCommand,
+    SlotMap,
+};
 pub use snapshot::is_topic;
 pub use topic_table::{PartitionPlace, Topic, TopicCommand, TopicRefusal};

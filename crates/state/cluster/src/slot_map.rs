@@ -186,7 +186,8 @@ pub(crate) fn read(
     snapshot: &dyn EngineSnapshot,
     layout: Layout,
 ) -> Result<Option<SlotMap>, StoreFailure> {
-    let corrupt = |_| StoreFailure::CorruptState { group: layout.group, record: "the map of slots" };
+    let corrupt =
+        |_| StoreFailure::CorruptState { group: layout.group, record: "the map of slots" };
     snapshot.get(&layout.meta(META_SLOTS))?.map(SlotMap::decode).transpose().map_err(corrupt)
 }
 

@@ -1,8 +1,8 @@
 //! The consistent core's records in snapshots.
 
 use crate::key_layout::{
-    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, DRAINED, GROUPS, MEMBERS, META_CLUSTER, META_SLOTS, META_TOPICS,
-    PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
+    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, DRAINED, GROUPS, MEMBERS, META_CLUSTER, META_SLOTS,
+    META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
 };
 use crate::member::{get_face_addresses, get_member};
 use crate::member_table::{ClusterRecord, parse_id};
@@ -27,7 +27,7 @@ pub(crate) const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: DRAINED, tag: 25 },
         Space { space: PARTITION_MOVES, tag: 26 },
         Space { space: AVAILABLE_DATABASES, tag: 27 },
-Single(META_SLOTS),
+        Single(META_SLOTS),
     ],
     // Older versions send only these.
     before_sessions: 3,

@@ -111,7 +111,8 @@ impl LogMachine {
                 ready.iter().find(stays).copied()
             } else {
                 let group = self.reconciler.groups.get(id);
-                let wanted = group.and_then(|group| wanted_leader(group, &self.reconciler.groups, table));
+                let wanted =
+                    group.and_then(|group| wanted_leader(group, &self.reconciler.groups, table));
                 wanted.filter(|member| *member != us && ready.contains(member))
             };
             let Some(member) = successor else { continue };

@@ -38,6 +38,8 @@ pub(crate) fn put(out: &mut BytesMut, answer: &Answer, protocol: Protocol) {
         }
         Answer::Decimal(text) => put_text(out, text),
         Answer::Null | Answer::NullList if is_new => out.put_slice(b"_\r\n"),
+        // The router follows it, so no client should get it.
+        Answer::Moved(_) => out.put_slice(b"-ERR the slot has moved\r\n"),
         Answer::Null => out.put_slice(b"$-1\r\n"),
         Answer::NullList => out.put_slice(b"*-1\r\n"),
         Answer::List(items) => put_list(out, (b'*', items.len()), items, protocol),

@@ -13,7 +13,7 @@ use crate::failure::{Result, refuse};
 use crate::hashes::{hash, put, value};
 use crate::keys::expiry::{Conditions, Moment, deadline};
 use crate::limits::HASH_DEADLINES_FEATURE_LEVEL;
-use crate::state::{State, deadline_name};
+use crate::state::State;
 use crate::value::{Kind, Structure};
 use bytes::{BufMut, Bytes};
 use store::after_prefix;
@@ -107,7 +107,7 @@ fn own_name(state: &State<'_>, hash: &Structure, field: &[u8]) -> Bytes {
 /// The name in the order of all deadlines.
 fn due_name(state: &State<'_>, hash: &Structure, field: &[u8], deadline_ms: u64) -> Bytes {
     let rest = [&hash.number.to_be_bytes()[..], field].concat();
-    deadline_name(deadline_ms, state.database.number, &rest)
+    state.deadline_name(deadline_ms, &rest)
 }
 
 /// The deadline of a field with its date.

@@ -312,6 +312,19 @@ fn count_in(record: Option<Bytes>) -> u64 {
     record.and_then(|mut record| get_u64(&mut record).ok()).unwrap_or(0)
 }
 
+/// Deletes the key or the field that the rest of a deadline's name stands for.
+pub(crate) fn expire_due(
+    state: &mut State<'_>,
+    rest: &Bytes,
+    deadline_ms: u64,
+    is_of_field: bool,
+) -> Result<()> {
+    match is_of_field {
+        true => field_deadlines::expire(state, rest),
+        false => state.expire(rest, deadline_ms),
+    }
+}
+
 fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {
     let (from, to) = (deadline_name(from_ms, 0, b""), deadline_name(state.time_ms + 1, 0, b""));
     let (mut due, mut bytes, mut is_all) = (Vec::new(), 0, true);
@@ -342,10 +355,7 @@ fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {
         let index = databases.iter().find(|(known, _)| *known == number);
         if let Some((_, index)) = index {
             state.select(*index)?;
-            match is_of_field {
-                true => field_deadlines::expire(state, &rest)?,
-                false => state.expire(&rest, deadline)?,
-            }
+            expire_due(state, &rest, deadline, is_of_field)?;
         }
         state.records.delete(name);
         reached = deadline;

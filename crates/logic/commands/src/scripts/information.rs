@@ -36,7 +36,8 @@ pub(super) fn report(state: &State<'_>, asked: &[Bytes]) -> Result<Answer> {
 
 fn keyspace(state: &State<'_>) -> Result<String> {
     let mut lines = String::new();
-    for index in (0..DATABASES).filter(|index| !state.is_confined || *index == state.index) {
+    let sees_all = !state.is_confined && state.scope.is_none();
+    for index in (0..DATABASES).filter(|index| sees_all || *index == state.index) {
         let DatabaseRecord { keys, expiring, .. } = state.database_at(index)?;
         if keys > 0 {
             lines += &format!("db{index}:keys={keys},expires={expiring},avg_ttl=0\r\n");

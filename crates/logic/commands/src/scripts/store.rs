@@ -3,16 +3,22 @@
 //! They are the elements of one structure that no key has, so all of them can be deleted at once.
 //! Scripts that were loaded stay until then. Of those that were only run, the last ones stay.
 
-use crate::failure::{Result, refuse};
+use super::digest::hexadecimal_digest;
+use crate::decider::reading;
+use crate::failure::{Failure, Result, refuse};
 use crate::limits::{EVALUATED_MAX, LOADED_BYTES_MAX, LOADED_SCRIPT_BYTES};
+use crate::records::key_reader::KeyReader;
 use crate::state::State;
+use crate::surroundings::Surroundings;
 use crate::value::{NEXT_STRUCTURE, SCRIPTS};
 use bytes::{BufMut, Bytes, BytesMut};
 use store::codec::get_u64;
-use structures::Space;
+use store::{StoreFailure, after_prefix};
+use structures::{Pending, Reader, Space};
 
 /// No database has this number.
 const DATABASE: u32 = u32::MAX;
+const DIGEST: usize = 40;
 
 /// How a script came here; the first byte of its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +56,7 @@ impl Shelf {
         match Shelf::find(state, record)? {
             Some(shelf) => Ok(shelf),
             None => {
-                let number = state.new_number(NEXT_STRUCTURE)?;
+                let number = state.count_up(NEXT_STRUCTURE)?;
                 Ok(Shelf { record, number, evaluated: 0, bytes: 0 })
             }
         }
@@ -103,7 +109,6 @@ fn weight(body: &Bytes) -> u64 {
 
 /// The text of a script.
 pub(super) fn find(state: &State<'_>, digest: &[u8]) -> Result<Option<Bytes>> {
-    const DIGEST: usize = 40;
     let Some(shelf) = Shelf::find(state, SCRIPTS)?.filter(|_| digest.len() == DIGEST) else {
         return Ok(None);
     };
@@ -144,4 +149,67 @@ pub(super) fn keep(
     }
     shelf.put(state);
     Ok(())
+}
+
+/// Scripts that one group has and another one lacks.
+#[derive(Debug, Default)]
+pub struct MissingScripts {
+    pub scripts: Vec<Bytes>,
+    /// Where to go on, if there may be more.
+    pub next: Option<Bytes>,
+}
+
+/// About `bytes_max` of the scripts that the target lacks, from the digest `from` on.
+///
+/// # Errors
+/// If a state cannot be read.
+pub fn missing_scripts(
+    [source, target]: [&Reader; 2],
+    from: Bytes,
+    bytes_max: usize,
+) -> std::result::Result<MissingScripts, StoreFailure> {
+    let (readers, pending) = ([source, target].map(KeyReader::new), Pending::default());
+    let states = readers.each_ref().map(|one| reading(one, &pending, &Surroundings::default()));
+    match missing(&states, &from, bytes_max) {
+        Ok(missing) => Ok(missing),
+        Err(Failure::Broken(failure)) => Err(failure),
+        Err(Failure::Refused(_) | Failure::TooLarge) => Ok(MissingScripts::default()),
+    }
+}
+
+fn missing(
+    [source, target]: &[State<'_>; 2],
+    from: &[u8],
+    bytes_max: usize,
+) -> Result<MissingScripts> {
+    let (mut missing, mut bytes) = (MissingScripts::default(), 0);
+    let Some(shelf) = Shelf::find(source, SCRIPTS)? else { return Ok(missing) };
+    let (other, prefix) = (Shelf::find(target, SCRIPTS)?, shelf.element(&[]));
+    for pair in source.records.scan(&shelf.element(from), &after_prefix(&prefix)) {
+        let (name, record) = pair?;
+        let digest = name.slice(prefix.len()..);
+        if bytes >= bytes_max {
+            missing.next = Some(digest);
+            break;
+        }
+        if digest.len() == DIGEST {
+            let known = other.as_ref().map(|other| target.records.get(&other.element(&digest)));
+            if known.transpose()?.flatten().is_none_or(|known| known.first() < record.first()) {
+                bytes += record.len();
+                missing.scripts.push(record);
+            }
+        }
+    }
+    Ok(missing)
+}
+
+/// Keeps one of these scripts as its own group does.
+pub(crate) fn adopt(state: &mut State<'_>, record: &Bytes) -> Result<()> {
+    let since = match record.first() {
+        Some(since) if *since == Since::Loaded as u8 => Since::Loaded,
+        Some(_) => Since::Evaluated,
+        None => return refuse("ERR a script is empty"),
+    };
+    let body = record.slice(1..);
+    keep(state, &hexadecimal_digest(&body), &body, since)
 }

@@ -52,7 +52,7 @@ pub(super) fn to_lua(lua: &Lua, answer: &Answer) -> mlua::Result<Value> {
         Answer::Double(number) if is_three => only("double", Value::Number(*number)),
         Answer::Double(number) => text(float_text(*number).as_bytes()),
         Answer::Null | Answer::NullList if is_three => Ok(Value::Nil),
-        Answer::Null | Answer::NullList => Ok(Value::Boolean(false)),
+        Answer::Null | Answer::NullList | Answer::Moved(_) => Ok(Value::Boolean(false)),
         Answer::Map(items) if is_three => {
             let map = lua.create_table_with_capacity(0, items.len() / 2)?;
             for pair in items.chunks_exact(2) {

@@ -4,6 +4,7 @@ mod available;
 mod deleted_records;
 mod large_structures;
 mod programs;
+mod ranges;
 mod scripting;
 mod scripts;
 mod sets;
@@ -149,6 +150,7 @@ fn text(answer: &Answer) -> String {
         Answer::Status(text) | Answer::Text(text) | Answer::Decimal(text) => {
             String::from_utf8_lossy(text).into_owned()
         }
+        Answer::Moved(to) => format!("moved to {to:?}"),
         Answer::Error(text) => format!("-{}", text.split(' ').next().unwrap_or_default()),
         Answer::Integer(number) => number.to_string(),
         Answer::Double(number) => float_text(*number),

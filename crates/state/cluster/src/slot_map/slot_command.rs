@@ -1,9 +1,7 @@
 //! The changes of the map of slots. One that comes too late changes nothing, and its sender finds
 //! that out from the map.
 
-use super::{
-    RANGES, RangeMove, RangeWork, SLOTS_KIND, SlotMap, get_group, put, put_duties, read,
-};
+use super::{RANGES, RangeMove, RangeWork, SLOTS_KIND, SlotMap, get_group, put, put_duties, read};
 use crate::command::ClusterError;
 use crate::group_table;
 use crate::member_table::MembershipRefusal;

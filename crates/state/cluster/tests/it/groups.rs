@@ -46,7 +46,16 @@ fn a_group_begins_with_the_members_of_its_time_and_not_with_the_founders() {
     let mut core = renewed();
     let groups = found(&mut core, 9, 1);
     let voters = [3, 4, 5].map(NodeId).into();
-    assert_eq!(groups, [FoundedGroup { id: GroupId(16), kind: 9, voters, placement: Vec::new(), duty: cluster::Duty::Unknown }]);
+    assert_eq!(
+        groups,
+        [FoundedGroup {
+            id: GroupId(16),
+            kind: 9,
+            voters,
+            placement: Vec::new(),
+            duty: cluster::Duty::Unknown
+        }]
+    );
     // The first voters of a group stay the same when a member leaves later.
     change(&mut core, MembershipCommand::Remove { id: NodeId(3) });
     assert_eq!(found(&mut core, 9, 1), groups, "there is one already");

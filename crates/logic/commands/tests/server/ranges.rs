@@ -1,0 +1,247 @@
+//! A range of slots in two groups, with the steps of its move taken one by one.
+
+use super::{GROUP, Server, call, text};
+use bytes::Bytes;
+use clocks::GroupId;
+use commands::ranges::{
+    self, Attempt, Copied, Order, Pass, Phase, RangeRecord, SlotCall, SlotProgram, Step, Stepped,
+};
+use commands::{Answer, Ending};
+use proptest::prelude::*;
+use std::time::Duration;
+use structures::{Outcome, Reader};
+
+const TARGET: GroupId = GroupId(17);
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// All keys have the tag `{t}`.
+fn slot() -> u16 {
+    ranges::slot(b"t")
+}
+
+struct Group(Server);
+
+impl Group {
+    fn new() -> Group {
+        Group(Server::with(|| commands::range_decider(None)))
+    }
+
+    fn with_range() -> Group {
+        let mut group = Group::new();
+        group.take(Step::Seal { number: 1 });
+        group.take(Step::Reopen { number: 1 });
+        group
+    }
+
+    fn order(&mut self, order: Order) -> Answer {
+        self.0.decide(order.encode());
+        let Some(Outcome::Done(ending)) = self.0.apply() else { panic!("nothing was lost") };
+        match Ending::decode(ending).expect("it was encoded") {
+            Ending::Done(mut answers) => answers.remove(0),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn answer(&mut self, line: &str) -> Answer {
+        let calls = vec![SlotCall { slot: Some(slot()), call: call(line) }];
+        self.order(Order::Run(SlotProgram { wall_ms: 1_000_000, calls, ..SlotProgram::default() }))
+    }
+
+    fn say(&mut self, line: &str) -> String {
+        text(&self.answer(line))
+    }
+
+    fn step(&mut self, step: Step) -> Stepped {
+        let answer = self.order(Order::Steps(vec![(ranges::range_of(slot()), step)]));
+        Stepped::of(&answer).expect("a step is answered as one")
+    }
+
+    fn take(&mut self, step: Step) -> RangeRecord {
+        let stepped = self.step(step.clone());
+        assert!(stepped.is_taken, "{step:?} in {:?}", stepped.record);
+        stepped.record
+    }
+
+    /// Lets time pass, and has the leader delete what has expired.
+    fn pass(&mut self, time: Duration) {
+        self.0.pass(time);
+        self.0.decide(Bytes::new());
+        self.0.apply();
+    }
+
+    fn reader(&self) -> Reader {
+        Reader::open(&self.0.engine, GROUP).expect("it is readable")
+    }
+}
+
+/// A move that has begun.
+struct Move {
+    attempt: Attempt,
+    copied: Option<Copied>,
+}
+
+impl Move {
+    fn begin(number: u64, source: &mut Group, target: &mut Group) -> Move {
+        let attempt = source.take(Step::Leave { number, to: TARGET }).attempt;
+        target.take(Step::Expect { attempt });
+        Move { attempt, copied: None }
+    }
+
+    fn pass(&mut self, source: &Group, target: &mut Group) -> Copied {
+        let (attempt, after) = (self.attempt, self.copied.map(|copied| copied.through));
+        let pass = Pass::open(source.reader(), ranges::range_of(slot()), attempt, after);
+        let mut pass = pass.expect("it is readable").expect("the attempt goes on");
+        let mut parts = self.copied.map_or(0, |copied| copied.parts);
+        loop {
+            let changes = pass.next_part(300).expect("it is readable");
+            if changes.is_empty() {
+                return *self.copied.insert(Copied { parts, through: pass.through() });
+            }
+            target.take(Step::Part { attempt, part: parts, changes });
+            parts += 1;
+        }
+    }
+
+    fn end(mut self, source: &mut Group, target: &mut Group) {
+        let attempt = self.attempt;
+        let copied = self.copied.unwrap_or_else(|| self.pass(source, target));
+        let Phase::Fenced { handover, .. } = source.take(Step::Fence { attempt, copied }).phase
+        else {
+            panic!("the fence was taken")
+        };
+        assert_eq!(source.answer("get {t}a"), Answer::Moved(Some(TARGET)));
+        assert_eq!(target.answer("get {t}a"), Answer::Moved(None));
+        let parts = self.pass(source, target).parts;
+        target.take(Step::Own { attempt, parts, handover });
+        source.take(Step::Drop { number: attempt.number, to: TARGET });
+    }
+}
+
+#[test]
+fn a_limiter_and_a_lock_move_between_clocks_that_differ_by_a_day() {
+    for [source_age, target_age] in [[DAY, Duration::ZERO], [Duration::ZERO, DAY]] {
+        let (mut source, mut target) = (Group::with_range(), Group::new());
+        target.take(Step::Look);
+        source.pass(source_age);
+        target.pass(target_age);
+        assert_eq!(source.say("set {t}lock me nx px 30000"), "OK");
+        assert_eq!(source.say("cl.throttle {t}limit 9 1 10 10"), "[0 10 0 -1 100]");
+        source.pass(Duration::from_secs(5));
+        Move::begin(2, &mut source, &mut target).end(&mut source, &mut target);
+        assert_eq!(target.say("pttl {t}lock"), "25000");
+        assert_eq!(target.say("cl.throttle {t}limit 9 1 10"), "[1 10 0 5 95]");
+        target.pass(Duration::from_millis(24_999));
+        assert_eq!(target.say("dbsize"), "2");
+        target.pass(Duration::from_millis(1));
+        assert_eq!(target.say("dbsize"), "1", "the leader has deleted the lock");
+        assert_eq!(target.say("cl.throttle {t}limit 9 1 10 3"), "[0 10 0 -1 100]");
+    }
+}
+
+#[test]
+fn steps_of_an_earlier_attempt_change_nothing() {
+    let (mut source, mut target) = (Group::with_range(), Group::new());
+    source.say("set {t}a old");
+    let mut late = Move::begin(2, &mut source, &mut target);
+    let (attempt, copied) = (late.attempt, late.pass(&source, &mut target));
+    source.say("del {t}a");
+    let next = Move::begin(2, &mut source, &mut target);
+    assert!(!source.step(Step::Fence { attempt, copied }).is_taken);
+    assert!(!target.step(Step::Expect { attempt }).is_taken);
+    assert!(!target.step(Step::Part { attempt, part: 0, changes: Vec::new() }).is_taken);
+    next.end(&mut source, &mut target);
+    assert_eq!(target.say("keys *"), "[]");
+    Move::begin(3, &mut target, &mut source).end(&mut target, &mut source);
+    assert!(!source.step(Step::Drop { number: 2, to: TARGET }).is_taken, "it has come back");
+    assert!(!source.step(Step::Leave { number: 2, to: TARGET }).is_taken);
+}
+
+#[test]
+fn emptying_a_range_or_changing_too_much_of_it_ends_the_attempt() {
+    let long = format!("set {{t}}{} 1", "k".repeat(59_000));
+    for (line, times) in [("flushdb", 1), (&*long, (64 << 20) / 59_000 + 1)] {
+        let (mut source, mut target) = (Group::with_range(), Group::new());
+        source.say("set {t}a 1");
+        let mut begun = Move::begin(2, &mut source, &mut target);
+        let (attempt, copied) = (begun.attempt, begun.pass(&source, &mut target));
+        (0..times).for_each(|_| assert_eq!(source.say(line), "OK"));
+        let fenced = source.step(Step::Fence { attempt, copied });
+        assert_eq!((fenced.is_taken, fenced.record.phase), (false, Phase::Owned));
+    }
+}
+
+#[test]
+fn a_part_with_a_foreign_name_is_refused() {
+    let (mut source, mut target) = (Group::with_range(), Group::new());
+    let attempt = Move::begin(2, &mut source, &mut target).attempt;
+    for name in [&[][..], &[2, 0], &[7, 0, 0, 0, 16], &[8, 240, 0, 0, 0]] {
+        let changes = vec![(Bytes::copy_from_slice(name), Some(Bytes::new()))];
+        assert!(!target.step(Step::Part { attempt, part: 0, changes }).is_taken, "{name:?}");
+    }
+}
+
+const WRITES: &[&str] = &[
+    "set {t}a 1 px 700",
+    "incr {t}a",
+    "rename {t}a {t}b",
+    "rpush {t}l a b c d e f g h i j k l m n o p q r",
+    "lpop {t}l 5",
+    "del {t}l",
+    "copy {t}l {t}b replace",
+    "hset {t}h f 1 g 2",
+    "hpexpire {t}h 400 fields 1 f",
+    "pexpire {t}h 900",
+    "zincrby {t}z 1 m",
+    "xadd {t}s * f v",
+    "xgroup create {t}s g 0",
+    "xreadgroup group g c streams {t}s >",
+    "xgroup destroy {t}s g",
+];
+
+const READS: &[&str] = &[
+    "dbsize",
+    "pttl {t}a",
+    "dump {t}b",
+    "lrange {t}l 0 -1",
+    "hgetall {t}h",
+    "hpttl {t}h fields 2 f g",
+    "zrange {t}z 0 -1 withscores",
+    "xpending {t}s g - + 100",
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    /// A move goes on, or begins anew, between any two commands.
+    #[test]
+    fn a_range_that_keeps_moving_answers_as_a_database_does(
+        course in proptest::collection::vec((0..WRITES.len(), 0..8_u8, 0..200_u64), 40),
+    ) {
+        let (mut plain, mut source, mut target) = (Server::new(), Group::with_range(), Group::new());
+        plain.call("dbsize");
+        let (mut number, mut moving) = (2, None::<Move>);
+        for (write, step, pause_ms) in course {
+            prop_assert_eq!(source.answer(WRITES[write]), plain.call(WRITES[write]));
+            match (step, moving.take()) {
+                (0, _) | (_, None) => moving = Some(Move::begin(number, &mut source, &mut target)),
+                (1 | 2, Some(begun)) => {
+                    begun.end(&mut source, &mut target);
+                    std::mem::swap(&mut source, &mut target);
+                    number += 1;
+                }
+                (3 | 4, Some(mut begun)) => {
+                    begun.pass(&source, &mut target);
+                    moving = Some(begun);
+                }
+                (_, begun) => moving = begun,
+            }
+            source.pass(Duration::from_millis(pause_ms));
+            plain.pass(Duration::from_millis(pause_ms));
+            plain.decide(Bytes::new());
+            plain.apply();
+            for line in READS {
+                prop_assert_eq!(source.answer(line), plain.call(line), "{}", line);
+            }
+        }
+    }
+}
