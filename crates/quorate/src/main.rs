@@ -23,6 +23,7 @@ mod services;
 mod shards;
 mod sim;
 mod sim_progress;
+mod slots;
 mod small_memory;
 mod snapshot;
 mod start;
@@ -152,6 +153,7 @@ fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
         Task::Batch(options) => batch_jobs::batch(*options),
         Task::Worker(options) => batch_jobs::worker(*options),
         Task::Shards(options) => shards::list(&options),
+        Task::Slots(options) => slots::run(&options),
         Task::Drain(options) => shards::drain(&options),
         Task::Revive(options) => shards::revive(&options),
         Task::Server(options) => server::run(options),

@@ -44,6 +44,7 @@ fn beside_keys(spread: Option<SpreadLimits>, workflows: InitialSetup) -> Vec<Ser
         kafka::service(),
         postgres::service(PostgresFace::new(spread)),
         redis::service(),
+        redis::cluster_service(),
         temporal::service(workflows),
     ]
 }

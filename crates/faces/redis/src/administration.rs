@@ -4,6 +4,7 @@
 use crate::call_statistics::Called;
 use crate::command_info::{categories, in_category, unknown_subcommand};
 use crate::connection::Connection;
+use crate::front_end::Shared;
 use crate::own_commands::{error, text, wrong_number};
 use crate::structure_group::now;
 use bytes::Bytes;
@@ -22,12 +23,12 @@ impl Connection {
             ("slowlog", [subcommand, rest @ ..]) => self.slow_log(subcommand, rest),
             ("latency", [subcommand, rest @ ..]) => self.latency(subcommand, rest),
             ("wait", [wanted, timeout]) => match (number(wanted), number(timeout)) {
-                (Some(_), Some(0..)) => Answer::count(others_with_all(&self.node)),
+                (Some(_), Some(0..)) => Answer::count(others_with_all(&self.node, &self.shared)),
                 (Some(_), Some(_)) => error("ERR timeout is negative"),
                 _ => error("ERR value is not an integer or out of range"),
             },
             ("waitaof", [_, _, _]) => {
-                let others = Answer::count(others_with_all(&self.node));
+                let others = Answer::count(others_with_all(&self.node, &self.shared));
                 Answer::List(vec![Answer::Integer(1), others])
             }
             ("role", []) => {
@@ -151,10 +152,11 @@ pub(crate) fn number(text: &Bytes) -> Option<i64> {
 }
 
 /// How many other nodes have every acknowledged write on their disks at least.
-fn others_with_all(node: &NodeHandle) -> usize {
+fn others_with_all(node: &NodeHandle, shared: &Shared) -> usize {
+    let kind = if shared.slots.is_some() { cluster::SLOTS_KIND } else { structures::CODE };
     let copies = node.cluster().and_then(|core| {
         let groups = core.groups()?;
-        let placed = groups.values().find(|group| group.kind == structures::CODE);
+        let placed = groups.values().find(|group| group.kind == kind);
         match placed.map_or(0, |group| group.placement.len()) {
             0 => Ok(core.listed_members()?.iter().filter(|member| !member.learner).count()),
             placed => Ok(placed),

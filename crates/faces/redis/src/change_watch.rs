@@ -4,6 +4,7 @@
 
 use crate::front_end::Shared;
 use crate::limits::{AWAITED_QUICKLY, DISTANT_INTERVAL, LOOKS_INTERVAL};
+use crate::slots::watching;
 use clocks::GroupId;
 use node::NodeHandle;
 use std::sync::Arc;
@@ -11,8 +12,26 @@ use std::sync::atomic::Ordering;
 use structures::Reader;
 use tokio::time::{Instant, sleep, sleep_until};
 
+/// Subscribers hear what is published from now on. Returns whether they heard before.
+pub(crate) async fn listen(node: &NodeHandle, shared: &Arc<Shared>) -> Result<bool, String> {
+    if shared.slots.is_some() {
+        return watching::listen(node, shared).await;
+    }
+    let group = shared.group.caught_up(node).await?;
+    let next =
+        Reader::open(node.engine(), group).and_then(|reader| commands::next_message(&reader));
+    let next = next.map_err(|error| format!("ERR {error}"))?;
+    let heard = shared.subscriptions.begin([(group, next)].into());
+    begin(node, shared);
+    Ok(heard)
+}
+
 /// Begins to watch, unless another client already has. This node must have opened the group.
-pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>, group: GroupId) {
+pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
+    if shared.slots.is_some() {
+        return watching::begin(node, shared);
+    }
+    let Some(group) = shared.group.known(node) else { return };
     if !shared.is_watching.swap(true, Ordering::Relaxed) {
         tokio::spawn(watch(node.clone(), Arc::clone(shared), group));
     }
@@ -32,8 +51,8 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, group: GroupId) {
         let (looking, engine) = (Arc::clone(&shared), Arc::clone(node.engine()));
         let look = move || {
             let reader = Reader::open(&engine, group)?;
-            looking.waiting.call(&reader)?;
-            looking.subscriptions.deliver(&reader)
+            looking.waiting.call(|look| commands::found(&reader, look))?;
+            looking.subscriptions.deliver(group, &reader)
         };
         // Another member's state is waited for, and patterns or many keys can take long.
         let is_quick = is_here

@@ -17,6 +17,7 @@ use crate::limits::{
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::own_commands::unknown_command;
 use crate::sentinel::is_for_sentinel;
+use crate::slots::Topology;
 use crate::structure_group::{may_share, share_for, wall_ms};
 use crate::subscribing::is_for_subscribers;
 use crate::subscriptions::{Heard, Listener, Topic};
@@ -28,6 +29,7 @@ use crate::when_woken::WhenWoken;
 use crate::wire::reply_writer::{self, Protocol};
 use crate::wire::request_reader::{ReadError, Received, RequestReader};
 use bytes::{Buf, Bytes, BytesMut};
+use commands::ranges::Route;
 use commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use memory::Share;
 use node::{Access as _, NodeHandle, SecureStream};
@@ -67,6 +69,8 @@ pub(crate) struct Connection {
     pub(crate) login_by: Instant,
     /// What others see of this connection.
     pub(crate) entry: Entry,
+    /// While requests are answered that belong at other nodes of the cluster.
+    pub(crate) redirects: Option<Box<Topology>>,
 }
 
 /// What a client has chosen.
@@ -79,6 +83,8 @@ pub(crate) struct Session {
     /// Name and version of the client's library, as it tells them.
     pub(crate) library: [Bytes; 2],
     pub(crate) transaction: Transaction,
+    /// See `commands::ranges::Stamp::since`.
+    pub(crate) watched_since: u64,
     pub(crate) replies: Replies,
     /// While the client keeps copies of keys.
     pub(crate) tracking: Option<Tracking>,
@@ -97,6 +103,7 @@ impl Session {
             name: Bytes::new(),
             library: [Bytes::new(), Bytes::new()],
             transaction: Transaction::default(),
+            watched_since: 0,
             replies: Replies::default(),
             tracking: None,
             written: None,
@@ -134,7 +141,7 @@ impl Connection {
         stream: SecureStream,
         certified: Option<String>,
     ) -> Connection {
-        let login = Login::new(&node, certified);
+        let login = Login::new(&node, &shared, certified);
         let reader = RequestReader::new(shared.budget.clone());
         let session = Session::new(shared.next_client(), login);
         let (out, share, listener) = (BytesMut::new(), None, None);
@@ -152,6 +159,7 @@ impl Connection {
             session,
             login_by,
             entry,
+            redirects: None,
         };
         connection.show("");
         connection
@@ -201,6 +209,9 @@ impl Connection {
                 Ok(Some(first)) => self.add_pipelined(first, &mut requests),
                 Err(error) => Some(error),
             };
+            if self.shared.slots.is_some() {
+                self.redirects = Box::pin(self.choose_redirects(&requests)).await;
+            }
             self.answer(&mut requests, &mut run).await?;
             clear(&mut requests);
             match wrong {
@@ -323,7 +334,10 @@ impl Connection {
 
     /// As `check`, and counts what is rejected.
     fn admit(&self, database: u8, command: &Command, arguments: &[Bytes]) -> Result<(), String> {
-        let checked = self.check(database, command, arguments);
+        let mut checked = self.check(database, command, arguments);
+        if self.shared.slots.is_some() {
+            checked = checked.and_then(|()| self.check_route(command, arguments));
+        }
         if checked.is_err() {
             self.shared.calls.reject(command.name);
         }
@@ -362,6 +376,12 @@ impl Connection {
         let checked = self.admit(database, command, &arguments);
         let call = self.call(database, command, arguments);
         let transaction = &mut self.session.transaction;
+        if checked.is_ok()
+            && self.shared.slots.is_some()
+            && let Ok(Route::Keys(slot)) = Route::of(command, &call.arguments)
+        {
+            transaction.bind(slot);
+        }
         let queued = match checked {
             Ok(()) => transaction.queue(call, &self.shared.transactions),
             Err(why) => {
@@ -522,6 +542,9 @@ impl Connection {
             return Box::pin(self.run_available(*only_reads, calls)).await;
         }
         let ending = match only_reads {
+            _ if self.shared.slots.is_some() => {
+                return Ok(Box::pin(self.run_in_slots(calls, *only_reads)).await);
+            }
             true => {
                 self.unless_left(pin!(self.shared.group.read(&self.node, &self.thread, calls)))
                     .await

@@ -9,6 +9,7 @@ use crate::console;
 use crate::limits::budget_units;
 use crate::own_table::OWN;
 use crate::sentinel::Names;
+use crate::slots::Slots;
 use crate::slow_log::SlowLog;
 use crate::statistics::Statistics;
 use crate::structure_group::StructureGroup;
@@ -56,7 +57,16 @@ pub(crate) struct Shared {
     pub(crate) look_again: Notify,
     /// Whether this is the port on which clients only look for a server.
     pub(crate) sentinel: Option<Names>,
+    /// On the port of the cluster, which uses neither `group` nor `available` for its keys.
+    pub(crate) slots: Option<Slots>,
     last_client: AtomicU64,
+}
+
+/// The ports that speak this protocol.
+pub(crate) enum Port {
+    Plain,
+    Sentinel(Names),
+    Cluster,
 }
 
 impl Shared {
@@ -65,19 +75,20 @@ impl Shared {
         self.statistics.connections.fetch_add(1, Ordering::Relaxed);
         self.last_client.fetch_add(1, Ordering::Relaxed) + 1
     }
-}
 
-impl RedisFace {
-    pub(crate) fn new(available: Arc<Available>, sentinel: Option<Names>) -> RedisFace {
+    pub(crate) fn new(available: Arc<Available>, port: Port) -> Shared {
         let budget = RequestBudget::new(budget_units());
         // Commands on keys come first, so that they are counted by their numbers.
         let names = commands::all().iter().map(|command| command.name);
         let names: Vec<_> = names.chain(OWN.iter().map(|own| own.name)).collect();
-        let calls = match sentinel {
-            None => CallStatistics::new(FACE, &names),
-            Some(_) => CallStatistics::new("sentinel", &[]),
+        let (calls, sentinel, slots) = match port {
+            Port::Plain => (CallStatistics::new(FACE, &names), None, None),
+            Port::Sentinel(known) => (CallStatistics::new("sentinel", &[]), Some(known), None),
+            Port::Cluster => {
+                (CallStatistics::new(slot_tasks::FACE, &names), None, Some(Slots::default()))
+            }
         };
-        let shared = Shared {
+        Shared {
             group: StructureGroup::default(),
             available,
             budget,
@@ -94,9 +105,15 @@ impl RedisFace {
             is_tracking: AtomicBool::new(false),
             look_again: Notify::new(),
             sentinel,
+            slots,
             last_client: AtomicU64::new(0),
-        };
-        RedisFace { shared: Arc::new(shared) }
+        }
+    }
+}
+
+impl RedisFace {
+    pub(crate) fn new(available: Arc<Available>) -> RedisFace {
+        RedisFace { shared: Arc::new(Shared::new(available, Port::Plain)) }
     }
 }
 

@@ -16,6 +16,14 @@ fn text(text: impl Into<Bytes>) -> Answer {
     Answer::Text(text.into())
 }
 
+pub(crate) fn mode(shared: &Shared) -> &'static str {
+    match (&shared.sentinel, &shared.slots) {
+        (Some(_), _) => "sentinel",
+        (_, Some(_)) => "cluster",
+        _ => "standalone",
+    }
+}
+
 /// The answer to HELLO. Every member takes writes, so each calls itself a master.
 pub(crate) fn greeting(id: u64, protocol: Protocol, mode: &'static str) -> Answer {
     let version = if protocol == Protocol::Three { 3 } else { 2 };
@@ -79,7 +87,9 @@ pub(crate) fn report(facts: &Facts<'_>, sections: &[Bytes]) -> String {
         ("commandstats", commands_called),
         ("errorstats", errors_answered),
         ("latencystats", latencies),
-        ("cluster", |_| named(vec![("cluster_enabled", "0".to_owned())])),
+        ("cluster", |facts| {
+            named(vec![("cluster_enabled", u8::from(facts.shared.slots.is_some()).to_string())])
+        }),
         ("keyspace", databases),
     ];
     let mut out = String::new();
@@ -106,7 +116,7 @@ fn server(facts: &Facts<'_>) -> Lines {
     vec![
         ("redis_version", REDIS_VERSION.to_owned()),
         ("quorate_version", env!("CARGO_PKG_VERSION").to_owned()),
-        ("redis_mode", "standalone".to_owned()),
+        ("redis_mode", mode(facts.shared).to_owned()),
         ("os", format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)),
         ("arch_bits", usize::BITS.to_string()),
         ("process_id", std::process::id().to_string()),

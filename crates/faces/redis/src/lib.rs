@@ -3,6 +3,7 @@
 //! ```text
 //! front_end ─▶ connection (order of answers) ─▶ own_commands: what concerns the connection itself
 //!                                            ├─▶ structure_group: what works on keys
+//!                                            ├─▶ slots: the same on the port of the cluster
 //!                                            └─▶ available::group: the same without a leader
 //! ```
 //! Any node serves all keys. Not here: what commands do (`commands`).
@@ -29,13 +30,13 @@ mod own_commands;
 mod own_table;
 mod sentinel;
 mod service;
+mod slots;
 mod slow_log;
 mod statistics;
 mod structure_group;
 mod subscribing;
 mod subscriptions;
 mod thread_share;
-mod trackers;
 mod tracking;
 mod transaction;
 mod waiting_line;
@@ -45,3 +46,4 @@ mod wire;
 
 pub use long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service};
+pub use slots::cluster_service;

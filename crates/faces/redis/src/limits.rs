@@ -122,6 +122,15 @@ pub(crate) const PATTERN_STEPS: std::ops::RangeInclusive<usize> = 1 << 10..=1 <<
 pub(crate) const TRACKING_INTERVAL: Duration = Duration::from_secs(15);
 /// Names of the keys that clients keep copies of. If there are more, all are forgotten.
 pub(crate) const TRACKED_BYTES_MAX: usize = 64 << 20;
+/// How long a node waits for group 0 before it runs a call itself instead of redirecting it.
+pub(crate) const REDIRECTED_WITHIN: Duration = Duration::from_millis(250);
+/// How long a report on the slots waits for each group.
+pub(crate) const REPORTED_WITHIN: Duration = Duration::from_millis(500);
+/// While clients wait, a node looks this often whether it still has its copy of a group.
+pub(crate) const PLACED_INTERVAL: Duration = Duration::from_secs(1);
+/// Keys of further ranges that a step of SCAN takes, at most.
+pub(crate) const SCANNED_KEYS: i64 = 10_000;
+
 /// How often a Sentinel looks whether another node leads.
 pub(crate) const SENTINEL_INTERVAL: Duration = Duration::from_millis(500);
 /// Names by which clients ask it for a server, and their longest.

@@ -1,5 +1,6 @@
 //! Who the client is. Users, passwords and roles are those of the other protocols.
 
+use crate::front_end::Shared;
 use keyspace::command::PermissionKind;
 use keyspace::reply::AuthError;
 use node::{Access, Mechanism, NodeHandle, ScramVerifier};
@@ -16,16 +17,27 @@ const NO_PASSWORDS: &str = concat!(
 );
 pub(crate) const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
-#[derive(Default)]
 pub(crate) struct Login {
+    /// The connection has the keys of the cluster's slots, not those of databases.
+    is_for_slots: bool,
     proved: Option<Caller>,
 }
 
 impl Login {
     /// `certified` is the user of the client's certificate.
-    pub(crate) fn new(node: &NodeHandle, certified: Option<String>) -> Login {
+    pub(crate) fn new(node: &NodeHandle, shared: &Shared, certified: Option<String>) -> Login {
         let proved = certified.map(|user| node.proved(&user, node.accounts().revision()));
-        Login { proved }
+        Login { is_for_slots: shared.slots.is_some(), proved }
+    }
+
+    pub(crate) fn check_root(&self, node: &NodeHandle) -> Result<(), String> {
+        if !node.is_guarded() {
+            return Ok(());
+        }
+        match node.accounts().require_root(self.proved.as_ref()) {
+            Ok(()) if !node.has_old_rights() => Ok(()),
+            _ => Err(format!("NOPERM User {} lacks the role root, which this needs", self.user())),
+        }
     }
 
     pub(crate) fn is_stranger(&self, node: &NodeHandle) -> bool {
@@ -82,8 +94,11 @@ impl Login {
             return Ok(());
         }
         // Only a grant of `database:*` covers the empty name.
-        let name = database.map_or_else(String::new, |database| database.to_string());
-        let resource = format!("database:{name}");
+        let (space, name) = match self.is_for_slots {
+            true => ("slots", String::new()),
+            false => ("database", database.map_or_else(String::new, |index| index.to_string())),
+        };
+        let resource = format!("{space}:{name}");
         let kinds =
             [("read", PermissionKind::Read, reads), ("write", PermissionKind::Write, writes)];
         for (right, kind, _) in kinds.into_iter().filter(|(_, _, is_needed)| *is_needed) {
@@ -95,7 +110,7 @@ impl Login {
             if allowed.is_err() {
                 let (user, name) = (self.user(), if name.is_empty() { "*" } else { &name });
                 return Err(format!(
-                    "NOPERM User {user} may not {right} database:{name}, which this needs"
+                    "NOPERM User {user} may not {right} {space}:{name}, which this needs"
                 ));
             }
         }

@@ -113,7 +113,8 @@ impl Connection {
             }
             "reset" => {
                 self.listener = None;
-                self.session = Session::new(self.session.id, Login::default());
+                let login = Login::new(&self.node, &self.shared, None);
+                self.session = Session::new(self.session.id, login);
                 self.login_by = Instant::now() + LOGIN_TIMEOUT;
                 Answer::Status("RESET".into())
             }
@@ -123,7 +124,7 @@ impl Connection {
     }
 
     fn queue_own(&mut self, name: &str, arguments: Vec<Bytes>) -> Answer {
-        let chosen = (name == "select").then(|| database_at(&arguments[1]).ok()).flatten();
+        let chosen = (name == "select").then(|| self.database_at(&arguments[1]).ok()).flatten();
         let budget = &self.shared.transactions;
         match self.session.transaction.queue_own(arguments, chosen, budget) {
             Ok(()) => Answer::Status("QUEUED".into()),
@@ -146,7 +147,7 @@ impl Connection {
             }
             ("ping", []) => Answer::Status("PONG".into()),
             ("ping" | "echo", [said]) => text(said.clone()),
-            ("select", [index]) => match database_at(index) {
+            ("select", [index]) => match self.database_at(index) {
                 Ok(index) => {
                     self.session.database = index;
                     Answer::OK
@@ -174,6 +175,9 @@ impl Connection {
             }
             ("pubsub", arguments) => self.listeners(arguments),
             ("command", arguments) => command_info::command(arguments),
+            ("cluster", [subcommand, rest @ ..]) if self.shared.slots.is_some() => {
+                self.cluster_command(subcommand, rest).await
+            }
             ("sentinel", arguments) => self.answer_as_sentinel(arguments),
             ("info", _) if self.shared.sentinel.is_some() => self.report_as_sentinel(),
             ("info", sections) => self.info(sections).await,
@@ -271,6 +275,9 @@ impl Connection {
         if watched.is_empty() && queued.calls.is_empty() {
             return Ok(Ending::Done(Vec::new()));
         }
+        if self.shared.slots.is_some() {
+            return self.run_transaction_in_slots(queued, watched).await;
+        }
         let is_available = |call: &Call| self.shared.available.is_available(call.index());
         if queued.calls.iter().any(is_available) {
             if !watched.is_empty() || !queued.calls.iter().all(is_available) {
@@ -304,12 +311,28 @@ impl Connection {
                 "ERR a client watches at most {WATCHED_MAX} keys of {WATCHED_BYTES_MAX} bytes"
             ));
         }
-        match self.shared.group.stamps(&self.node, self.session.database, keys).await {
+        let stamps = match self.shared.slots {
+            Some(_) => self.stamps_in_slots(keys).await,
+            None => self.shared.group.stamps(&self.node, self.session.database, keys).await,
+        };
+        match stamps {
             Ok(watched) => {
                 self.session.transaction.watched.extend(watched);
                 Answer::OK
             }
             Err(why) => error(why),
+        }
+    }
+
+    fn database_at(&self, index: &[u8]) -> Result<u8, &'static str> {
+        let index = std::str::from_utf8(index).ok().and_then(|index| index.parse::<i64>().ok());
+        match index.map(u8::try_from) {
+            Some(Ok(1..)) if self.shared.slots.is_some() => {
+                Err("ERR SELECT is not allowed in cluster mode")
+            }
+            Some(Ok(index @ 0..DATABASES)) => Ok(index),
+            Some(_) => Err("ERR DB index is out of range"),
+            None => Err("ERR value is not an integer or out of range"),
         }
     }
 
@@ -374,15 +397,18 @@ impl Connection {
             self.end_tracking();
         }
         self.session.name = name.unwrap_or_else(|| self.session.name.clone());
-        let mode = if self.shared.sentinel.is_some() { "sentinel" } else { "standalone" };
-        information::greeting(self.session.id, protocol, mode)
+        information::greeting(self.session.id, protocol, information::mode(&self.shared))
     }
 
     async fn info(&self, sections: &[Bytes]) -> Answer {
         if let Err(why) = self.may_read() {
             return error(why);
         }
-        match self.shared.group.stored(&self.node, self.shared.available.clone()).await {
+        let stored = match self.shared.slots {
+            Some(_) => self.stored_in_slots().map_err(|error| format!("ERR {error}")),
+            None => self.shared.group.stored(&self.node, self.shared.available.clone()).await,
+        };
+        match stored {
             Ok(stored) => {
                 let port = self.stream.local().map_or(0, |address| address.port());
                 let (node, shared) = (&self.node, &*self.shared);
@@ -419,13 +445,4 @@ pub(crate) fn unknown_command(arguments: &[Bytes]) -> String {
     }
     let name = show(&arguments[0], SHOWN);
     format!("ERR unknown command '{name}', with args beginning with: {shown}")
-}
-
-fn database_at(index: &[u8]) -> Result<u8, &'static str> {
-    let index = std::str::from_utf8(index).ok().and_then(|index| index.parse::<i64>().ok());
-    match index.map(u8::try_from) {
-        Some(Ok(index @ 0..DATABASES)) => Ok(index),
-        Some(_) => Err("ERR DB index is out of range"),
-        None => Err("ERR value is not an integer or out of range"),
-    }
 }

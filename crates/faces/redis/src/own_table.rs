@@ -55,7 +55,11 @@ pub(crate) const OWN: &[OwnCommand] = &[
         "Does nothing: every write is saved already",
     ),
     row("client", -2, &[]).docs("connection", "2.4.0", "Tells of connections and manages them"),
-    row("cluster", -2, &[]).docs("cluster", "3.0.0", "Is refused: clients need no slots here"),
+    row("cluster", -2, &[]).docs(
+        "cluster",
+        "3.0.0",
+        "Tells of the slots, on the port of the cluster",
+    ),
     row("command", -1, &[Loading]).docs("server", "2.8.13", "Tells of commands"),
     row("debug", -2, &[NoScript]).docs("server", "1.0.0", "Is refused"),
     row("discard", 1, &[NoScript, Loading, Fast]).docs(

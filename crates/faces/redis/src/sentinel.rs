@@ -6,7 +6,7 @@
 
 use crate::available::Available;
 use crate::connection::Connection;
-use crate::front_end::{RedisFace, Shared, serve_port};
+use crate::front_end::{Port, Shared, serve_port};
 use crate::limits::{SENTINEL_INTERVAL, SENTINEL_NAMES_MAX};
 use crate::own_commands::{error, text, wrong_number};
 use crate::subscriptions::Missed;
@@ -39,8 +39,7 @@ pub(crate) struct Names {
 
 impl SentinelFace {
     pub(crate) fn new(available: Arc<Available>) -> SentinelFace {
-        let RedisFace { shared } = RedisFace::new(available, Some(Names::default()));
-        SentinelFace { shared }
+        SentinelFace { shared: Arc::new(Shared::new(available, Port::Sentinel(Names::default()))) }
     }
 }
 

@@ -13,13 +13,14 @@ use store::Decider;
 pub const PROTOCOLS: &[Protocol] = &[
     Protocol { name: "redis", usual_port: 6379 },
     Protocol { name: "sentinel", usual_port: 26379 },
+    Protocol { name: slot_tasks::FACE, usual_port: 7000 },
 ];
 
 /// Redis' keys, served through its protocol and that of Sentinel.
 #[must_use]
 pub fn service() -> Service {
     let available = Arc::<Available>::default();
-    let face = RedisFace::new(Arc::clone(&available), None);
+    let face = RedisFace::new(Arc::clone(&available));
     let sentinel = SentinelFace::new(Arc::clone(&available));
     Service {
         holds: "structures",

@@ -55,7 +55,7 @@ pub(crate) type Failed = String;
 /// What came of calls that only read.
 type Read = Result<Result<Ending, Failed>, StoreFailure>;
 
-fn failed(error: &RequestError) -> Failed {
+pub(crate) fn failed(error: &RequestError) -> Failed {
     match error {
         RequestError::NoSpace => format!("OOM {error}"),
         RequestError::TimedOut => {
@@ -103,10 +103,6 @@ impl Default for StructureGroup {
 }
 
 impl StructureGroup {
-    pub(crate) async fn id(&self, node: &NodeHandle) -> Result<GroupId, Failed> {
-        self.group.id(node).await.map_err(|error| failed(&error))
-    }
-
     /// The group, if there is one already.
     pub(crate) fn known(&self, node: &NodeHandle) -> Option<GroupId> {
         self.group.known(node)
@@ -324,7 +320,7 @@ fn at_once(node: &NodeHandle, read: impl FnOnce() -> Read) -> Option<Result<Endi
 }
 
 /// Of a read that cannot be stopped, and does not tell how long keys live.
-fn surroundings(is_transaction: bool) -> Surroundings<'static> {
+pub(crate) fn surroundings(is_transaction: bool) -> Surroundings<'static> {
     let seed = RandomState::new().build_hasher().finish();
     Surroundings { wall_ms: wall_ms(), seed, is_transaction, ..Surroundings::default() }
 }

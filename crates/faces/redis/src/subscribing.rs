@@ -10,7 +10,6 @@ use crate::subscriptions::{Heard, Topic};
 use crate::wire::reply_writer::{self, Protocol};
 use bytes::Bytes;
 use commands::{Answer, fits_within};
-use structures::Reader;
 
 /// What a command changes, and whether it subscribes.
 fn change(name: &str) -> Option<(Topic, bool)> {
@@ -85,13 +84,15 @@ impl Connection {
             self.listen();
             return Ok(());
         }
-        let group = self.shared.group.caught_up(&self.node).await?;
+        // The listener comes first: the last subscriber that leaves ends the listening.
         self.listen();
-        let begun = Reader::open(self.node.engine(), group)
-            .and_then(|reader| self.shared.subscriptions.begin(&reader));
-        begun.map_err(|error| format!("ERR {error}"))?;
-        change_watch::begin(&self.node, &self.shared, group);
-        available::change_news::begin(&self.node, &self.shared);
+        if let Err(why) = change_watch::listen(&self.node, &self.shared).await {
+            self.listener.take_if(|listener| listener.is_idle());
+            return Err(why);
+        }
+        if self.shared.slots.is_none() {
+            available::change_news::begin(&self.node, &self.shared);
+        }
         Ok(())
     }
 

@@ -2,20 +2,23 @@
 //!
 //! Invariant: a subscriber gets every message of its channels, or its connection ends.
 
+mod trackers;
+
 use crate::limits::{
     MATCHING_STEPS, PATTERN_STEPS, PATTERNS_MAX, SUBSCRIBED_BYTES_MAX, SUBSCRIBED_MAX,
     SUBSCRIPTION_BYTES, UNREAD_BYTES_MAX, UNREAD_MAX,
 };
-use crate::trackers::Trackers;
 use bytes::Bytes;
+use clocks::GroupId;
 use commands::limits::CHANNEL_BYTES_MAX;
-use commands::{Message, MessageKind, fits_within, messages_from, next_message};
+use commands::{Message, MessageKind, fits_within, messages_from};
 use memory::{Pool, Share};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;
 use structures::Reader;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use trackers::Trackers;
 
 /// What a client has subscribed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,8 +46,9 @@ pub(crate) struct Subscriptions {
 
 #[derive(Default)]
 struct Board {
-    /// The next message that clients have not heard; `None` without subscribers.
-    next: Option<u64>,
+    /// The next message that clients have not heard, in each group; `None` without subscribers.
+    /// Of a group that was founded later, they hear all.
+    next: Option<BTreeMap<GroupId, u64>>,
     clients: BTreeMap<u64, Client>,
     /// The clients of each subscription.
     listeners: BTreeMap<(Topic, Bytes), BTreeSet<u64>>,
@@ -143,14 +147,13 @@ impl Subscriptions {
         Listener { subscriptions, number, receiver, unread, topics, bytes, shards, tracked }
     }
 
-    /// Clients hear what is published from now on. For the first of them, `reader` tells
+    /// Clients hear what is published from now on. For the first of them, `next` tells
     /// where that is. Returns whether they heard before.
-    pub(crate) fn begin(&self, reader: &Reader) -> Result<bool, StoreFailure> {
-        let next = next_message(reader)?;
+    pub(crate) fn begin(&self, next: BTreeMap<GroupId, u64>) -> bool {
         let mut board = self.board();
         let heard = board.next.is_some();
         board.next.get_or_insert(next);
-        Ok(heard)
+        heard
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -158,9 +161,10 @@ impl Subscriptions {
     }
 
     /// Tells the clients what was published since the last time.
-    pub(crate) fn deliver(&self, reader: &Reader) -> Result<(), StoreFailure> {
+    pub(crate) fn deliver(&self, group: GroupId, reader: &Reader) -> Result<(), StoreFailure> {
         loop {
-            let Some(first) = self.board().next else { return Ok(()) };
+            let first = self.board().next.as_ref().map(|all| all.get(&group).copied().unwrap_or(0));
+            let Some(first) = first else { return Ok(()) };
             let (next, messages) = messages_from(reader, first)?;
             if messages.is_empty() {
                 return Ok(());
@@ -172,8 +176,11 @@ impl Subscriptions {
             }
             // Others get their turn between two messages.
             messages.into_iter().for_each(|message| self.board().tell(&message));
-            let mut board = self.board();
-            board.next = Some(next).filter(|_| !board.clients.is_empty());
+            let Board { next: unheard, clients, .. } = &mut *self.board();
+            unheard.take_if(|_| clients.is_empty());
+            if let Some(unheard) = unheard {
+                unheard.entry(group).and_modify(|known| *known = next.max(*known)).or_insert(next);
+            }
         }
     }
 

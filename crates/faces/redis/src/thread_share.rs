@@ -4,12 +4,14 @@
 mod batch_queue;
 mod reader_cache;
 mod shared_barriers;
+mod shared_slot_writes;
 mod shared_writes;
 
 use crate::front_end::Shared;
 use node::NodeHandle;
 use reader_cache::ReaderCache;
 use shared_barriers::SharedBarriers;
+use shared_slot_writes::SharedSlotWrites;
 use shared_writes::SharedWrites;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -19,6 +21,7 @@ pub(crate) struct ThreadShare {
     pub(crate) readers: ReaderCache,
     pub(crate) barriers: SharedBarriers,
     pub(crate) writes: SharedWrites,
+    pub(crate) slot_writes: SharedSlotWrites,
 }
 
 impl ThreadShare {
@@ -26,6 +29,11 @@ impl ThreadShare {
     pub(crate) fn start(self: &Arc<Self>, node: &NodeHandle, shared: &Arc<Shared>) -> JoinSet<()> {
         let parts = (node.clone(), Arc::clone(shared));
         let (mut tasks, of_writes) = (JoinSet::new(), parts.clone());
+        if shared.slots.is_some() {
+            let (own, node) = (Arc::clone(self), node.clone());
+            tasks.spawn(async move { own.slot_writes.serve(node).await });
+            return tasks;
+        }
         let send = move |takes_space, program| {
             let (node, shared) = of_writes.clone();
             async move { shared.group.run(&node, takes_space, program).await }

@@ -9,6 +9,7 @@ use crate::connection::Connection;
 use crate::front_end::Shared;
 use crate::limits::{PATTERNS_MAX, TRACKING_INTERVAL};
 use crate::own_commands::{error, wrong_number};
+use crate::slots::watching;
 use crate::structure_group::wall_ms;
 use bytes::Bytes;
 use commands::limits::TRACKED_TIME;
@@ -17,7 +18,6 @@ use node::NodeHandle;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use structures::Reader;
 use tokio::time::{Instant, sleep};
 
 /// Pause before the leader is asked for a client that did not wait for it.
@@ -221,6 +221,9 @@ pub(crate) enum Together {
 
 /// Has the leader name changed keys for some time.
 async fn ask(node: &NodeHandle, shared: &Shared) -> Result<(), String> {
+    if shared.slots.is_some() {
+        return watching::track(node, shared).await;
+    }
     let call = Call { database: 0, arguments: vec![TRACK.name.into()] };
     let program = Program::encode(wall_ms(), &[], &[call]);
     match shared.group.run(node, false, program).await? {
@@ -230,15 +233,6 @@ async fn ask(node: &NodeHandle, shared: &Shared) -> Result<(), String> {
         },
         _ => Err("ERR keys cannot be tracked now".to_owned()),
     }
-}
-
-/// Listens to the messages of the group. Returns whether it did so before.
-async fn listen(node: &NodeHandle, shared: &Arc<Shared>) -> Result<bool, String> {
-    let group = shared.group.caught_up(node).await?;
-    let reader = Reader::open(node.engine(), group);
-    let heard = reader.and_then(|reader| shared.subscriptions.begin(&reader));
-    change_watch::begin(node, shared, group);
-    heard.map_err(|error| error.to_string())
 }
 
 /// `last` is when the leader was asked; `None` if it was not.
@@ -256,7 +250,7 @@ async fn keep_asking(node: NodeHandle, shared: Arc<Shared>, mut last: Option<Ins
         }
         let begun = Instant::now();
         if ask(&node, &shared).await.is_ok()
-            && let Ok(heard) = listen(&node, &shared).await
+            && let Ok(heard) = change_watch::listen(&node, &shared).await
         {
             if !heard || last.is_none_or(|last| last.elapsed() >= TRACKED_TIME) {
                 shared.subscriptions.distrust_copies();

@@ -21,6 +21,8 @@ pub(crate) struct Queued {
     pub(crate) own: VecDeque<(usize, Vec<Bytes>)>,
     /// The database that was chosen for the next calls.
     database: Option<u8>,
+    /// On the port of the cluster: the slot of the keys.
+    slot: Option<u16>,
     pub(crate) takes_space: bool,
     bytes: usize,
     /// A share of the node's memory for requests, once the commands are large together.
@@ -70,6 +72,19 @@ impl Transaction {
     /// The database of the next call, if a queued command has chosen it.
     pub(crate) fn database(&self) -> Option<u8> {
         self.queued.as_ref().and_then(|queued| queued.database)
+    }
+
+    /// On the port of the cluster: the slot of the keys that are watched or queued.
+    pub(crate) fn slot(&self) -> Option<u16> {
+        let watched = self.watched.first().map(|first| commands::ranges::slot(&first.key));
+        watched.or_else(|| self.queued.as_ref()?.slot)
+    }
+
+    /// All further keys must have this slot.
+    pub(crate) fn bind(&mut self, slot: u16) {
+        if let Some(queued) = &mut self.queued {
+            queued.slot = Some(slot);
+        }
     }
 
     pub(crate) fn length(&self) -> Option<usize> {

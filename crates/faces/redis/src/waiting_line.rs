@@ -10,7 +10,6 @@ use commands::Call;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;
-use structures::Reader;
 use tokio::sync::Notify;
 
 /// A call that tells whether a key has something: its database and arguments.
@@ -84,12 +83,15 @@ impl WaitingLine {
         [line.waiting.len(), of_groups.count()]
     }
 
-    /// Calls clients whose keys have something.
-    pub(crate) fn call(&self, reader: &Reader) -> Result<(), StoreFailure> {
+    /// Calls clients whose keys have something. `found` tells how much, see `commands::found`.
+    pub(crate) fn call(
+        &self,
+        found: impl Fn(&Call) -> Result<usize, StoreFailure>,
+    ) -> Result<(), StoreFailure> {
         let keys: Vec<Look> = self.line().waiting.keys().cloned().collect();
         for key in keys {
             let call = Call { database: key.0, arguments: key.1.clone() };
-            let found = commands::found(reader, &call)?;
+            let found = found(&call)?;
             if found == 0 {
                 continue;
             }

@@ -43,13 +43,13 @@ impl Connection {
         if let Err(why) = call.check_words() {
             return Ok(Answer::Error(why));
         }
-        let group = match self.shared.group.id(&self.node).await {
-            Ok(group) => group,
-            Err(why) => return Ok(Answer::Error(why)),
-        };
         for (place, find) in call.moving_ids() {
-            let last = self.shared.group.read(&self.node, &self.thread, &[find]).await;
+            let last = self.read_keys(&[find]).await;
             let id = match &last {
+                // On the port of the cluster, a call that was not served has such an answer.
+                Ok(Ending::Done(answers)) if let [failed @ Answer::Error(_)] = &answers[..] => {
+                    return Ok(failed.clone());
+                }
                 Ok(Ending::Done(answers)) => answers.first().and_then(Answer::first_id),
                 Ok(_) => return Ok(Answer::Error(TOO_LARGE.to_owned())),
                 // Any other id could be that of an old entry.
@@ -62,7 +62,7 @@ impl Connection {
         if let Some(answer) = self.take_now(&call).await {
             return Ok(answer);
         }
-        change_watch::begin(&self.node, &self.shared, group);
+        change_watch::begin(&self.node, &self.shared);
         let client = Arc::clone(&self.entry.client);
         begin_waiting(&mut client.shown());
         let answer = self.wait_in(place, &call, until).await;
@@ -121,6 +121,13 @@ impl Connection {
         }
     }
 
+    async fn read_keys(&self, calls: &[Call]) -> Result<Ending, String> {
+        match self.shared.slots {
+            Some(_) => Ok(self.run_in_slots(calls, true).await),
+            None => self.shared.group.read(&self.node, &self.thread, calls).await,
+        }
+    }
+
     /// As `take`, but logs nothing if nothing is there.
     async fn take_now(&self, call: &Call) -> Option<Answer> {
         if let Err(why) = self.may_take(call) {
@@ -132,7 +139,7 @@ impl Connection {
             return self.take(call).await;
         }
         let nothing = |answer: &Answer| answer.found() == 0 && !matches!(answer, Answer::Error(_));
-        match self.unless_left(self.shared.group.read(&self.node, &self.thread, &looks)).await {
+        match self.unless_left(self.read_keys(&looks)).await {
             Ok(Ending::Done(found)) if !looks.is_empty() && found.iter().all(nothing) => None,
             Err(why) => Some(Answer::Error(why)),
             // It may also be wrong, and then its answer says so.
@@ -172,7 +179,8 @@ impl Connection {
         }
         let (group, calls) = (&self.shared.group, std::slice::from_ref(call));
         let ending = match call.only_reads() {
-            true => group.read(&self.node, &self.thread, calls).await,
+            true => self.read_keys(calls).await,
+            false if self.shared.slots.is_some() => Ok(self.run_in_slots(calls, false).await),
             false => {
                 // What only takes is also for clients of a node that is short of space.
                 let takes_space =

@@ -18,6 +18,7 @@ pub mod line_producer;
 pub mod members;
 pub mod sequence;
 pub mod shard_lists;
+pub mod slot_lists;
 pub mod status_report;
 pub mod target_cluster;
 pub mod topic_changes;

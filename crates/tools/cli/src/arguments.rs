@@ -17,6 +17,7 @@ mod observation_options;
 mod role_options;
 mod server_options;
 mod shard_options;
+mod slot_options;
 mod start_options;
 mod status_options;
 mod tls_options;
@@ -40,6 +41,7 @@ pub use observation_options::ObservationOptions;
 pub use role_options::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 pub use server_options::{ServerOptions, ServerTask, StartDevOptions};
 pub use shard_options::{DrainOptions, ReviveOptions, ShardsOptions};
+pub use slot_options::{SlotTask, SlotsOptions};
 pub use start_options::{JoinOptions, StartOptions};
 pub use status_options::StatusOptions;
 pub use tls_options::TlsOptions;
@@ -125,6 +127,8 @@ pub enum Task {
     Server(ServerOptions),
     /// Show which members keep which replication groups (Raft groups).
     Shards(ShardsOptions),
+    /// Show which groups have which slots of Redis Cluster, or move slots.
+    Slots(SlotsOptions),
     /// Have a member lead no replication group, and vote in none that others can keep. Use it
     /// before maintenance, or before the member is removed.
     Drain(DrainOptions),

@@ -73,6 +73,23 @@ impl RedisConnection {
         asking.await.map_err(|_| "no answer in time".to_owned())?
     }
 
+    /// As `ask`. If the answer is `MOVED`, it connects to that node without a login, and asks there.
+    ///
+    /// # Errors
+    /// As for `ask`.
+    pub async fn ask_following(&mut self, words: &[&str]) -> Result<Answer, String> {
+        const REDIRECTS_MAX: usize = 3;
+        for _ in 0..REDIRECTS_MAX {
+            match self.ask(words).await? {
+                Answer::Refused(why) if why.starts_with("MOVED ") => {
+                    *self = RedisConnection::open(why.rsplit(' ').next().unwrap_or(&why)).await?;
+                }
+                answer => return Ok(answer),
+            }
+        }
+        self.ask(words).await
+    }
+
     async fn exchange(&mut self, request: &[u8]) -> Result<Answer, String> {
         self.stream.write_all(request).await.map_err(|error| error.to_string())?;
         self.stream.flush().await.map_err(|error| error.to_string())?;

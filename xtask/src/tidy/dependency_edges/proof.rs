@@ -32,6 +32,7 @@ pub(super) const ROWS: &[Row] = &[
             "rows",
             "coordinators",
             "transactions",
+            "slot_tasks",
             "sql",
             "sql_tasks",
             "table_tasks",

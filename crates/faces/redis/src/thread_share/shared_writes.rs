@@ -31,9 +31,9 @@ struct Batch {
     writers: Vec<Writer>,
 }
 
-struct Writer {
-    calls: usize,
-    outcome: oneshot::Sender<Outcome>,
+pub(super) struct Writer {
+    pub(super) calls: usize,
+    pub(super) outcome: oneshot::Sender<Outcome>,
 }
 
 impl SharedWrites {
@@ -69,10 +69,10 @@ impl SharedWrites {
     }
 }
 
-const UNANSWERED: &str = "ERR the write may have taken effect: its reply was lost";
+pub(super) const UNANSWERED: &str = "ERR the write may have taken effect: its reply was lost";
 
 /// Gives each writer its part of the ending.
-fn answer(writers: Vec<Writer>, ending: Result<Ending, Failed>) {
+pub(super) fn answer(writers: Vec<Writer>, ending: Result<Ending, Failed>) {
     let is_broken = |answer: &Answer| matches!(answer, Answer::Error(why) if why == BROKEN);
     let is_shared = writers.len() > 1;
     let calls: usize = writers.iter().map(|writer| writer.calls).sum();

@@ -18,18 +18,27 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start() -> Server {
+        Server::serving("redis")
+    }
+
+    /// Its clients get the port of the cluster.
+    pub(crate) fn start_with_slots() -> Server {
+        Server::serving("redis-cluster")
+    }
+
+    fn serving(face: &str) -> Server {
         let root = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a directory");
         let text = format!(
             "data-dir = '{}'\netcd = '127.0.0.1:0'\npeer = '127.0.0.1:0'\nadmin = '127.0.0.1:0'\n\
-             redis = '127.0.0.1:0'\nsentinel = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\n\
+             {face} = '127.0.0.1:0'\nsentinel = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\n\
              cache-mib = 8\n",
             root.path().join("n1").display(),
         );
         let config = Settings::from_file(&text, "test", redis::PROTOCOLS).expect("sound").resolve();
         let config = config.expect("consistent");
-        let node = Node::start(&config, vec![redis::service()]);
+        let node = Node::start(&config, vec![redis::service(), redis::cluster_service()]);
         let node = node.expect("the node starts");
-        let [address, sentinel] = ["redis", "sentinel"].map(|face| address_of(&node, face));
+        let [address, sentinel] = [face, "sentinel"].map(|face| address_of(&node, face));
         Server { node, _root: root, address, sentinel }
     }
 
@@ -43,6 +52,21 @@ impl Server {
             let written = handle.write_as(caller, clocks::GroupId::KEYSPACE, command, PATIENCE);
             runtime.block_on(written).expect("it is committed");
         }
+    }
+
+    /// One node would have only one.
+    pub(crate) fn found_groups_for_slots(&self, wanted: u32) -> Vec<u32> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let kind = tasks::GroupKind { code: cluster::SLOTS_KIND, since: cluster::SLOTS_LEVEL };
+        let handle = self.node.handle().clone();
+        let founding = tasks::found_groups(&handle, kind, wanted, PATIENCE);
+        let groups = runtime.expect("a runtime").block_on(founding).expect("they are founded");
+        groups.into_iter().map(|group| group.0).collect()
+    }
+
+    pub(crate) fn slot_map(&self) -> cluster::SlotMap {
+        let map = self.node.handle().cluster().and_then(|core| core.slot_map());
+        map.expect("the engine works").expect("a client has used the slots")
     }
 
     /// The last entry of the log that holds the keys.

@@ -4,7 +4,7 @@ use crate::client::{Client, Server, typed};
 use keyspace::command::{AuthCommand, PermissionKind, TokenSecret};
 
 /// Creates users whose passwords are their names, and turns authentication on.
-fn guard(server: &Server, users: &[(&str, &str, PermissionKind)]) {
+pub(crate) fn guard(server: &Server, users: &[(&str, &str, PermissionKind)]) {
     let add = |name: &str, role: &str| {
         let (name, role) = (name.to_owned(), role.to_owned());
         let password = bytes::Bytes::from(format!("hash of {name}"));

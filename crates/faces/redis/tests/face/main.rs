@@ -8,6 +8,7 @@ mod management;
 mod notices;
 mod reads;
 mod sharing;
+mod slots;
 mod structures;
 mod transactions;
 mod waiting;

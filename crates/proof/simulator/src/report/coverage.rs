@@ -136,8 +136,9 @@ fn of_core_command(command: &::cluster::Command) -> Option<Mark> {
         ::cluster::Command::PlaceGroup { .. } => Mark::CommittedPlacement,
         ::cluster::Command::DrainMember { .. } => Mark::CommittedDrain,
         // The workload of topics marks its own. Available databases are simulated where they are
-        // merged.
+        // merged. The workload of slots marks what their groups do.
         ::cluster::Command::Topics(_)
+        | ::cluster::Command::Slots(_)
         | ::cluster::Command::Moves(_)
         | ::cluster::Command::DeclareDatabase { .. } => return None,
     })

@@ -23,7 +23,7 @@ pub struct ChaosOptions {
     /// --endpoints].
     #[arg(long, value_delimiter = ',')]
     pub faults: Option<Vec<Fault>>,
-    /// Requests of the clients: mixed, reads, writes, transactions; topics, structures,
+    /// Requests of the clients: mixed, reads, writes, transactions; topics, structures, slots,
     /// available, tables or workflows, which is mixed with clients of that service besides.
     #[arg(long, default_value = "mixed")]
     pub workload: Workload,

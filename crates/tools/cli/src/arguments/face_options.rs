@@ -40,6 +40,7 @@ impl Args for FaceOptions {
         command.args(names().flat_map(|name| {
             let clients = match name {
                 "web" => "the console's browsers".to_owned(),
+                "redis-cluster" => "Redis Cluster clients".to_owned(),
                 name => format!("{}{} clients", name[..1].to_uppercase(), &name[1..]),
             };
             let listen = format!("Listen address for {clients}: host:port [default: off]");

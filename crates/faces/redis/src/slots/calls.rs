@@ -1,0 +1,162 @@
+//! Runs a connection's calls and transactions in the groups of their slots.
+
+use super::{answer_of, told, unserved, write_in};
+use crate::connection::Connection;
+use crate::structure_group::{Failed, Stored, may_share, wall_ms};
+use crate::transaction::Queued;
+use bytes::Bytes;
+use clocks::GroupId;
+use commands::ranges::{self, CROSS_SLOT, Order, Route, SlotCall, SlotProgram, Stamp};
+use commands::{Access, Answer, Call, Command, Ending, Keyspace, Watched, find, named};
+use slot_tasks::{Served, Unserved, decide, slot_groups};
+use store::StoreFailure;
+use structures::Reader;
+
+/// The route of a call that was admitted.
+pub(super) fn route_of(call: &Call) -> Route {
+    let route = find(&call.arguments[0]).and_then(|command| Route::of(command, &call.arguments));
+    route.unwrap_or(Route::Anywhere)
+}
+
+fn any(calls: &[SlotCall], is_so: impl Fn(&Command) -> bool) -> bool {
+    calls.iter().filter_map(|call| named(&call.call.arguments[0])).any(is_so)
+}
+
+impl Connection {
+    /// Runs calls that all write, or all only read. Each has its own answer, since they may go to
+    /// different groups.
+    pub(crate) async fn run_in_slots(&self, calls: &[Call], only_reads: bool) -> Ending {
+        let (mut answers, mut routed) = (Vec::with_capacity(calls.len()), Vec::new());
+        for call in calls {
+            match route_of(call) {
+                route @ (Route::Ranges | Route::Groups) => {
+                    let before = self.route(&std::mem::take(&mut routed), only_reads).await;
+                    answers.extend(before.into_iter().map(answer_of));
+                    answers.push(answer_of(Box::pin(self.run_widely(route, call)).await));
+                }
+                route => routed.push(SlotCall::new(route.slot(), call.arguments.clone())),
+            }
+        }
+        let served = self.route(&routed, only_reads).await;
+        // Nothing has changed, so they can be read one by one, and each answer sent at once.
+        if only_reads && served.contains(&Err(Unserved::TooLarge)) {
+            return Ending::TooLarge;
+        }
+        answers.extend(served.into_iter().map(answer_of));
+        Ending::Done(answers)
+    }
+
+    /// Writes that are too large together run one by one.
+    pub(super) async fn route(&self, calls: &[SlotCall], only_reads: bool) -> Vec<Served> {
+        if calls.is_empty() {
+            return Vec::new();
+        }
+        let (router, node) = (&self.shared.slots().router, &self.node);
+        if only_reads {
+            let read = |group, calls| self.shared.read_in(node, group, calls, false);
+            return router.run(node, calls, read).await;
+        }
+        let write = |group, calls| self.write_in_group(group, calls);
+        let mut served = router.run(node, calls, write).await;
+        for (at, served) in served.iter_mut().enumerate().filter(|_| calls.len() > 1) {
+            if *served == Err(Unserved::TooLarge) {
+                *served = Box::pin(router.run(node, &calls[at..=at], write)).await.remove(0);
+            }
+        }
+        served
+    }
+
+    async fn write_in_group(
+        &self,
+        group: GroupId,
+        calls: Vec<SlotCall>,
+    ) -> Result<Ending, Unserved> {
+        let takes_space = any(&calls, |command| command.access == Access::Write);
+        if may_share(&self.node)
+            && !any(&calls, |command| !command.is_plain())
+            && let Some(ending) = self.thread.slot_writes.run(group, takes_space, &calls).await
+        {
+            return ending.map_err(told);
+        }
+        Box::pin(write_in(&self.node, group, takes_space, calls)).await
+    }
+
+    /// Runs what was queued between MULTI and EXEC. All of it has one slot.
+    pub(crate) async fn run_transaction_in_slots(
+        &self,
+        queued: &Queued,
+        watched: &[Watched],
+    ) -> Result<Ending, Failed> {
+        let routes = || queued.calls.iter().map(route_of);
+        let of_keys = routes().find(|route| matches!(route, Route::Keys(_)));
+        let of_watched = watched.first().map(|first| ranges::slot(&first.key));
+        let slot = of_watched.or_else(|| of_keys.into_iter().chain(routes()).find_map(Route::slot));
+        let in_slot = |call: &Call| SlotCall::new(slot, call.arguments.clone());
+        let mut calls: Vec<SlotCall> = queued.calls.iter().map(in_slot).collect();
+        // Without calls, nothing would bring the watched keys to their group.
+        calls.extend(watched.first().filter(|_| calls.is_empty()).map(|one| Stamp::call(&one.key)));
+        let (router, node) = (&self.shared.slots().router, &self.node);
+        let served = if watched.is_empty() && queued.calls.iter().all(Call::only_reads) {
+            router
+                .run(node, &calls, |group, calls| self.shared.read_in(node, group, calls, true))
+                .await
+        } else {
+            let write = |group, calls| {
+                let (wall_ms, watched_since) = (wall_ms(), self.session.watched_since);
+                let program =
+                    SlotProgram { wall_ms, watched: watched.to_vec(), watched_since, calls };
+                decide(node, group, queued.takes_space, Order::Run(program))
+            };
+            router.run(node, &calls, write).await
+        };
+        match served.into_iter().collect::<Result<Vec<Answer>, Unserved>>() {
+            Ok(mut answers) => {
+                answers.truncate(queued.calls.len());
+                Ok(Ending::Done(answers))
+            }
+            Err(Unserved::Changed) => Ok(Ending::Changed),
+            Err(why) => Err(unserved(why)),
+        }
+    }
+
+    /// The states of keys for WATCH. They have the slot of those that are watched already.
+    pub(crate) async fn stamps_in_slots(&mut self, keys: &[Bytes]) -> Result<Vec<Watched>, Failed> {
+        let route = Route::of_keys(keys)?;
+        let known = self.session.transaction.slot();
+        if known.is_some() && known != route.slot() {
+            return Err(CROSS_SLOT.to_owned());
+        }
+        self.check_redirect(route)?;
+        let calls: Vec<SlotCall> = keys.iter().map(Stamp::call).collect();
+        let mut watched = Vec::with_capacity(keys.len());
+        for (key, served) in keys.iter().zip(self.route(&calls, true).await) {
+            let stamp = match answer_of(served) {
+                Answer::Error(why) => return Err(why),
+                answer => Stamp::of(key, &answer).ok_or("ERR the key cannot be watched")?,
+            };
+            // If the range has moved since the first WATCH, the transaction must not run.
+            if known.is_none() {
+                self.session.watched_since = stamp.since;
+            }
+            watched.push(stamp.watched);
+        }
+        Ok(watched)
+    }
+
+    /// What INFO tells: the keys of the groups that this node leads.
+    pub(crate) fn stored_in_slots(&self) -> Result<Stored, StoreFailure> {
+        let (mut keyspace, mut expired, mut applied) = (Keyspace::default(), 0, 0);
+        let led =
+            slot_groups(&self.node)?.into_iter().filter(|id| self.node.led_term(*id).is_some());
+        for group in led {
+            let reader = Reader::open(self.node.own_engine(), group)?;
+            for counts in super::report::served(&reader)? {
+                keyspace.keys += counts.keys;
+                keyspace.expiring += counts.expiring;
+            }
+            expired += commands::expired_keys(&reader)?;
+            applied += reader.applied();
+        }
+        Ok(Stored { keyspaces: vec![keyspace], expired, applied })
+    }
+}

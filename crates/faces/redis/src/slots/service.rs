@@ -1,0 +1,86 @@
+//! Declares the keys of Redis Cluster to the node.
+
+use super::backup_rules::SlotRules;
+use super::report;
+use crate::front_end::{Port, Shared, serve_port};
+use commands::Clocks;
+use node::data_page::{read_apart, unavailable};
+use node::{
+    Answered, ClientPort, ConsolePart, Face, NodeHandle, Page, PageFile, Pending, Question,
+    QuestionRule, Reporting, Service, Serving, monotonic_now, processor_time,
+};
+use slot_tasks::{FACE, PartSizes};
+use std::sync::Arc;
+use std::time::Duration;
+use store::{Caller, Decider};
+
+const LIVE: Answered = Answered::Here(Duration::from_secs(2));
+
+const CONSOLE: ConsolePart = ConsolePart {
+    pages: &[Page { name: "slots", title: "Slots", tab: "", order: 65, module: "slots.js" }],
+    files: &[PageFile { name: "slots.js", text: include_str!("../../page/slots.js") }],
+    questions: &[
+        QuestionRule { name: "slots.findings", answered: LIVE },
+        QuestionRule { name: "slots.groups", answered: LIVE },
+        QuestionRule { name: "slots.space", answered: LIVE },
+    ],
+};
+
+/// Keys in slots, served through the protocol of Redis Cluster.
+#[must_use]
+pub fn cluster_service() -> Service {
+    let shared = Arc::new(Shared::new(Arc::default(), Port::Cluster));
+    Service {
+        holds: "slots",
+        kinds: vec![slot_tasks::kind(decider)],
+        faces: vec![Arc::new(ClusterFace { shared })],
+        backup: Some(Box::new(SlotRules)),
+        metrics: Some(Box::new(report::render)),
+        console: CONSOLE,
+        ..Service::named(FACE)
+    }
+}
+
+fn decider() -> Box<dyn Decider> {
+    commands::range_decider(Some(Clocks { monotonic: monotonic_now, processor: processor_time }))
+}
+
+struct ClusterFace {
+    shared: Arc<Shared>,
+}
+
+impl Face for ClusterFace {
+    fn name(&self) -> &'static str {
+        FACE
+    }
+
+    fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
+        Box::pin(serve_port(node, Arc::clone(&self.shared), port))
+    }
+
+    /// A leader moves ranges also if it has no such port.
+    fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
+        vec![
+            Box::pin(slot_tasks::control(Arc::new(node.clone()))),
+            Box::pin(slot_tasks::move_ranges(Arc::new(node), PartSizes::default())),
+        ]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        _: Option<&Caller>,
+    ) -> Option<Reporting> {
+        let name = question.name.strip_prefix("slots.")?.to_owned();
+        let known = question.takes_only(&[]);
+        Some(Box::pin(async move {
+            known?;
+            if name == "findings" {
+                return read_apart(move || report::findings(&node).map_err(unavailable)).await;
+            }
+            let groups = report::groups(&node).await.map_err(unavailable)?;
+            Ok(if name == "space" { report::space(&groups) } else { groups })
+        }))
+    }
+}

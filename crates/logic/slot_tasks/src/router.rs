@@ -1,0 +1,137 @@
+//! Router: brings each call to the group that serves its slot, and follows ranges that move.
+//!
+//! Invariant: a write goes to a second group only after the first one has logged the answer
+//! *moved*. Each group has request sessions of its own, so a write without an answer is repeated
+//! only where it was sent first. It thus runs at most once.
+
+use crate::controller::found;
+use crate::groups::{self, CORE, Unserved, answers};
+use crate::limits::{FIRST_PAUSE, FOLLOWED_FOR, LONGEST_PAUSE};
+use clocks::{GroupId, LogIndex};
+use cluster::SlotMap;
+use commands::ranges::{SlotCall, range_of};
+use commands::{Answer, Ending};
+use mutants::{Bug, planted};
+use replica::RequestError;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use store::StoreFailure;
+use tasks::{Host, join};
+
+/// What came of a call. The answer is never [`Answer::Moved`].
+pub type Served = Result<Answer, Unserved>;
+
+/// One for each member.
+#[derive(Default)]
+pub struct Router {
+    /// The map as of this entry of group 0, or a later one.
+    known: Mutex<Option<(LogIndex, Arc<SlotMap>)>>,
+}
+
+/// The places of calls in their list, by the groups that get them next.
+type Round = BTreeMap<GroupId, Vec<usize>>;
+
+impl Router {
+    /// The map as this member has it. `None` until a client has used the slots.
+    ///
+    /// # Errors
+    /// The engine failed.
+    pub fn known(&self, host: &dyn Host) -> Result<Option<Arc<SlotMap>>, StoreFailure> {
+        let applied = host.visible(CORE);
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.as_ref().is_none_or(|(index, _)| *index != applied) {
+            *known = groups::map(host)?.map(|map| (applied, Arc::new(map)));
+        }
+        Ok(known.as_ref().map(|(_, map)| Arc::clone(map)))
+    }
+
+    /// The same. If there is none, the groups are founded.
+    ///
+    /// # Errors
+    /// See [`Unserved`].
+    pub async fn map(&self, host: &dyn Host) -> Result<Arc<SlotMap>, Unserved> {
+        if let Some(map) = self.known(host)? {
+            return Ok(map);
+        }
+        Box::pin(found(host)).await?;
+        self.known(host)?.ok_or(Unserved::Moving)
+    }
+
+    /// Runs calls. `send` runs those for one group together, in their order. Calls of one range
+    /// always stay together, so each key keeps its order, and a transaction stays whole.
+    pub async fn run<F: Future<Output = Result<Ending, Unserved>>>(
+        &self,
+        host: &dyn Host,
+        calls: &[SlotCall],
+        send: impl Fn(GroupId, Vec<SlotCall>) -> F,
+    ) -> Vec<Served> {
+        let mut map = match self.map(host).await {
+            Ok(map) => map,
+            Err(why) => return vec![Err(why); calls.len()],
+        };
+        let mut served = vec![Err(Unserved::Moving); calls.len()];
+        let mut left: Vec<(usize, Option<GroupId>)> =
+            (0..calls.len()).map(|at| (at, None)).collect();
+        let (give_up, mut pause) = (host.now().after(FOLLOWED_FOR), FIRST_PAUSE);
+        for rounds in 0_u32.. {
+            let mut round = Round::new();
+            for (at, hint) in left.drain(..) {
+                let group = hint.unwrap_or_else(|| owner(host, &map, &calls[at]));
+                round.entry(group).or_default().push(at);
+            }
+            let sent = round.into_iter().map(|(group, places)| {
+                let ending = send(group, places.iter().map(|at| calls[*at].clone()).collect());
+                async move { (group, places, ending.await) }
+            });
+            for (group, places, ending) in join::all(sent.collect::<Vec<_>>()).await {
+                match ending.and_then(|ending| answers(ending, places.len())) {
+                    Ok(answers) => {
+                        for (at, answer) in places.into_iter().zip(answers) {
+                            match answer {
+                                Answer::Moved(to) => left.push((at, to)),
+                                answer => served[at] = Ok(answer),
+                            }
+                        }
+                    }
+                    Err(why) if self.follows_unsettled(host, group, &calls[places[0]], &why) => {
+                        left.extend(places.into_iter().map(|at| (at, None)));
+                    }
+                    Err(why) => places.into_iter().for_each(|at| served[at] = Err(why.clone())),
+                }
+            }
+            if left.is_empty() || host.now() > give_up {
+                break;
+            }
+            // The first group has said where to go. Later, the range is between two groups.
+            if rounds > 0 {
+                host.pause(pause).await;
+                pause = LONGEST_PAUSE.min(2 * pause);
+            }
+            map = self.known(host).ok().flatten().unwrap_or(map);
+        }
+        served
+    }
+
+    /// Only a planted bug takes a call without an answer for one that has not run.
+    fn follows_unsettled(
+        &self,
+        host: &dyn Host,
+        group: GroupId,
+        call: &SlotCall,
+        why: &Unserved,
+    ) -> bool {
+        matches!(why, Unserved::Request(RequestError::TimedOut | RequestError::OutcomeUnknown))
+            && planted(Bug::UnsettledWriteFollows)
+            && self.known(host).ok().flatten().is_some_and(|map| owner(host, &map, call) != group)
+    }
+}
+
+/// A call without a slot goes to a group that this member leads, if there is one.
+fn owner(host: &dyn Host, map: &SlotMap, call: &SlotCall) -> GroupId {
+    if let Some(slot) = call.slot {
+        return map.place(range_of(slot)).owner;
+    }
+    let mut owners: Vec<GroupId> = map.places().map(|(_, place)| place.owner).collect();
+    owners.dedup();
+    owners.iter().copied().find(|group| host.leads(*group).is_some()).unwrap_or(owners[0])
+}
