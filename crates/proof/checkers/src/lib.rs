@@ -15,6 +15,7 @@
 //! | A numbered request is applied at most once | [`exactly_once`] | online |
 //! | A lease lives as long as promised, not much longer, and ends whole | [`lease`] | online |
 //! | Consecutive memberships share quorums, and stay as acknowledged | [`membership`] | online |
+//! | A shard has one owner, and moves whole | [`ownership`] | online |
 //! | A fenced lock loses no update | [`fencing`] | online |
 //! | What is counted is counted once | [`tally`] | online |
 //! | Partitions of topics lose, double and reorder nothing; transactions count whole | [`record_log`] | online and final logs |
@@ -49,6 +50,7 @@ pub mod linearizability;
 mod list_order;
 pub mod liveness;
 pub mod membership;
+pub mod ownership;
 pub mod permissions;
 pub mod record_log;
 pub mod revision_order;

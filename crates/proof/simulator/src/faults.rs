@@ -14,3 +14,4 @@ pub(crate) mod mutant;
 pub(crate) mod mutant_worlds;
 pub(crate) mod partitions;
 pub(crate) mod rolling_upgrade;
+pub(crate) mod slot_worlds;

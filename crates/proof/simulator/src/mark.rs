@@ -99,6 +99,12 @@ marks! {
     ClientDied,
     /// All rows of a span arrived in another group.
     RowsMoved,
+    /// A range of slots has moved to another group.
+    RangeMoved,
+    /// The target of a range of slots dropped the copy of an earlier attempt.
+    RangeCopiedAgain,
+    /// A repair reopened a range of slots.
+    RangeRepaired,
     /// A partition of a topic has moved to another group.
     PartitionMoved,
     /// A mover of rows or of a partition died half-way.

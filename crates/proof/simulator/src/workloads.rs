@@ -10,6 +10,7 @@ mod keys;
 mod members;
 mod redis;
 pub(crate) mod roster;
+mod slots;
 mod sql;
 mod tables;
 mod tallies;
@@ -46,6 +47,7 @@ pub(crate) const WORKLOADS: &[&dyn Workload] = &[
     &sql::Sql,
     &available::Available,
     &jobs::Jobs,
+    &slots::Slots,
 ];
 
 /// A service in the simulator. Most need only the first four methods and `check_final`.

@@ -10,6 +10,7 @@ use crate::faults::available_worlds;
 use crate::faults::coup::Plot;
 use crate::faults::fault_kind::FaultKind;
 use crate::faults::mutant_worlds::{coups, shape_for};
+use crate::faults::slot_worlds;
 use crate::feature::Feature;
 use crate::swarm::Swarm;
 use determinism::{Chance, MILLISECOND, SECOND};
@@ -128,6 +129,9 @@ impl Mutant {
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
             Mutant::Core(Bug::DeliveryRepeated) => &[Feature::TABLES, Feature::EFFECTS],
+            Mutant::Core(bug) if !slot_worlds::features(bug).is_empty() => {
+                slot_worlds::features(bug)
+            }
             Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],
@@ -197,6 +201,9 @@ impl Mutant {
                 swarm.scheduling.stall = Chance(1_000);
                 swarm.scheduling.mean_stall = 500 * MILLISECOND;
                 swarm.clients.timeout = 1_500 * MILLISECOND;
+            }
+            Mutant::Core(bug) if !slot_worlds::features(bug).is_empty() => {
+                slot_worlds::shape_for(bug, swarm);
             }
             Mutant::Core(bug) if swarm.features.contains(&Feature::AVAILABLE) => {
                 available_worlds::shape_for(bug, swarm);

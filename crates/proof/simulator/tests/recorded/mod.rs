@@ -202,6 +202,22 @@ macro_rules! recorded {
                 Mutant::Core(Bug::MovedRowsTaken), 0, SUM;
             fn a_move_without_the_last_changes_is_caught() =
                 Mutant::Core(Bug::LastChangesLeft), 0, SERIALIZABLE;
+            fn a_write_that_passes_the_fence_of_its_slot_is_caught() =
+                Mutant::Core(Bug::WritePassesFence), 0, "what is counted is counted once";
+            fn a_read_that_ignores_the_fence_of_its_slot_is_caught() =
+                Mutant::Core(Bug::ReadIgnoresFence), 0, "what is counted is counted once";
+            fn slots_that_move_without_their_last_pass_are_caught() =
+                Mutant::Core(Bug::LastPassSkipped), 0, "a range has one owner, and moves whole";
+            fn slots_that_move_without_their_clock_are_caught() =
+                Mutant::Core(Bug::RangeClockDropped), 0, "a range has one owner, and moves whole";
+            fn stamps_that_restart_in_another_group_are_caught() =
+                Mutant::Core(Bug::StampsRestart), 0, "a range has one owner, and moves whole";
+            fn an_unsettled_write_that_follows_its_slot_is_caught() =
+                Mutant::Core(Bug::UnsettledWriteFollows), 0, "what is counted is counted once";
+            fn a_part_of_an_old_attempt_at_a_move_is_caught() =
+                Mutant::Core(Bug::OldAttemptTaken), 0, "a range has one owner, and moves whole";
+            fn a_source_that_deletes_its_slots_early_is_caught() =
+                Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
             fn a_delivery_that_counts_twice_is_caught() =
