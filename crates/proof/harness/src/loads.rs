@@ -12,6 +12,7 @@ pub(crate) mod postgres_connection;
 pub(crate) mod region_probe;
 pub(crate) mod register_load;
 pub(crate) mod service_log;
+pub(crate) mod slot_load;
 pub(crate) mod structure_load;
 pub(crate) mod table_load;
 pub(crate) mod topic_load;

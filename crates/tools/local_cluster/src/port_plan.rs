@@ -61,6 +61,11 @@ impl MemberAddresses {
         self.clients.get(3).map(String::as_str).filter(|address| !address.is_empty())
     }
 
+    /// The address for the clients of Redis Cluster, if the member serves them.
+    pub fn redis_cluster(&self) -> Option<&str> {
+        self.by_name().find_map(|(name, address)| (name == "redis-cluster").then_some(address))
+    }
+
     /// The address of the console, if the member serves it.
     pub fn web(&self) -> Option<&str> {
         self.by_name().find_map(|(name, address)| (name == "web").then_some(address))

@@ -19,6 +19,7 @@ use crate::loads::cluster_observer::{Sighting, Sightings, observe};
 use crate::loads::lease_holders::{self, HolderPlan, LeaseEvidence};
 use crate::loads::open_loop::{self, AskPlan, Level, OpenLoop, SERVED_WITHIN, Sample};
 use crate::loads::register_load::RegisterLoad;
+use crate::loads::slot_load::SlotLoad;
 use crate::loads::structure_load::StructureLoad;
 use crate::loads::topic_load::TopicLoad;
 use crate::loads::watch_recorder::{WatchRecord, WatchScope, record};
@@ -70,6 +71,7 @@ pub(crate) struct ChaosLoad {
     members: Vec<(String, String)>,
     topics: Option<(TopicLoad, Vec<TopicMember>)>,
     structures: Option<StructureLoad>,
+    slots: Option<SlotLoad>,
     available: Option<AvailableLoad>,
     /// Takes the place of all other clients if the target is a protocol of the lab.
     registers: Option<Rc<RegisterLoad>>,
@@ -115,6 +117,7 @@ impl ChaosLoad {
             members: names.iter().cloned().zip(endpoints.iter().cloned()).collect(),
             topics: None,
             structures: None,
+            slots: None,
             available: None,
             registers: None,
         };
@@ -144,6 +147,11 @@ impl ChaosLoad {
         });
         self.topics = Some((load, members.collect()));
         Ok(())
+    }
+
+    /// Adds clients of Redis Cluster, at these addresses.
+    pub(crate) fn add_slots(&mut self, members: &[String]) {
+        self.slots = Some(SlotLoad::start(&self.load, members));
     }
 
     /// Adds clients of Redis' structures, at these addresses.
@@ -297,6 +305,9 @@ impl ChaosLoad {
             topics = Some(evidence);
         }
         let mut of_redis = Vec::new();
+        if let Some(load) = self.slots {
+            of_redis.extend(load.end().await);
+        }
         if let Some(load) = self.structures {
             of_redis.extend(load.end().await);
         }

@@ -179,6 +179,8 @@ pub enum Workload {
     Topics,
     /// As mixed, and clients of Redis' structures.
     Structures,
+    /// As mixed, and the same clients on the slots of Redis Cluster, which keep moving.
+    Slots,
     /// As mixed, and clients of an available database.
     Available,
     /// As mixed, and transactions of SQL over two groups.
@@ -188,13 +190,14 @@ pub enum Workload {
 }
 
 /// All workloads with their names.
-const WORKLOADS: [(&str, Workload); 9] = [
+const WORKLOADS: [(&str, Workload); 10] = [
     ("mixed", Workload::Mixed),
     ("reads", Workload::Reads),
     ("writes", Workload::Writes),
     ("transactions", Workload::Transactions),
     ("topics", Workload::Topics),
     ("structures", Workload::Structures),
+    ("slots", Workload::Slots),
     ("available", Workload::Available),
     ("tables", Workload::Tables),
     ("workflows", Workload::Workflows),

@@ -317,6 +317,9 @@ impl ChaosRun<'_> {
                 let kafka = self.stage.addresses(MemberAddresses::kafka);
                 load.add_topics(&kafka, self.plan.seed).await?;
             }
+            Workload::Slots => {
+                load.add_slots(&self.stage.addresses(MemberAddresses::redis_cluster))
+            }
             Workload::Structures => {
                 load.add_structures(&self.stage.addresses(MemberAddresses::redis));
             }

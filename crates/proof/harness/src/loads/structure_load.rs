@@ -21,8 +21,8 @@ const PACE: Duration = Duration::from_millis(10);
 /// How long the members may take to show what they have in the end.
 const LOOK_PATIENCE: Duration = Duration::from_secs(30);
 
-const COUNTER: &str = "chaos:counter";
-const QUEUE: &str = "chaos:queue";
+pub(super) const COUNTER: &str = "chaos:counter";
+pub(super) const QUEUE: &str = "chaos:queue";
 
 /// What clients were told.
 #[derive(Debug, Default)]
@@ -132,8 +132,8 @@ async fn look(address: &str) -> Result<(u64, BTreeSet<String>), String> {
 
 async fn look_once(address: &str) -> Result<(u64, BTreeSet<String>), String> {
     let mut connection = RedisConnection::open(address).await?;
-    let sum = number(&connection.ask(&["GET", COUNTER]).await?)?;
-    match connection.ask(&["LRANGE", QUEUE, "0", "-1"]).await? {
+    let sum = number(&connection.ask_following(&["GET", COUNTER]).await?)?;
+    match connection.ask_following(&["LRANGE", QUEUE, "0", "-1"]).await? {
         Answer::List(elements) => {
             let texts = elements.into_iter().filter_map(Answer::text);
             Ok((sum, texts.collect()))
@@ -194,11 +194,11 @@ impl Client {
     async fn count(&self, connection: &mut RedisConnection) -> Result<(), String> {
         let known = self.told.borrow().tally.known();
         let checked = if self.turn.is_multiple_of(3) {
-            let sum = number(&connection.ask(&["GET", COUNTER]).await?)?;
+            let sum = number(&connection.ask_following(&["GET", COUNTER]).await?)?;
             self.told.borrow_mut().tally.read(known, sum)
         } else {
             let amount = self.turn % 5 + 1;
-            let sum = connection.ask(&["INCRBY", COUNTER, &amount.to_string()]).await?;
+            let sum = connection.ask_following(&["INCRBY", COUNTER, &amount.to_string()]).await?;
             let sum = number(&sum)?;
             self.told.borrow_mut().tally.counted(known, sum.saturating_sub(amount), sum)
         };
@@ -211,13 +211,13 @@ impl Client {
     async fn queue(&self, connection: &mut RedisConnection) -> Result<(), String> {
         if !self.turn.is_multiple_of(2) {
             let element = format!("{}.{}", self.number, self.turn);
-            let pushed = connection.ask(&["RPUSH", QUEUE, &element]).await?;
+            let pushed = connection.ask_following(&["RPUSH", QUEUE, &element]).await?;
             number(&pushed)?;
             self.told.borrow_mut().put.insert(element);
             return Ok(());
         }
         self.told.borrow_mut().open += 1;
-        let taken = connection.ask(&["LPOP", QUEUE]).await?;
+        let taken = connection.ask_following(&["LPOP", QUEUE]).await?;
         if let Answer::Refused(why) = taken {
             return Err(why);
         }
