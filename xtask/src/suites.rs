@@ -142,6 +142,7 @@ pub(crate) const DEEP: [(&str, Suite); 23] = [
     ("moves", Suite { steps: deep::MOVES, profile: "release" }),
     ("applications", Suite { steps: deep::APPLICATIONS, profile: "release" }),
     ("redis", Suite { steps: deep::REDIS, profile: "release" }),
+    ("slots", Suite { steps: redis_clients::slots::STEPS, profile: "release" }),
     ("available", Suite { steps: deep::AVAILABLE, profile: "release" }),
     ("temporal", Suite { steps: deep::TEMPORAL, profile: "release" }),
     ("shop", Suite { steps: deep::SHOP, profile: "release" }),

@@ -43,6 +43,13 @@ pub(super) fn structures(context: &Context, tally: &mut Tally) {
     });
 }
 
+/// With clients of Redis Cluster besides, whose slots keep moving.
+pub(super) fn slots(context: &Context, tally: &mut Tally) {
+    tally.check("chaos: every fault, and counters and queues in moving slots are right", || {
+        keeps_promises(context, "slots", &["--for", "90s", "--workload", "slots"])
+    });
+}
+
 /// With clients of an available database besides.
 pub(super) fn available(context: &Context, tally: &mut Tally) {
     tally.check("chaos: nearly every fault, and what nodes took alone is everywhere", || {

@@ -25,6 +25,7 @@ pub(super) const STEPS: &[Step] = &[
     ("kafka", kafka_clients::python),
     ("psql", postgres_steps::psql),
     ("redis", redis_clients::python),
+    ("slots", redis_clients::slots::python),
     ("temporal", temporal_clients::python),
     ("readme", readme),
 ];

@@ -3,6 +3,8 @@
 //!
 //! The programs are in `xtask/clients/redis`.
 
+pub(super) mod slots;
+
 use super::Context;
 use super::client_cluster::ClientCluster;
 use super::client_suites::{python_program, suite, told};

@@ -13,6 +13,9 @@ const FRESH_SEEDS: u64 = 15;
 /// Seeds per run of the deep suite.
 const MANY_SEEDS: u64 = 200;
 
+/// Seeds that move slots, per run of their deep suite.
+const SLOT_SEEDS: u64 = 500;
+
 /// Generated queries per run of the deep suite.
 const MANY_QUERIES: u64 = 100_000;
 
@@ -50,6 +53,21 @@ pub(super) fn many_seeds(context: &Context, tally: &mut Tally) {
     let Some(base) = base_seed(context, tally) else { return };
     keep_every_promise(context, tally, base, MANY_SEEDS);
     same_courses(context, tally);
+}
+
+/// Slots move while members are drained, movers stall, and all kinds of faults happen.
+pub(super) fn slots(context: &Context, tally: &mut Tally) {
+    let Some(base) = base_seed(context, tally) else { return };
+    let seeds = format!("{base}..{}", base + SLOT_SEEDS);
+    let mut runs = Command::new(context.binary());
+    runs.args([
+        "sim",
+        "--seeds",
+        &seeds,
+        "--features",
+        "Slots,SlotDrains,StalledMovers,SlotRepairs",
+    ]);
+    tally.check(&format!("seeds {seeds} move slots and lose nothing"), || run_to_end(&mut runs));
 }
 
 /// Compares the plans of generated queries. A failure names its seed.
