@@ -94,7 +94,7 @@ class Mover {
       el("label", "Last slot", this.#last),
       el("label", "To group", this.#group),
     ];
-    const form = el("form.search", fields);
+    const form = el("form.controls", fields);
     form.addEventListener("input", () => this.#show());
     form.addEventListener("submit", (event) => event.preventDefault());
     this.element.append(form, this.#command);

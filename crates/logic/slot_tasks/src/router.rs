@@ -93,7 +93,10 @@ impl Router {
                             }
                         }
                     }
-                    Err(why) if self.follows_unsettled(host, group, &calls[places[0]], &why) => {
+                    Err(Unserved::Request(RequestError::TimedOut))
+                        if planted(Bug::UnsettledWriteFollows)
+                            && self.has_left(host, group, &calls[places[0]]).await =>
+                    {
                         left.extend(places.into_iter().map(|at| (at, None)));
                     }
                     Err(why) => places.into_iter().for_each(|at| served[at] = Err(why.clone())),
@@ -112,16 +115,10 @@ impl Router {
         served
     }
 
-    /// Only a planted bug takes a call without an answer for one that has not run.
-    fn follows_unsettled(
-        &self,
-        host: &dyn Host,
-        group: GroupId,
-        call: &SlotCall,
-        why: &Unserved,
-    ) -> bool {
-        matches!(why, Unserved::Request(RequestError::TimedOut | RequestError::OutcomeUnknown))
-            && planted(Bug::UnsettledWriteFollows)
+    /// Whether the map names another group now. Only a planted bug concludes from this that a call
+    /// without an answer has not run.
+    async fn has_left(&self, host: &dyn Host, group: GroupId, call: &SlotCall) -> bool {
+        host.barrier(CORE).await.is_ok()
             && self.known(host).ok().flatten().is_some_and(|map| owner(host, &map, call) != group)
     }
 }

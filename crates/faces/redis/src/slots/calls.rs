@@ -27,10 +27,15 @@ impl Connection {
     /// different groups.
     pub(crate) async fn run_in_slots(&self, calls: &[Call], only_reads: bool) -> Ending {
         let (mut answers, mut routed) = (Vec::with_capacity(calls.len()), Vec::new());
+        // Nothing has changed then, so they can be read one by one, and each answer sent at once.
+        let is_too_large = |all: &[Served]| only_reads && all.contains(&Err(Unserved::TooLarge));
         for call in calls {
             match route_of(call) {
                 route @ (Route::Ranges | Route::Groups) => {
                     let before = self.route(&std::mem::take(&mut routed), only_reads).await;
+                    if is_too_large(&before) {
+                        return Ending::TooLarge;
+                    }
                     answers.extend(before.into_iter().map(answer_of));
                     answers.push(answer_of(Box::pin(self.run_widely(route, call)).await));
                 }
@@ -38,8 +43,7 @@ impl Connection {
             }
         }
         let served = self.route(&routed, only_reads).await;
-        // Nothing has changed, so they can be read one by one, and each answer sent at once.
-        if only_reads && served.contains(&Err(Unserved::TooLarge)) {
+        if is_too_large(&served) {
             return Ending::TooLarge;
         }
         answers.extend(served.into_iter().map(answer_of));

@@ -62,6 +62,7 @@ fn a_call_uses_one_slot_and_one_database() {
     for line in ["select 1", "move a 1", "swapdb 0 1", "copy {a}1 {a}3 db 1", "config set hz 1"] {
         assert!(client.say(line).ends_with("is not allowed in cluster mode"), "{line}");
     }
+    assert_eq!(client.say("client|tracking"), "+OK", "a command without its key");
     refused(&mut client, "function list", "-ERR functions are not supported");
     refused(&mut client, "cluster setslot 1 stable", "-ERR CLUSTER setslot is not supported");
     refused(

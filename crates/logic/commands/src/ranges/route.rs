@@ -40,7 +40,9 @@ impl Route {
                 return Err("ERR functions are not supported in cluster mode: use EVAL".to_owned());
             }
             _ => match command.keys {
-                Keys::At(KeyPlaces { first: 1, last: 1, .. }) => Route::Keys(slot(&arguments[1])),
+                Keys::At(KeyPlaces { first: 1, last: 1, .. }) => {
+                    Route::of_keys(arguments.get(1..2).unwrap_or_default())?
+                }
                 _ => Route::of_keys(&keys_in(arguments).unwrap_or_default())?,
             },
         })

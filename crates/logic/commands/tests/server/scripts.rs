@@ -54,6 +54,7 @@ pub(crate) fn show(answer: &Answer, indent: usize) -> String {
         lines.collect::<Vec<_>>().join(&format!("\n{}", " ".repeat(indent)))
     };
     match answer {
+        Answer::Moved(_) => unreachable!("only groups with ranges answer so"),
         Answer::Status(text) => String::from_utf8_lossy(text).into_owned(),
         Answer::Text(text) => quoted(text),
         Answer::Error(text) => format!("(error) {text}"),
