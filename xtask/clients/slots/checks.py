@@ -171,8 +171,6 @@ def backups(start: Start) -> None:
 
 
 def go_on_alone(cluster: SlotCluster, *options: str) -> None:
-    for node in cluster.nodes:
-        node.kill()
     cluster.nodes[0].launch("start", "--force-new-cluster", *options)
     until(cluster.nodes[0].is_ready, 60, "the survivor is not ready")
 
@@ -183,7 +181,8 @@ def survivor(start: Start) -> None:
         fill(cluster.client(), 500, "{a}")
         with cluster.moving("a", "b") as moved:
             until(lambda: len(moved) > 2, 60, "no range moves")
-            go_on_alone(cluster)
+            cluster.__exit__()
+        go_on_alone(cluster)
         cluster.settle(lambda all: len(all) == 1)
         has_keys(cluster, 0, 500)
     with start(4) as cluster:
@@ -193,6 +192,7 @@ def survivor(start: Start) -> None:
         voters = {int(name.lstrip("g")): names for name, (_, names)
                   in cluster.groups(cluster.nodes[0], "slots").items()}
         [missing] = [it for it in cluster.shares() if "n1" not in voters[it["group"]]]
+        cluster.__exit__()
         go_on_alone(cluster, "--drop-missing-groups")
         cluster.settle(lambda all: len(all) == 1)
         equal(cluster.report()["lost"], missing["slots"])

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Callable
 
 from report import equal
-from slot_cluster import FACE, SlotCluster
+from slot_cluster import FACE, SCALE, SlotCluster
 
 Start = Callable[[int], SlotCluster]
 SOURCES = pathlib.Path(__file__).parent
@@ -43,8 +43,8 @@ def tools(start: Start) -> None:
             equal(run("redis-cli", "-c", "-p", port, "incr", key), "1\n")
         said = run("redis-cli", "--cluster", "check", cluster.nodes[0].at[FACE])
         assert "All 16384 slots covered" in said, said
-        said = run("redis-benchmark", "--cluster", "-p", port, "-n", "3000", "-c", "6", "--csv",
-                   "-t", "set,get,incr,lpush,hset,mset")
+        said = run("redis-benchmark", "--cluster", "-p", port, "-n", str(3000 // SCALE),
+                   "-c", "6", "--csv", "-t", "set,get,incr,lpush,hset,mset")
         equal(sum(line.startswith('"') for line in said.splitlines()), 7)
 
 
