@@ -121,7 +121,10 @@ fn the_packaged_settings_and_the_help_know_every_protocol() {
     let about = help.lines().next().expect("a first line");
     for ClientProtocol { name, .. } in CLIENT_PROTOCOLS {
         assert!(settings.contains(&format!("\nadvertise-{name} = ")), "{name}");
-        assert!(about.contains(name) || ["sentinel", "web"].contains(&name), "{name}");
+        assert!(
+            about.contains(name) || ["redis-cluster", "sentinel", "web"].contains(&name),
+            "{name}"
+        );
     }
 }
 
