@@ -27,7 +27,7 @@ pub(crate) const fn features(bug: Bug) -> &'static [Feature] {
 
 pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
     // etcd's keys have no part in it, so their clients ask for little.
-    swarm.clients.clients_per_node = 1;
+    swarm.clients.clients_per_node = 2;
     swarm.clients.mean_think = SECOND / 2;
     swarm.network.kind = NetworkKind::Stream;
     swarm.network.capacity = swarm.network.capacity.max(1_024);

@@ -155,7 +155,7 @@ impl KeyClient {
             }
             3..9 => (begin(Input::Get), format!("get {register}")),
             9..14 => {
-                let once = format!("hincrby once{second} {unique} 1\npexpire once{second} 1500");
+                let once = format!("hincrby once{second} {unique} 1\npexpire once{second} 3000");
                 (Asked::Increment { known, amount }, format!("incrby counter {amount}\n{once}"))
             }
             14..17 => {
@@ -272,7 +272,8 @@ struct Calls {
 
 impl Call for Calls {
     fn patience(&self, timeout: u64) -> u64 {
-        4 * timeout
+        // It outlasts the pause of a process.
+        timeout + 3 * SECOND
     }
 
     fn begin(self: Box<Self>, world: &mut World, sent: &Sent) {
