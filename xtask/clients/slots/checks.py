@@ -48,7 +48,7 @@ def covers_all_slots(cluster: SlotCluster) -> None:
         except redis.ConnectionError:
             continue
         equal([run[0] for run in runs] + [16384], [0] + [run[1] + 1 for run in runs])
-    time.sleep(0.05)
+    time.sleep(0.2)
 
 
 def growth(start: Start) -> None:
