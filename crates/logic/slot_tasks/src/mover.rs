@@ -1,5 +1,5 @@
 //! Mover: at the leader of a group, hands its ranges to the groups where they are wanted, one at a
-//! time. Valkey's atomic slot migration also copies, catches up and hands over.
+//! time, by live migration. Valkey's atomic slot migration also copies, catches up and hands over.
 //!
 //! | Step | If the mover dies afterwards |
 //! |---|---|

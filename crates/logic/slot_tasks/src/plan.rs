@@ -83,7 +83,8 @@ mod tests {
             let needs = |sizes: Vec<usize>| -> usize {
                 owned.iter().zip(sizes).map(|(owned, size)| owned.saturating_sub(size)).sum()
             };
-            prop_assert_eq!(Some(moves(&owners, &planned[..])), choices.filter(is_even).map(needs).min());
+            let fewest = choices.filter(is_even).map(needs).min();
+            prop_assert_eq!(Some(moves(&owners, &planned[..])), fewest);
         }
     }
 }

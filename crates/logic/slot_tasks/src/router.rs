@@ -75,7 +75,12 @@ impl Router {
         let (give_up, mut pause) = (host.now().after(FOLLOWED_FOR), FIRST_PAUSE);
         for rounds in 0_u32.. {
             let mut round = Round::new();
-            for (at, hint) in left.drain(..) {
+            for (at, hint) in std::mem::take(&mut left) {
+                // In a restored cluster, a group may still serve a copy that the repair drops.
+                if calls[at].slot.is_some_and(|slot| map.place(range_of(slot)).repair().is_some()) {
+                    left.push((at, None));
+                    continue;
+                }
                 let group = hint.unwrap_or_else(|| owner(host, &map, &calls[at]));
                 round.entry(group).or_default().push(at);
             }

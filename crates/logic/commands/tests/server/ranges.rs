@@ -217,7 +217,8 @@ proptest! {
     fn a_range_that_keeps_moving_answers_as_a_database_does(
         course in proptest::collection::vec((0..WRITES.len(), 0..8_u8, 0..200_u64), 40),
     ) {
-        let (mut plain, mut source, mut target) = (Server::new(), Group::with_range(), Group::new());
+        let mut plain = Server::new();
+        let (mut source, mut target) = (Group::with_range(), Group::new());
         plain.call("dbsize");
         let (mut number, mut moving) = (2, None::<Move>);
         for (write, step, pause_ms) in course {

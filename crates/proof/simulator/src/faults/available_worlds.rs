@@ -11,7 +11,7 @@ use crate::swarm::Swarm;
 use determinism::{MILLISECOND, SECOND};
 use mutants::Bug;
 
-/// Features that must be on for the bug to show. None if it is no bug of these databases.
+/// Features that must be on for the bug to show. Other bugs are left to the slots.
 pub(crate) const fn features(bug: Bug) -> &'static [Feature] {
     match bug {
         Bug::ContinueSum
@@ -30,7 +30,7 @@ pub(crate) const fn features(bug: Bug) -> &'static [Feature] {
         Bug::Unsettled | Bug::LateLeaver => {
             &[Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::OPERATOR]
         }
-        _ => &[],
+        other => super::slot_worlds::features(other),
     }
 }
 

@@ -129,9 +129,6 @@ impl Mutant {
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
             Mutant::Core(Bug::DeliveryRepeated) => &[Feature::TABLES, Feature::EFFECTS],
-            Mutant::Core(bug) if !slot_worlds::features(bug).is_empty() => {
-                slot_worlds::features(bug)
-            }
             Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],

@@ -281,8 +281,13 @@ impl Call for Calls {
         let (host, router) =
             (process.tasks.host(), Arc::clone(process.workloads.of::<Arc<Router>>()));
         world.begin_call(sent, Lifetime::OfClient, async move {
-            let served =
-                router.run(&*host, &self.calls, |group, calls| self.send(&*host, group, calls));
+            let served = router.run(&*host, &self.calls, |group, calls| {
+                let map =
+                    router.known(&*host).expect("memory does not fail").expect("it was founded");
+                let range = ranges::range_of(calls[0].slot.expect("all calls have keys"));
+                assert!(map.place(range).repair().is_none(), "a call is sent during a repair");
+                self.send(&*host, group, calls)
+            });
             Response::Returned(Parcel::new(served.await))
         });
     }
