@@ -40,6 +40,24 @@ def short(start: Start) -> None:
         equal(sum(group["keys"] for group in cluster.shares()), 304)
 
 
+def pipelines(start: Start) -> None:
+    """A pipeline with a key of the node runs whole, unless it would overtake a redirected write."""
+    with start(3) as cluster:
+        cluster.client()
+        cluster.settle(lambda all: len({it["leader"] for it in all}) == 3)
+        keys = {cluster.owner(key)["leader"]: key for key in "abc"}
+        node = plain(cluster.nodes[0].at[FACE])
+
+        def answers(*leaders: str) -> list[str]:
+            pipeline = node.pipeline(transaction=False)
+            for leader in leaders:
+                pipeline.incr(keys[leader])
+            return [type(it).__name__ for it in pipeline.execute(raise_on_error=False)]
+        equal(answers("n2", "n1"), ["int", "int"])
+        equal(answers("n2", "n2"), ["MovedError", "MovedError"])
+        equal(answers("n2", "n1", "n3"), ["MovedError", "int", "int"])
+
+
 def covers_all_slots(cluster: SlotCluster) -> None:
     """Jedis rejects a map with holes."""
     for node in cluster.running():
@@ -229,8 +247,8 @@ def revival(start: Start) -> None:
 
 CHECKS: dict[str, Callable[[Start], Any]] = {
     check.__name__: check
-    for check in (short, growth, handover, large, million, spread, backups, survivor, revival,
-                  recipes, *CLIENTS)
+    for check in (short, pipelines, growth, handover, large, million, spread, backups, survivor,
+                  revival, recipes, *CLIENTS)
 }
 
 

@@ -17,7 +17,7 @@ use crate::limits::{
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::own_commands::unknown_command;
 use crate::sentinel::is_for_sentinel;
-use crate::slots::Topology;
+use crate::slots::Redirects;
 use crate::structure_group::{may_share, share_for, wall_ms};
 use crate::subscribing::is_for_subscribers;
 use crate::subscriptions::{Heard, Listener, Topic};
@@ -69,8 +69,8 @@ pub(crate) struct Connection {
     pub(crate) login_by: Instant,
     /// What others see of this connection.
     pub(crate) entry: Entry,
-    /// While requests are answered that belong at other nodes of the cluster.
-    pub(crate) redirects: Option<Box<Topology>>,
+    /// On the port of the cluster.
+    pub(crate) redirects: Redirects,
 }
 
 /// What a client has chosen.
@@ -159,7 +159,7 @@ impl Connection {
             session,
             login_by,
             entry,
-            redirects: None,
+            redirects: Redirects::default(),
         };
         connection.show("");
         connection
@@ -210,7 +210,7 @@ impl Connection {
                 Err(error) => Some(error),
             };
             if self.shared.slots.is_some() {
-                self.redirects = Box::pin(self.choose_redirects(&requests)).await;
+                Box::pin(self.choose_redirects(&requests)).await;
             }
             self.answer(&mut requests, &mut run).await?;
             clear(&mut requests);

@@ -18,8 +18,9 @@ mod service;
 mod topology;
 pub(crate) mod watching;
 
+pub(crate) use redirects::Redirects;
 pub use service::cluster_service;
-pub(crate) use topology::Topology;
+use topology::Topology;
 
 use crate::connection::TOO_LARGE;
 use crate::front_end::Shared;

@@ -73,7 +73,7 @@ impl RedisConnection {
         asking.await.map_err(|_| "no answer in time".to_owned())?
     }
 
-    /// As `ask`. If the answer is `MOVED`, it connects to that node without a login, and asks there.
+    /// As `ask`. If the answer is `MOVED`, it goes on at that node, without a login.
     ///
     /// # Errors
     /// As for `ask`.

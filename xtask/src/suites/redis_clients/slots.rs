@@ -17,6 +17,7 @@ pub(in crate::suites) const STEPS: &[Step] = &[
     ("build", deep::build),
     ("simulation", simulation_steps::slots),
     ("clients", clients),
+    ("pipelines", |context, tally| run(context, tally, "pipelines")),
     ("growth", |context, tally| run(context, tally, "growth")),
     ("handover", |context, tally| run(context, tally, "handover")),
     ("large", |context, tally| run(context, tally, "large")),

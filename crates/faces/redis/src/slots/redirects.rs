@@ -2,6 +2,8 @@
 //!
 //! - Requests that arrive together are all redirected, or none. ioredis repeats a pipeline only as
 //!   a whole, and only if no write in it has run.
+//! - But a range that was redirected on a connection stays so while another node leads it. A later
+//!   write would otherwise run before the client has repeated the earlier one.
 //! - A node redirects only after a read barrier on group 0, and only to a leader that is up. Each
 //!   further redirect thus needs a later map or a later term, and none returns to where it began.
 //! - Once a key is watched or a call is queued, nothing is redirected until EXEC.
@@ -14,6 +16,15 @@ use bytes::Bytes;
 use clocks::GroupId;
 use commands::ranges::{CROSS_SLOT, Route, range_of, slot};
 use commands::{Command, named};
+use std::collections::BTreeSet;
+
+/// What a connection's client is sent elsewhere for.
+#[derive(Default)]
+pub(crate) struct Redirects {
+    /// While requests are answered that may belong at other nodes.
+    topology: Option<Box<Topology>>,
+    ranges: BTreeSet<u8>,
+}
 
 /// The range of a request's keys.
 fn range_in(arguments: &[Bytes]) -> Option<u8> {
@@ -29,26 +40,41 @@ fn range_in(arguments: &[Bytes]) -> Option<u8> {
 }
 
 impl Connection {
-    /// Where these requests are sent instead. `None`: this node runs them.
-    pub(crate) async fn choose_redirects(&self, requests: &[Received]) -> Option<Box<Topology>> {
+    /// Decides which of these requests are sent elsewhere.
+    pub(crate) async fn choose_redirects(&mut self, requests: &[Received]) {
+        self.redirects.topology = None;
         let (node, router) = (&self.node, &self.shared.slots().router);
         if self.session.transaction.slot().is_some() || self.session.login.is_stranger(node) {
-            return None;
+            return;
         }
-        let (map, mut ranges) = (router.known(node).ok()??, Vec::new());
+        let Ok(Some(map)) = router.known(node) else { return };
+        let (told, mut foreign, mut is_mixed) = (&mut self.redirects.ranges, Vec::new(), false);
         for range in requests.iter().filter_map(|request| range_in(&request.arguments)) {
-            let owner = map.place(range).owner;
-            if node.leader(owner).is_none_or(|leader| leader == node.member_id()) {
-                return None;
+            if node.leader(map.place(range).owner).is_some_and(|id| id != node.member_id()) {
+                foreign.push(range);
+                continue;
             }
-            ranges.push(range);
+            told.remove(&range);
+            is_mixed = true;
+            if told.is_empty() {
+                return;
+            }
         }
-        ranges.first()?;
-        Box::pin(node.read_barrier(GroupId::CONSISTENT_CORE, REDIRECTED_WITHIN)).await.ok()?;
-        let topology = Topology::new(node, router.known(node).ok()??, self.stream.local()).ok()?;
-        let is_elsewhere =
-            |range| topology.leader_of(range).is_some_and(|to| to.id != topology.own);
-        ranges.into_iter().all(is_elsewhere).then(|| Box::new(topology))
+        let has_told = foreign.iter().any(|range| told.contains(range));
+        if foreign.is_empty() || (is_mixed && !has_told) {
+            return;
+        }
+        let barrier = node.read_barrier(GroupId::CONSISTENT_CORE, REDIRECTED_WITHIN);
+        let is_sure = Box::pin(barrier).await.is_ok();
+        let Ok(Some(map)) = router.known(node) else { return };
+        let Ok(topology) = Topology::new(node, map, self.stream.local()) else { return };
+        if is_sure
+            && !is_mixed
+            && foreign.iter().all(|range| topology.other_leader(*range).is_some())
+        {
+            told.extend(foreign);
+        }
+        self.redirects.topology = Some(Box::new(topology));
     }
 
     /// Whether a call can run on this port and at this node.
@@ -69,8 +95,9 @@ impl Connection {
     }
 
     pub(super) fn check_redirect(&self, route: Route) -> Result<(), String> {
-        let (Route::Keys(slot), Some(topology)) = (route, &self.redirects) else { return Ok(()) };
-        match topology.leader_of(range_of(slot)) {
+        let Redirects { topology, ranges } = &self.redirects;
+        let (Route::Keys(slot), Some(topology)) = (route, topology) else { return Ok(()) };
+        match topology.other_leader(range_of(slot)).filter(|_| ranges.contains(&range_of(slot))) {
             Some(to) => Err(format!("MOVED {slot} {}:{}", to.host, to.port)),
             None => Ok(()),
         }

@@ -78,8 +78,12 @@ impl Topology {
     }
 
     /// The leader of the range's group, if it has this port and is up.
-    pub(super) fn leader_of(&self, range: u8) -> Option<&ClusterNode> {
+    fn leader_of(&self, range: u8) -> Option<&ClusterNode> {
         self.leaders.get(&self.map.place(range).owner).map(|place| &self.nodes[*place])
+    }
+
+    pub(super) fn other_leader(&self, range: u8) -> Option<&ClusterNode> {
+        self.leader_of(range).filter(|leader| leader.id != self.own)
     }
 
     fn node_of(&self, range: u8) -> &ClusterNode {

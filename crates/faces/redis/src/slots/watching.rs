@@ -79,9 +79,10 @@ async fn watch_groups(node: NodeHandle, shared: Arc<Shared>) {
             });
             again.notify_one();
         }
+        let wake_all = || watched.values().for_each(|again| again.notify_one());
         loop {
             tokio::select! {
-                () = shared.look_again.notified() => watched.values().for_each(|again| again.notify_one()),
+                () = shared.look_again.notified() => wake_all(),
                 () = node.applied_beyond(CORE, seen) => break,
                 () = node.stopping() => break,
             }
@@ -110,7 +111,7 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, group: GroupId, again: Arc
             false => read_apart(&node, look).await,
         };
         if let Err(why) = looked {
-            tracing::warn!(%group, "clients that wait for keys or messages were told nothing: {why}");
+            tracing::warn!(%group, "waiting clients were told nothing: {why}");
         }
         tokio::select! {
             () = node.applied_beyond(group, seen), if is_here => {}

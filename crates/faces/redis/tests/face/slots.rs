@@ -161,11 +161,9 @@ fn each_call_needs_its_right() {
     let users = ["other", "reader", "writer", "root"];
     // The first user who may.
     let calls = [
-        (
-            1,
-            "cluster slots,cluster nodes,cluster shards,cluster info,cluster myid,cluster myshardid",
-        ),
+        (1, "cluster slots,cluster nodes,cluster shards,cluster info,cluster myid"),
         (1, "cluster keyslot a,cluster replicas a,cluster slaves a,cluster groups"),
+        (1, "cluster myshardid"),
         (1, "get a,watch a,scan 0,dbsize,info,script exists a,eval_ro return(1) 1 a"),
         (2, "set a 1,flushall,publish a b,script flush,eval return(1) 1 a"),
         (3, "cluster moveslots 0 63 16,cluster forgetlosses"),
