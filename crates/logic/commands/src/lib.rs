@@ -26,7 +26,6 @@ mod first_pops;
 mod geo;
 mod glob;
 mod hashes;
-mod heads;
 mod key_places;
 mod keys;
 pub mod limits;

@@ -2,17 +2,18 @@
 //! and its own changes. Each record that it reads burns fuel of its frame.
 
 mod arena;
+mod heads;
 pub(crate) mod key_reader;
 
 use crate::failure::{Failure, Result};
 use crate::glob::fits_within;
-use crate::heads::Heads;
 use crate::limits::{
     MOVED_BYTES_MAX, NAME_BYTES_MAX, RECORD_BYTES, SMALL_RECORD_BYTES, STEPS_PER_BYTE,
 };
 use crate::value::{DatabaseRecord, is_key_name, key_name, key_prefix, place};
 use arena::Arena;
 use bytes::Bytes;
+use heads::Heads;
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
