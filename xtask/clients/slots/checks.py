@@ -238,7 +238,7 @@ def revival(start: Start) -> None:
         behind.launch("start")
         until(behind.is_ready, 60, "the last voter is not ready")
         for name in set(voters) - {behind.name}:
-            cluster.admin("member", "remove", name)
+            cluster.remove(name)
         cluster.admin("revive", str(group))
         until(lambda: cluster.report()["lost"], 120, "no slots are named as lost")
         cluster.settle()

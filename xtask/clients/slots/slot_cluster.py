@@ -105,6 +105,16 @@ class SlotCluster(Cluster):
         first = key_slot(key.encode()) // RANGE_SLOTS * RANGE_SLOTS
         self.admin("slots", "move", f"{first}-{first + RANGE_SLOTS - 1}", "--to-group", str(target))
 
+    def remove(self, name: str) -> None:
+        """The cluster refuses while its groups are changing."""
+        def is_removed() -> bool:
+            with contextlib.suppress(subprocess.CalledProcessError):
+                self.admin("member", "remove", name)
+            with contextlib.suppress(subprocess.CalledProcessError):
+                return name not in self.admin("member", "list").split()
+            return False
+        until(is_removed, 120, f"{name} cannot be removed")
+
     def named(self, name: str) -> Node:
         return next(node for node in self.nodes if node.name == name)
 
