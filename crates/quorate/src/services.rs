@@ -51,6 +51,7 @@ fn beside_keys(
         kafka::service(),
         postgres::service(PostgresFace::new(spread)),
         redis::service_with(available),
+        redis::cluster_service(),
         temporal::service(workflows),
     ]
 }

@@ -13,6 +13,7 @@ use store::Decider;
 pub const PROTOCOLS: &[Protocol] = &[
     Protocol { name: "redis", usual_port: 6379 },
     Protocol { name: "sentinel", usual_port: 26379 },
+    Protocol { name: slot_tasks::FACE, usual_port: 7000 },
 ];
 
 /// Redis' keys, served through its protocol and that of Sentinel.
@@ -24,7 +25,7 @@ pub fn service() -> Service {
 /// The same, with available databases that other services use too.
 #[must_use]
 pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Service {
-    let face = RedisFace::new(Arc::clone(&available), None);
+    let face = RedisFace::new(Arc::clone(&available));
     let sentinel = SentinelFace::new(Arc::clone(&available));
     Service {
         holds: "structures",

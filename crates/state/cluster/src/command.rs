@@ -7,6 +7,7 @@ use crate::member::{
 };
 use crate::member_table::{self, ListedMember, MembershipCommand, MembershipRefusal};
 use crate::partition_moves::{self, MoveCommand};
+use crate::slot_map::{SLOT_COMMAND, SLOTS_LEVEL, SlotCommand};
 use crate::topic_table::{self, TopicCommand, TopicRefusal};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -61,6 +62,7 @@ pub enum Command {
     },
     Topics(TopicCommand),
     Moves(MoveCommand),
+    Slots(SlotCommand),
 }
 
 const REGISTER_MEMBER: u8 = 6;
@@ -102,6 +104,7 @@ impl Command {
                 let (view, has_conditions) = get_options(input)?;
                 Command::DeclareDatabase { index, copies, view, has_conditions }
             }
+            SLOT_COMMAND => Command::Slots(SlotCommand::decode(input)?),
             kind if member_table::KINDS.contains(&kind) => {
                 Command::Membership(MembershipCommand::decode(kind, input)?)
             }
@@ -134,6 +137,7 @@ impl Proposable for Command {
             Command::Membership(command) => command.encode(out),
             Command::Topics(command) => command.encode(out),
             Command::Moves(command) => command.encode(out),
+            Command::Slots(command) => command.encode(out),
             Command::FoundGroup { kind, wanted, since } => {
                 out.put_u8(FOUND_GROUP);
                 out.put_u8(*kind);
@@ -174,6 +178,7 @@ impl Proposable for Command {
                 }
                 Command::Membership(command) => command.weight(),
                 Command::Topics(command) => command.weight(),
+                Command::Slots(command) => command.weight(),
                 Command::RegisterAddresses { addresses, .. } => {
                     let texts = addresses.iter().flat_map(|one| [&one.face, &one.address]);
                     weigh_addresses(texts)
@@ -199,6 +204,7 @@ impl Proposable for Command {
             | Command::Moves(_) => 3,
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
+            Command::Slots(_) => SLOTS_LEVEL,
         };
         // Only a leader may log a refusal.
         let is_leaders = matches!(self, Command::Membership(MembershipCommand::Refuse { .. }));
@@ -221,6 +227,8 @@ pub enum Outcome {
     Groups(Vec<FoundedGroup>),
     /// The changed or deleted topic.
     Topic(Option<Topic>),
+    /// The map of slots has taken the change, unless that came too late.
+    Slots,
 }
 
 /// Why the consistent core refuses a command.
