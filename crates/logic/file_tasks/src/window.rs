@@ -1,0 +1,24 @@
+//! Window: the bytes of blocks that a node has sent and that are not acknowledged yet.
+//!
+//! All groups share one log, so every other write waits behind these bytes. Writers take turns in
+//! the order in which they ask. More bytes under way would add latency and hardly any throughput.
+
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+pub(crate) struct Window {
+    free: Arc<Semaphore>,
+    bytes: u32,
+}
+
+impl Window {
+    pub(crate) fn new(bytes: u32) -> Window {
+        Window { free: Arc::new(Semaphore::new(bytes as usize)), bytes }
+    }
+
+    /// Waits for room. A block that is larger than the window takes all of it.
+    pub(crate) async fn enter(&self, bytes: usize) -> OwnedSemaphorePermit {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes);
+        Arc::clone(&self.free).acquire_many_owned(bytes).await.expect("it is never closed")
+    }
+}

@@ -1,0 +1,214 @@
+//! The rules of the names, with a leader that applies each decision at once.
+
+use crate::exchange::*;
+use crate::limits::UPKEEP_RECORDS;
+use crate::listing::Query;
+use crate::{Code, Content, File, Id, Part, Reader, Shape};
+use bytes::Bytes;
+use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
+use prost::Message;
+use std::sync::Arc;
+use std::time::Duration;
+use store::{
+    Decider, Engine, Envelope, FrameCommand, MemEngine, Proposable, SessionId, StateMachine,
+    StoreLimits, ToApply,
+};
+use structures::{Outcome, Request};
+
+const LAKE: &str = "lake";
+const SHAPE: Shape = Shape { block_bytes: 10, chunk_blocks: 4 };
+const LIFETIME_MS: u64 = 1000;
+
+struct Leader {
+    machine: StateMachine,
+    decider: Box<dyn Decider>,
+    now: Monotonic,
+}
+
+fn path(name: &str) -> Path {
+    Path { bucket: LAKE.to_owned(), name: name.to_owned() }
+}
+
+impl Leader {
+    fn new() -> Leader {
+        let engine: Arc<dyn Engine> = Arc::new(MemEngine::new());
+        let kind = crate::kind_with(|| crate::decider(None));
+        let machine = StateMachine::open(engine, GroupId(16), kind, StoreLimits::default());
+        let mut leader =
+            Leader { machine: machine.unwrap(), decider: crate::decider(None), now: Monotonic(0) };
+        leader.ask(Call::CreateBucket(LAKE.to_owned())).unwrap();
+        leader
+    }
+
+    fn run(&mut self, body: Bytes) -> Result<Answer, Code> {
+        let request = Request { takes_space: true, body }.to_bytes();
+        let decision = self.decider.decide(&self.machine.view(), request, self.now).unwrap();
+        let index = self.machine.applied().index + 1;
+        let session = SessionId { member: NodeId(1), incarnation: index };
+        let entries = [FrameCommand::OpenSession.encode(), decision].into_iter().zip(0..);
+        let entries = entries.map(|(command, sequence)| {
+            let envelope = Envelope { session, sequence, command, ..Envelope::default() };
+            let position = LogPosition::new(Term(1), index + sequence);
+            ToApply { position, content: store::Content::Command(envelope.encode()) }
+        });
+        let answered = self.machine.apply(entries.collect()).unwrap().answers.pop().unwrap();
+        let store::Outcome::Done(outcome) = answered.outcome else { panic!("{answered:?}") };
+        let Some(Outcome::Done(answer)) = outcome.open() else { panic!("it is lost") };
+        let answer = Answer::decode(answer.clone()).unwrap();
+        answer.refusal.as_ref().map(|refusal| refusal.code()).map_or(Ok(answer), Err)
+    }
+
+    fn ask(&mut self, call: Call) -> Result<Answer, Code> {
+        self.run(Ask { date_ms: 0, call: Some(call) }.encode_to_vec().into())
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.now = self.now.after(Duration::from_millis(ms));
+        self.run(Bytes::new()).unwrap();
+    }
+
+    fn names(&self) -> Reader {
+        Reader::of(&self.machine.view()).unwrap()
+    }
+
+    fn open(&mut self, purpose: Purpose, bytes: u64) -> Content {
+        let open = Open { purpose, bytes, shape: SHAPE, groups: vec![1, 2, 3], lifetime_ms: LIFETIME_MS };
+        self.ask(Call::Open(open)).unwrap().content.unwrap()
+    }
+
+    fn commit(&mut self, name: &str, content: Option<Id>) -> Result<Answer, Code> {
+        let file = File { content, ..File::default() };
+        self.ask(Call::Put(Put { path: path(name), file, ..Put::default() }))
+    }
+
+    fn delete(&mut self, name: &str) {
+        let files = vec![Deletion { name: name.to_owned(), if_match: None }];
+        self.ask(Call::Delete(Delete { bucket: LAKE.to_owned(), files })).unwrap();
+    }
+
+    /// An upload with so many parts of ten bytes, and the group of each.
+    fn upload(&mut self, parts: u32) -> (UploadPath, Vec<u32>) {
+        let begin = BeginUpload { path: path("a"), lifetime_ms: LIFETIME_MS, ..BeginUpload::default() };
+        let id = self.ask(Call::BeginUpload(begin)).unwrap().upload;
+        let upload = UploadPath { path: path("a"), id: id.unwrap() };
+        let send = |number| {
+            let purpose = Purpose { path: path("a"), upload: id, part: number, ..Purpose::default() };
+            let content = self.open(purpose, 10);
+            let part = Part { number, content: content.id, ..Part::default() };
+            self.ask(Call::PutPart(PutPart { upload: upload.clone(), part })).unwrap();
+            content.groups[0]
+        };
+        let groups = (1..=parts).map(send).collect();
+        (upload, groups)
+    }
+
+    /// Does what a collector does. Returns the number of contents whose chunks it would drop.
+    fn collect(&mut self, delay_ms: u64) -> usize {
+        let (mut next, mut dropped) = (Some(Bytes::new()), 0);
+        while let Some(from) = next {
+            let answer = self.ask(Call::Collect(Collect { delay_ms, from })).unwrap();
+            (next, dropped) = (answer.next, dropped + answer.garbage.len());
+            self.ask(Call::Forget(Forget { garbage: answer.garbage })).unwrap();
+        }
+        dropped
+    }
+
+    fn assert_empty(&self) {
+        assert_eq!(self.names().contents().count(), 0);
+        assert_eq!(self.names().census().unwrap().allotted.values().sum::<u64>(), 0);
+    }
+}
+
+fn for_file(name: &str) -> Purpose {
+    Purpose { path: path(name), ..Purpose::default() }
+}
+
+#[test]
+fn a_content_is_collected_only_after_its_last_name_and_a_delay() {
+    let mut leader = Leader::new();
+    let content = leader.open(for_file("a"), 100);
+    assert_eq!(content.groups, [1, 2, 3]);
+    leader.commit("a", Some(content.id)).unwrap();
+    let copy = CopyFile { source: path("a"), path: path("b"), ..CopyFile::default() };
+    leader.ask(Call::Copy(copy)).unwrap();
+    leader.delete("a");
+    leader.pass(5000);
+    assert_eq!(leader.collect(0), 0);
+    leader.delete("b");
+    leader.pass(499);
+    assert_eq!(leader.collect(500), 0);
+    leader.pass(1);
+    assert_eq!(leader.collect(500), 1);
+    leader.assert_empty();
+}
+
+#[test]
+fn a_content_that_is_not_renewed_cannot_be_committed() {
+    let mut leader = Leader::new();
+    let [renewed, late] = ["a", "b"].map(|name| leader.open(for_file(name), 1).id);
+    leader.pass(LIFETIME_MS - 1);
+    leader.ask(Call::Renew(Renew { content: renewed, lifetime_ms: LIFETIME_MS })).unwrap();
+    leader.pass(1);
+    assert_eq!(leader.commit("b", Some(late)), Err(Code::Expired));
+    leader.commit("a", Some(renewed)).unwrap();
+    leader.ask(Call::Abandon(renewed)).unwrap();
+    assert_eq!(leader.collect(0), 1);
+}
+
+#[test]
+fn neighbouring_parts_share_a_group() {
+    assert_eq!(Leader::new().upload(9).1, [1, 1, 1, 1, 2, 2, 2, 2, 3]);
+}
+
+#[test]
+fn a_file_of_many_parts_is_collected_in_several_decisions() {
+    let (mut leader, count) = (Leader::new(), UPKEEP_RECORDS as u32 + 2);
+    let (upload, _) = leader.upload(count);
+    let parts = (2..=count).map(|number| ChosenPart { number, ..ChosenPart::default() }).collect();
+    let complete = Complete { upload, parts, ..Complete::default() };
+    let short = Complete { part_bytes_min: 11, ..complete.clone() };
+    assert_eq!(leader.ask(Call::Complete(short)), Err(Code::EntityTooSmall));
+    let file = leader.ask(Call::Complete(complete)).unwrap().file.unwrap();
+    assert_eq!((file.bytes, leader.collect(0)), (10 * u64::from(count - 1), 1));
+    leader.delete("a");
+    assert_eq!(leader.collect(0), count as usize - 1);
+    leader.assert_empty();
+}
+
+#[test]
+fn uploads_end_when_they_are_idle_or_their_bucket_goes() {
+    let mut leader = Leader::new();
+    leader.upload(2);
+    leader.pass(LIFETIME_MS);
+    let bucket = leader.names().bucket(LAKE).unwrap();
+    assert_eq!((bucket.uploads, bucket.part_bytes, leader.collect(0)), (0, 0, 2));
+    leader.upload(3);
+    leader.ask(Call::DeleteBucket(LAKE.to_owned())).unwrap();
+    leader.pass(0);
+    assert_eq!(leader.collect(0), 3);
+    leader.assert_empty();
+}
+
+#[test]
+fn pages_agree_with_a_plain_listing() {
+    let mut leader = Leader::new();
+    let all = ["a", "a/", "a//b", "a/b", "a/b/c", "a0", "ab/c", "b", "é/a"];
+    all.iter().for_each(|name| drop(leader.commit(name, None).unwrap()));
+    for (prefix, delimiter) in [("", ""), ("", "/"), ("a", "/"), ("a/", "/"), ("", "/b"), ("c", "")] {
+        let rolled_up = |name: &&'static str| {
+            let found = name.strip_prefix(prefix)?.find(delimiter).filter(|_| !delimiter.is_empty());
+            Some(&name[..found.map_or(name.len(), |at| prefix.len() + at + delimiter.len())])
+        };
+        let mut expected: Vec<&str> = all.iter().filter_map(rolled_up).collect();
+        expected.dedup();
+        let (bucket, prefix, delimiter) = (LAKE.into(), prefix.into(), delimiter.into());
+        let (mut query, mut found) = (Query { bucket, prefix, delimiter, count: 1, ..Query::default() }, Vec::new());
+        loop {
+            let page = leader.names().list_files(&query).unwrap();
+            found.extend(page.entries.into_iter().map(|(name, _)| name));
+            let Some(last) = found.last().filter(|_| page.has_more) else { break };
+            query.after.clone_from(last);
+        }
+        assert_eq!(found, expected, "{query:?}");
+    }
+}
