@@ -9,9 +9,10 @@
 //! Every change that can take a permission away increases the auth revision.
 //!
 //! Not here: checking passwords and issuing tokens (`node`). The state contains only password
-//! hashes and the secret for tokens.
+//! hashes, the secret for tokens, and access keys.
 
 mod access_check;
+mod access_keys;
 mod changes;
 mod command_codec;
 mod range_permissions;
@@ -19,8 +20,9 @@ mod records;
 mod resources;
 
 pub use access_check::Standing;
+pub use access_keys::AccessKey;
 pub use records::{Role, User};
-pub(crate) use resources::LATER_KINDS;
+pub(crate) use resources::feature_level_of;
 pub use resources::{Grants, RESOURCE_KINDS, is_resource_name};
 
 pub(crate) use access_check::check_command;
@@ -55,6 +57,8 @@ pub struct Accounts {
     verifiers: BTreeMap<String, Bytes>,
     /// Permissions for topics, databases and namespaces, by role.
     grants: BTreeMap<String, Arc<Grants>>,
+    /// By id. Invariant: the user of each exists.
+    access_keys: BTreeMap<String, Arc<AccessKey>>,
 }
 
 /// A user, and the permissions of all its roles, which are computed when they are first needed.
@@ -103,6 +107,10 @@ impl Accounts {
             accounts.grants.insert(name, Arc::new(Grants::decode(value)?));
             Ok(())
         })?;
+        each(Space::AccessKeys, &mut |id, value| {
+            accounts.access_keys.insert(id, Arc::new(AccessKey::decode(value)?));
+            Ok(())
+        })?;
         Ok(accounts)
     }
 
@@ -149,6 +157,16 @@ impl Accounts {
     #[must_use]
     pub fn grants(&self, role: &str) -> Option<&Grants> {
         self.grants.get(role).map(|grants| &**grants)
+    }
+
+    #[must_use]
+    pub fn access_key(&self, id: &str) -> Option<&AccessKey> {
+        self.access_keys.get(id).map(|key| &**key)
+    }
+
+    /// All access keys with their ids, ascending.
+    pub fn access_keys(&self) -> impl Iterator<Item = (&str, &AccessKey)> {
+        self.access_keys.iter().map(|(id, key)| (id.as_str(), &**key))
     }
 
     /// The names of all roles, ascending.
@@ -212,6 +230,7 @@ pub(crate) fn check_record(space: Space, name: &Bytes, value: Bytes) -> Result<(
         Space::Users if named() => User::decode(value).map(drop),
         Space::Roles if named() => Role::decode(value).map(drop),
         Space::Grants if named() => Grants::decode(value).map(drop),
+        Space::AccessKeys if named() => AccessKey::decode(value).map(drop),
         Space::Verifiers if named() && value.len() <= VERIFIERS_BYTES_MAX => Ok(()),
         Space::Meta => AuthRecord::decode(value).map(drop),
         _ => Err(DecodeError("a user or a role has no name")),

@@ -1,6 +1,6 @@
 //! The commands of a keyspace. Not here: their encoding (`command_codec`).
 
-use crate::auth::LATER_KINDS;
+use crate::auth::{AccessKey, feature_level_of};
 use crate::limits::KEY_BYTES_MAX;
 use crate::range::{KeyRange, Range, Revision};
 use bytes::Bytes;
@@ -173,6 +173,10 @@ pub enum AuthCommand {
         resource: String,
         kind: PermissionKind,
     },
+    /// Gives a user another access key.
+    AccessKeyAdd { id: String, key: AccessKey },
+    /// Deletes an access key, if it exists.
+    AccessKeyRemove { id: String },
     /// Removes the permission for exactly these keys from a role.
     RoleRevokePermission {
         /// Name of the role.
@@ -185,14 +189,9 @@ impl AuthCommand {
     fn feature_level(&self) -> u32 {
         match self {
             AuthCommand::RoleGrantResource { resource, .. }
-            | AuthCommand::RoleRevokeResource { resource, .. }
-                if LATER_KINDS.iter().any(|kind| resource.starts_with(kind)) =>
-            {
-                4
-            }
-            AuthCommand::UserSetVerifiers { .. }
-            | AuthCommand::RoleGrantResource { .. }
-            | AuthCommand::RoleRevokeResource { .. } => 3,
+            | AuthCommand::RoleRevokeResource { resource, .. } => feature_level_of(resource),
+            AuthCommand::UserSetVerifiers { .. } => 3,
+            AuthCommand::AccessKeyAdd { .. } | AuthCommand::AccessKeyRemove { .. } => 5,
             _ => 2,
         }
     }

@@ -38,6 +38,8 @@ pub(crate) enum Space {
     Verifiers = 14,
     /// Name of a role → its permissions for topics, databases and namespaces.
     Grants = 15,
+    /// Id → access key.
+    AccessKeys = 16,
 }
 
 pub(crate) const META_LEASE_CLOCK: u8 = b'l';

@@ -30,7 +30,9 @@ mod snapshot;
 mod state_watch;
 mod txn;
 
-pub use auth::{Accounts, Grants, RESOURCE_KINDS, ROOT, Role, Standing, User, is_resource_name};
+pub use auth::{
+    AccessKey, Accounts, Grants, RESOURCE_KINDS, ROOT, Role, Standing, User, is_resource_name,
+};
 pub use delivery::Delivery;
 pub use event::{Event, EventKind, RevisionEvents};
 pub use keyspace::{Keyspace, kind, kind_within};

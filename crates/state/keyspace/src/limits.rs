@@ -23,6 +23,7 @@ pub const LEASE_SLACK_MS: u64 = 1000;
 pub const USERS_MAX: usize = 1 << 16;
 pub const ROLES_MAX: usize = 1 << 16;
 pub const USER_ROLES_MAX: usize = 1 << 10;
+pub const USER_ACCESS_KEYS_MAX: usize = 4;
 pub const ROLE_PERMISSIONS_MAX: usize = 1 << 12;
 /// Most bytes of one role, since a snapshot contains it as one record.
 pub const ROLE_BYTES_MAX: usize = 1 << 20;

@@ -32,12 +32,13 @@ const USER: u8 = 16;
 const ROLE: u8 = 17;
 const VERIFIERS: u8 = 20;
 const GRANTS: u8 = 21;
+const ACCESS_KEY: u8 = 22;
 
 pub(crate) struct Parts;
 
 impl SnapshotParts for Parts {
     fn stages(&self) -> (u8, u8) {
-        (0, 9)
+        (0, 10)
     }
 
     /// Marks the compaction as complete, since only retained events are sent.
@@ -68,6 +69,7 @@ impl SnapshotParts for Parts {
             5 => fill_space(state, Space::Roles as u8, ROLE, from, out),
             6 => fill_space(state, Space::Verifiers as u8, VERIFIERS, from, out),
             7 => fill_space(state, Space::Grants as u8, GRANTS, from, out),
+            8 => fill_space(state, Space::AccessKeys as u8, ACCESS_KEY, from, out),
             _ => fill_events(state, from, out),
         }
     }
@@ -195,6 +197,7 @@ impl SnapshotSink for Sink {
             ROLE => Space::Roles,
             VERIFIERS => Space::Verifiers,
             GRANTS => Space::Grants,
+            ACCESS_KEY => Space::AccessKeys,
             _ => return Err(DecodeError("a record of the snapshot is unknown")),
         };
         let (name, value) = (get_bytes(input)?, get_bytes(input)?);

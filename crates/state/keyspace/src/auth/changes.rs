@@ -2,11 +2,12 @@
 //! engine in the same way.
 
 use super::records::order;
-use super::{Account, Accounts, Grants, ROOT, Role, User};
+use super::{AccessKey, Account, Accounts, Grants, ROOT, Role, User};
 use crate::command::{AuthCommand, Permission, TokenSecret};
 use crate::key_layout::{Keys, Layout, META_AUTH, Space};
 use crate::limits::{
-    ROLE_BYTES_MAX, ROLE_PERMISSIONS_MAX, ROLES_MAX, USER_ROLES_MAX, USERS_MAX, VERIFIERS_BYTES_MAX,
+    ROLE_BYTES_MAX, ROLE_PERMISSIONS_MAX, ROLES_MAX, USER_ACCESS_KEYS_MAX, USER_ROLES_MAX,
+    USERS_MAX, VERIFIERS_BYTES_MAX,
 };
 use crate::range::KeyRange;
 use crate::reply::AuthError;
@@ -67,6 +68,12 @@ impl Change<'_> {
             AuthCommand::RoleRevokeResource { name, resource, kind } => {
                 self.change_grants(name, |grants| grants.remove(resource, *kind))
             }
+            AuthCommand::AccessKeyAdd { id, key } => self.add_access_key(id, key),
+            AuthCommand::AccessKeyRemove { id } => {
+                self.forget_access_key(id);
+                self.commit();
+                Ok(())
+            }
         }
     }
 
@@ -124,6 +131,7 @@ impl Change<'_> {
         Arc::make_mut(self.accounts).users.remove(name);
         self.hash.note("user deleted", name.as_bytes());
         self.overlay.delete(self.layout.user(name));
+        self.access_keys_of(name).iter().for_each(|id| self.forget_access_key(id));
         self.forget_verifiers(name);
         self.commit();
         Ok(())
@@ -262,6 +270,35 @@ impl Change<'_> {
             self.hash.note("verifiers deleted", name.as_bytes());
             self.overlay.delete(self.layout.key(Space::Verifiers as u8, name.as_bytes()));
         }
+    }
+
+    fn add_access_key(&mut self, id: &str, key: &AccessKey) -> Result<(), AuthError> {
+        self.user(&key.user)?;
+        if id.is_empty() || self.accounts.access_keys.contains_key(id) {
+            return Err(AuthError::InvalidManagement);
+        }
+        if self.access_keys_of(&key.user).len() >= USER_ACCESS_KEYS_MAX {
+            return Err(AuthError::TooMany);
+        }
+        let record = key.encode();
+        self.hash.note("access key", id.as_bytes());
+        self.hash.note("access key record", &record);
+        self.overlay.put(self.layout.key(Space::AccessKeys as u8, id.as_bytes()), record);
+        Arc::make_mut(self.accounts).access_keys.insert(id.to_owned(), Arc::new(key.clone()));
+        self.commit();
+        Ok(())
+    }
+
+    fn forget_access_key(&mut self, id: &str) {
+        if Arc::make_mut(self.accounts).access_keys.remove(id).is_some() {
+            self.hash.note("access key deleted", id.as_bytes());
+            self.overlay.delete(self.layout.key(Space::AccessKeys as u8, id.as_bytes()));
+        }
+    }
+
+    fn access_keys_of(&self, user: &str) -> Vec<String> {
+        let own = self.accounts.access_keys().filter(|(_, key)| key.user == user);
+        own.map(|(id, _)| id.to_owned()).collect()
     }
 
     fn change_grants(

@@ -1,5 +1,6 @@
 //! The encoding of the commands that change users and roles (docs/formats.md, Commands).
 
+use super::AccessKey;
 use super::records::{get_permission, put_permission};
 use crate::command::{AuthCommand, PermissionKind, TokenSecret};
 use crate::command_codec::{get_key_range, put_key_range};
@@ -26,6 +27,8 @@ const ROLE_REVOKE_PERMISSION: u8 = 26;
 const USER_SET_VERIFIERS: u8 = 27;
 const ROLE_GRANT_RESOURCE: u8 = 28;
 const ROLE_REVOKE_RESOURCE: u8 = 29;
+const ACCESS_KEY_ADD: u8 = 30;
+const ACCESS_KEY_REMOVE: u8 = 31;
 
 /// Approximate size of the command's variable part, in bytes.
 pub(crate) fn weight(command: &AuthCommand) -> usize {
@@ -50,6 +53,8 @@ pub(crate) fn weight(command: &AuthCommand) -> usize {
         }
         AuthCommand::RoleGrantResource { name, resource, .. }
         | AuthCommand::RoleRevokeResource { name, resource, .. } => name.len() + resource.len(),
+        AuthCommand::AccessKeyAdd { id, key } => id.len() + key.user.len() + 48,
+        AuthCommand::AccessKeyRemove { id } => id.len(),
     }
 }
 
@@ -65,6 +70,11 @@ pub(crate) fn put_command(out: &mut BytesMut, command: &AuthCommand) {
             out.put_slice(&secret.0);
         }
         AuthCommand::Disable => out.put_u8(DISABLE),
+        AuthCommand::AccessKeyAdd { id, key } => {
+            named(ACCESS_KEY_ADD, id);
+            put_bytes(out, &key.encode());
+        }
+        AuthCommand::AccessKeyRemove { id } => named(ACCESS_KEY_REMOVE, id),
         AuthCommand::UserAdd { name, password, no_password } => {
             named(USER_ADD, name);
             put_bytes(out, password);
@@ -161,6 +171,11 @@ pub(crate) fn get_command(kind: u8, input: &mut Bytes) -> Result<AuthCommand, De
             resource: get_string(input)?,
             kind: PermissionKind::of_code(get_u8(input)?)?,
         },
+        ACCESS_KEY_ADD => AuthCommand::AccessKeyAdd {
+            id: get_string(input)?,
+            key: AccessKey::decode(get_bytes(input)?)?,
+        },
+        ACCESS_KEY_REMOVE => AuthCommand::AccessKeyRemove { id: get_string(input)? },
         _ => return Err(DecodeError("its command is unknown")),
     })
 }

@@ -1,4 +1,4 @@
-//! Permissions for topics, databases, namespaces, consumer groups and transactional ids, by name.
+//! Permissions for topics, databases, namespaces, buckets, consumer groups and transactional ids.
 //!
 //! Invariant: these permissions never allow access to keys, and permissions for keys never allow
 //! access to anything else. They are stored separately, so a key named `topic:x` is not a topic.
@@ -12,11 +12,17 @@ use store::DecodeError;
 use store::codec::{get_string, get_u8, get_u32, put_bytes, put_count};
 
 /// The prefixes of names, one for each kind of resource.
-pub const RESOURCE_KINDS: [&str; 5] =
-    ["topic:", "database:", "namespace:", "group:", "transaction:"];
+pub const RESOURCE_KINDS: [&str; 6] =
+    ["topic:", "database:", "namespace:", "group:", "transaction:", "bucket:"];
 
-/// Those that members know from feature level 4 on.
-pub(crate) const LATER_KINDS: [&str; 2] = ["group:", "transaction:"];
+/// The feature level from which members know the kind of a resource.
+pub(crate) fn feature_level_of(resource: &str) -> u32 {
+    match resource.split_once(':') {
+        Some(("group" | "transaction", _)) => 4,
+        Some(("bucket", _)) => 5,
+        _ => 3,
+    }
+}
 
 /// The grants of one role. A name that ends with `*` matches all names with this prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -236,6 +236,8 @@ pub(crate) fn change(command: &AuthCommand) -> Option<Change> {
         // These commands change no permission for keys.
         AuthCommand::UserChangePassword { .. }
         | AuthCommand::UserSetVerifiers { .. }
+        | AuthCommand::AccessKeyAdd { .. }
+        | AuthCommand::AccessKeyRemove { .. }
         | AuthCommand::RoleGrantResource { .. }
         | AuthCommand::RoleRevokeResource { .. } => return None,
         AuthCommand::UserGrantRole { name, role } => Change::GrantRole(name, role),
