@@ -11,6 +11,7 @@ mod environment;
 mod etcd_file;
 mod etcd_flags;
 mod face_listeners;
+mod file_settings;
 mod initial_cluster;
 pub(crate) mod listen_url;
 pub(crate) mod listeners;
@@ -25,6 +26,7 @@ mod yaml;
 
 pub use etcd_flags::{Translated, translate};
 pub use face_listeners::{FaceListen, FaceSettings, Protocol};
+pub use file_settings::FileConfig;
 pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
@@ -91,6 +93,10 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// MiB that all uploads of files at this node may have under way.
+    pub files_window_mib: Option<u32>,
+    /// Whether backups that are taken at this node hold the files.
+    pub backup_files: Option<bool>,
     /// More addresses for clients; etcd serves only HTTP at these.
     pub listen_client_http_urls: Option<String>,
     /// `host:port`s at which to serve other members.
@@ -238,6 +244,7 @@ pub struct NodeConfig {
     /// Where to serve clients of other protocols.
     pub faces: Vec<FaceListen>,
     pub web: WebConfig,
+    pub files: FileConfig,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
     /// Where to serve members; not empty.
@@ -374,6 +381,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables web_skip_client_cert temporal_ui
+            files_window_mib backup_files
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level
@@ -425,6 +433,7 @@ impl Settings {
             observation,
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
+            files: FileConfig::of(&self)?,
             rack: self.rack,
             region: self.region,
             data_dir: data_dir(self.data_dir, &name)?,

@@ -543,7 +543,7 @@ impl NodeHandle {
     /// disk that is short of space still refuses writes.
     pub async fn disarm_quota(&self) {
         let had_alarm = self.has_quota_alarm();
-        self.shared.quota.tolerate(self.engine_bytes());
+        self.shared.quota.tolerate(self.counted_bytes());
         self.look_at_space(had_alarm).await;
     }
 

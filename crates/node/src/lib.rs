@@ -42,10 +42,10 @@ pub use clients::tls::{
 };
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
 pub use config::{
-    ClusterIdentity, ClusterState, FaceListen, FaceSettings, InitialMember, Listen, LogOutput,
-    LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST,
-    RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
-    WebConfig, translate,
+    ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig, InitialMember, Listen,
+    LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol,
+    REQUEST_BYTES_MOST, RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig,
+    Translated, Transport, WebConfig, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{

@@ -449,6 +449,7 @@ impl Node {
         let state = StateSize {
             engine: Arc::clone(&self.handle.shared.state),
             quota: Arc::clone(&self.handle.shared.quota),
+            exempt_bytes: self.handle.exempt_bytes(&config.data_dir),
         };
         let retention = config.retention;
         let faults = config.enable_faults.then(injected_faults::enable);

@@ -26,6 +26,8 @@ pub struct Service {
     pub faces: Vec<Arc<dyn Face>>,
     /// When its groups agree for a backup, and what a restore changes in them.
     pub backup: Option<Box<dyn BackupRules>>,
+    /// Whether the long values of its groups do not count towards `quota-backend-bytes`.
+    pub is_outside_quota: bool,
     /// What it keeps beside its groups.
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,

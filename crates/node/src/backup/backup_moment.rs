@@ -62,7 +62,7 @@ impl NodeHandle {
             if begun.elapsed() >= SEARCH {
                 tracing::warn!(
                     "a backup was taken while groups did not agree: a cluster restored from it may \
-                     lack the last transactions, or repeat their records in topics and their keys"
+                     lack the last transactions or files, or repeat records in topics and keys"
                 );
                 return Ok(writer);
             }

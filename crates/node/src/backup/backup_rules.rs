@@ -14,6 +14,11 @@ use tasks::Pending;
 
 /// The rules of one service. `groups` are those of its kinds, ascending.
 pub trait BackupRules: Send + Sync {
+    /// Whether backups leave the service's groups out. They are empty in a restored cluster.
+    fn is_left_out(&self) -> bool {
+        false
+    }
+
     /// Runs once before a backup, after the member has caught up.
     fn prepare(
         &self,

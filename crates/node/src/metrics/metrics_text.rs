@@ -52,7 +52,7 @@ impl NodeHandle {
 
     fn etcd_gauges(&self) -> Vec<Gauge> {
         let keyspace = GroupId::KEYSPACE;
-        let engine_bytes = self.engine_bytes();
+        let engine_bytes = self.counted_bytes();
         let ceiling = self.shared.quota.ceiling(engine_bytes) as f64;
         let engine_bytes = engine_bytes as f64;
         let leader = self.leader(keyspace);

@@ -2,11 +2,11 @@
 //! state exceeds its quota, the log machine is told and refuses writes before proposing them.
 //! Compaction and the log itself still need the reserve.
 
-use crate::LogInput;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
 use crate::runtime::update_queue::UpdateQueue;
 use crate::storage::state_quota::StateQuota;
+use crate::{LogInput, NodeHandle};
 use replica::LogEvent;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +15,9 @@ use store::{Engine, Shortage};
 use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Where the engine keeps long values (docs/formats.md, Data directory).
+const VALUE_FILES: &str = "state/long-values";
 
 /// The log may take this much of the disk for members that are away, and no more than this many
 /// bytes: each start reads the whole log.
@@ -112,18 +115,52 @@ enum Margin {
 pub(crate) struct StateSize {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) quota: Arc<StateQuota>,
+    /// Measures the bytes that do not count towards the quota.
+    pub(crate) exempt_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl StateSize {
     /// Whether the state exceeds its quota, given whether it did before.
     fn look(&self, was_full: bool, margin: Margin) -> bool {
-        let size = self.engine.disk_bytes();
+        self.quota.note_exempt((self.exempt_bytes)());
+        let size = self.quota.counted(self.engine.disk_bytes());
         let full = self.quota.is_exceeded(size, was_full && margin == Margin::Kept);
         if full != was_full {
             let quota = self.quota.bytes();
             tracing::warn!(full, "the state takes {size} bytes of its quota of {quota}");
         }
         full
+    }
+}
+
+impl NodeHandle {
+    /// How short of disk space this member is.
+    #[must_use]
+    pub fn own_shortage(&self) -> Shortage {
+        self.shared.quota.shortage()
+    }
+
+    /// The bytes of the state that count towards `quota-backend-bytes`.
+    #[must_use]
+    pub fn counted_bytes(&self) -> u64 {
+        self.shared.quota.counted(self.engine_bytes())
+    }
+
+    /// Measures what [`crate::Service::is_outside_quota`] exempts. Long values of all groups share
+    /// their files, and dropped ones take room until a merge. So all of them are exempt, once such
+    /// a service has a group.
+    pub(crate) fn exempt_bytes(&self, data_dir: &Path) -> Box<dyn Fn() -> u64 + Send + Sync> {
+        let (node, values) = (self.clone(), data_dir.join(VALUE_FILES));
+        Box::new(move || {
+            let services = || node.shared.services.iter().filter(|one| one.is_outside_quota);
+            let groups = node.cluster().and_then(|core| core.groups()).unwrap_or_default();
+            if !groups.values().any(|group| services().any(|one| one.has_kind(group.kind))) {
+                return 0;
+            }
+            let files = std::fs::read_dir(&values).into_iter().flatten().flatten();
+            let on_disk: u64 = files.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+            on_disk + node.shared.state.memory().buffer_bytes
+        })
     }
 }
 
@@ -141,8 +178,8 @@ fn pretended(file: &Path) -> Result<u64, String> {
 fn refused(shortage: Shortage) -> &'static str {
     match shortage {
         Shortage::None => "all writes are taken",
-        Shortage::Streams => "writes to topics are refused",
-        Shortage::Tables => "writes to topics and tables are refused",
+        Shortage::Streams => "writes to topics and files are refused",
+        Shortage::Tables => "writes to topics, files and tables are refused",
         Shortage::Keys => "all writes are refused",
     }
 }

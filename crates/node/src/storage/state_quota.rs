@@ -26,6 +26,8 @@ pub(crate) struct StateQuota {
     looks: watch::Sender<Looks>,
     /// What the last check of disk and quota has found.
     shortage: Mutex<Shortage>,
+    /// Bytes of the state that do not count, since they are those of files.
+    exempt: AtomicU64,
 }
 
 /// Counts the requested checks of the sizes, and how many of them are done.
@@ -82,6 +84,15 @@ impl StateQuota {
 
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The part of a state of `size` bytes that counts towards the quota.
+    pub(crate) fn counted(&self, size: u64) -> u64 {
+        size.saturating_sub(self.exempt.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn note_exempt(&self, bytes: u64) {
+        self.exempt.store(bytes, Ordering::Relaxed);
     }
 
     /// Records the free disk space above the reserve.

@@ -21,6 +21,8 @@ pub struct Opening {
     services: Arc<[Service]>,
     /// The groups that were founded while the cluster ran, and their kinds.
     founded: BTreeMap<GroupId, u8>,
+    /// The number of other such groups, which the backup does not hold.
+    left_out: usize,
     snapshots: Snapshots,
     agreements: Vec<Agreement>,
 }
@@ -32,15 +34,19 @@ impl Opening {
         services: &Arc<[Service]>,
     ) -> Result<Opening, StoreFailure> {
         let table = cluster::Reader::open(engine)?.groups()?;
-        let rules = backup_rules(services, &table).into_iter();
-        let agreements = rules.map(|(rules, groups)| rules.begin(engine, &groups));
+        let (left_out, rules): (Vec<_>, Vec<_>) =
+            backup_rules(services, &table).into_iter().partition(|(rules, _)| rules.is_left_out());
+        let left_out: Vec<GroupId> = left_out.into_iter().flat_map(|(_, groups)| groups).collect();
+        let saved = table.values().filter(|group| !left_out.contains(&group.id));
+        let agreements = rules.into_iter().map(|(rules, groups)| rules.begin(engine, &groups));
         let mut agreements = agreements.collect::<Result<Vec<_>, _>>()?;
         agreements.sort_by_key(|agreement| agreement.turn);
         let early: Vec<GroupId> = agreements.iter().flat_map(|one| one.early.clone()).collect();
         let mut opening = Opening {
             engine: Arc::clone(engine),
             services: Arc::clone(services),
-            founded: table.values().map(|group| (group.id, group.kind)).collect(),
+            founded: saved.map(|group| (group.id, group.kind)).collect(),
+            left_out: left_out.len(),
             snapshots: Snapshots::new(),
             agreements,
         };
@@ -91,7 +97,7 @@ impl Opening {
             groups.push(GroupSnapshot { group, kind, position: part.position(), chunks: 0 });
             snapshots.push(Part::Leaderless(part));
         }
-        if groups.len() == 1 {
+        if groups.len() == 1 && self.left_out == 0 {
             // Without founded groups, nothing of the core is kept.
             groups.clear();
             snapshots.truncate(1);
@@ -132,6 +138,7 @@ impl Opening {
                 return Ok(false);
             }
         }
-        Ok(cluster::Reader::open(&self.engine)?.groups()?.len() == self.founded.len())
+        Ok(cluster::Reader::open(&self.engine)?.groups()?.len()
+            == self.founded.len() + self.left_out)
     }
 }
