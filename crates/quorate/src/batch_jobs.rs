@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use batch::BatchError;
 use batch::cluster::{Addresses, Cluster};
@@ -55,12 +55,12 @@ pub(crate) fn batch(BatchOptions { task, at }: BatchOptions) -> Result<(), Failu
 
 pub(crate) fn worker(options: WorkerOptions) -> Result<(), Failure> {
     let no_store =
-        || Failure::Usage("say --store with the directory that all workers share".into());
+        || Failure::Usage("say --s3, or --store with a directory that all workers share".into());
     let text = |word: &OsString| word.to_string_lossy().into_owned();
     let settings = WorkerSettings {
         machine: options.machine,
         slots: options.slots.unwrap_or_else(cores),
-        store: options.at.store.clone().ok_or_else(no_store)?,
+        store: store(&options.at).ok_or_else(no_store)?,
         scratch: options.scratch.unwrap_or_else(std::env::temp_dir),
         sort_mib: options.sort_mib.unwrap_or(SORT_MIB),
         allows_anyone: options.allow_anyone,
@@ -75,14 +75,14 @@ pub(crate) fn worker(options: WorkerOptions) -> Result<(), Failure> {
 
 fn run_job(definition: &Definition, run: &RunOptions, at: &BatchContact) -> Result<(), Failure> {
     let usage = |sentence: &str| Err(Failure::Usage(sentence.to_owned()));
-    match &at.store {
+    match &store(at).filter(|_| at.store.is_some() || !at.temporal.is_empty()) {
         Some(_) if run.workers.is_some() || run.sort_mib.is_some() => {
             usage("--workers and --sort-mib are for a job without --store: see quorate worker")
         }
         Some(store) => Ok(wait_for(submission::run(definition, &cluster(at)?, store))?.tell(say)?),
-        None if !at.temporal.is_empty() => {
-            usage("a job on a cluster needs --store, the directory that its workers share")
-        }
+        None if !at.temporal.is_empty() => usage(
+            "a job on a cluster needs --s3, or --store with a directory that its workers share",
+        ),
         None => run_locally(definition, run, at),
     }
 }
@@ -94,8 +94,12 @@ fn run_locally(
 ) -> Result<(), Failure> {
     let mut arguments = at.contact.access.tls_arguments();
     arguments.push(format!("--sort-mib={}", run.sort_mib.unwrap_or(SORT_MIB)).into());
-    let lists =
-        [("endpoints", &at.contact.endpoints), ("kafka", &at.kafka), ("postgres", &at.postgres)];
+    let lists = [
+        ("endpoints", &at.contact.endpoints),
+        ("kafka", &at.kafka),
+        ("postgres", &at.postgres),
+        ("s3", &at.s3),
+    ];
     for (name, addresses) in lists.into_iter().filter(|(_, addresses)| !addresses.is_empty()) {
         arguments.push(format!("--{name}={}", addresses.join(",")).into());
     }
@@ -148,6 +152,13 @@ fn start_private_node(directory: &Path) -> Result<(Node, PrivateNode), Failure> 
     Ok((node, PrivateNode { directory: directory.to_owned(), address: address.to_string() }))
 }
 
+/// With `--s3` alone, it is the bucket that is named after the namespace.
+fn store(at: &BatchContact) -> Option<PathBuf> {
+    at.store
+        .clone()
+        .or_else(|| (!at.s3.is_empty()).then(|| format!("s3://{}", at.namespace).into()))
+}
+
 fn job_options(run: &RunOptions) -> JobOptions {
     let rules = Rules {
         environment: run.env.iter().cloned().collect(),
@@ -165,6 +176,7 @@ fn cluster(at: &BatchContact) -> Result<Cluster, Failure> {
         temporal: at.temporal.clone(),
         kafka: at.kafka.clone(),
         postgres: at.postgres.clone(),
+        s3: at.s3.clone(),
     };
     Ok(Cluster::new(at.contact.access.access()?, addresses, at.namespace.clone()))
 }

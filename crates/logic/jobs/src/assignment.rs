@@ -14,6 +14,9 @@ pub struct Worker {
     /// New for each process.
     pub token: String,
     pub slots: u32,
+    /// The member through which it reads buckets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
 }
 
 /// All workers that are alive. Attempts of others are lost, without a wait for their heartbeats.
@@ -32,13 +35,16 @@ impl Worker {
 
     /// What it calls itself in polls.
     pub fn identity(&self) -> String {
-        format!("{}/{}", self.queue(), self.slots)
+        let member = self.member.as_ref().map(|member| format!("/{member}")).unwrap_or_default();
+        format!("{}/{}{member}", self.queue(), self.slots)
     }
 
     pub fn from_identity(identity: &str) -> Option<Worker> {
         let (machine, rest) = identity.split_once('/')?;
-        let (token, slots) = rest.split_once('/')?;
-        Some(Worker { machine: machine.into(), token: token.into(), slots: slots.parse().ok()? })
+        let (token, rest) = rest.split_once('/')?;
+        let (slots, member) = rest.split_once('/').unzip();
+        let (slots, member) = (slots.unwrap_or(rest).parse().ok()?, member.map(str::to_owned));
+        Some(Worker { machine: machine.into(), token: token.into(), slots, member })
     }
 }
 
@@ -54,6 +60,8 @@ pub(crate) struct Constraints<'a> {
     /// Only if there is no other machine.
     pub(crate) avoided_machine: Option<&'a str>,
     pub(crate) excluded_queue: Option<&'a str>,
+    /// Unless it is empty, only workers at these members.
+    pub(crate) members: &'a [String],
 }
 
 /// The slots of the workers, as far as one job knows them.
@@ -108,6 +116,10 @@ impl Slots {
         let free = self.workers.iter_mut().filter(|load| load.used < load.worker.slots);
         let fit =
             free.filter(|load| if has_choice { is_preferred(load) } else { is_allowed(load) });
+        let is_near = |member: &String| constraints.members.contains(member);
+        let fit = fit.filter(|load| {
+            constraints.members.is_empty() || load.worker.member.as_ref().is_some_and(is_near)
+        });
         let chosen = fit.min_by_key(|load| (load.setbacks, load.used))?;
         chosen.used += 1;
         Some(chosen.queue.clone())

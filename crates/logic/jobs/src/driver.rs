@@ -188,11 +188,9 @@ impl<'a> Round<'a> {
 
     fn run(mut self) -> Vec<Action> {
         self.cancel_useless();
+        self.start_near_inputs();
         for task in self.waiting() {
-            let state = &self.state.tasks[task];
-            // One broken machine must not fail the job.
-            let avoided = state.failed_on.clone().filter(|_| state.failures + 1 == FAILURES_MAX);
-            self.start(task, avoided.as_deref(), None);
+            self.start(task, self.avoided_machine(task).as_deref(), None, &[]);
         }
         if self.state.outline.has_backups && self.state.stopped.is_none() {
             self.start_backups();
@@ -211,6 +209,26 @@ impl<'a> Round<'a> {
             let cancel = RequestCancelActivityTaskCommandAttributes { scheduled_event_id };
             self.actions.push(Action::RequestCancelActivityTaskCommandAttributes(Box::new(cancel)));
         }
+    }
+
+    /// Locality (section 3.4 of the paper): a free slot first takes a task that is bound to its
+    /// machine, or whose input its member has. Other tasks get the slots that are left.
+    fn start_near_inputs(&mut self) {
+        if self.state.outline.near.is_empty() {
+            return;
+        }
+        for task in self.waiting() {
+            let near = self.state.outline.near.get(&task).cloned().unwrap_or_default();
+            if !near.is_empty() || self.state.kind(task).machine().is_some() {
+                self.start(task, self.avoided_machine(task).as_deref(), None, &near);
+            }
+        }
+    }
+
+    /// One broken machine must not fail the job.
+    fn avoided_machine(&self, task: usize) -> Option<String> {
+        let task = &self.state.tasks[task];
+        task.failed_on.clone().filter(|_| task.failures + 1 == FAILURES_MAX)
     }
 
     /// Tasks that can start. Those that are bound to a machine come first, since others can use any
@@ -256,7 +274,7 @@ impl<'a> Round<'a> {
         slow.sort();
         for (due_ms, attempt, queue) in slow {
             if due_ms <= self.state.now_ms {
-                self.start(attempt.task, None, Some(&queue));
+                self.start(attempt.task, None, Some(&queue), &[]);
             } else if self.slots.are_all_used() {
                 // An attempt that ends wakes the driver anyway.
                 self.look_for_workers();
@@ -266,15 +284,24 @@ impl<'a> Round<'a> {
         }
     }
 
-    fn start(&mut self, task: usize, avoided_machine: Option<&str>, excluded_queue: Option<&str>) {
+    fn start(
+        &mut self,
+        task: usize,
+        avoided_machine: Option<&str>,
+        excluded_queue: Option<&str>,
+        members: &[String],
+    ) {
         if self.order_bytes > ORDER_BYTES_MAX {
             return self.look_at(self.state.now_ms);
         }
         let machine = self.state.kind(task).machine();
-        let constraints = Constraints { machine, avoided_machine, excluded_queue };
+        let constraints = Constraints { machine, avoided_machine, excluded_queue, members };
         let has_room = self.state.open.len() < OPEN_ATTEMPTS_MAX && !self.slots.are_all_used();
         let Some(name) = has_room.then(|| self.slots.take(constraints)).flatten() else {
-            return self.look_for_workers();
+            if members.is_empty() {
+                self.look_for_workers();
+            }
+            return;
         };
         let Some(work) = self.work(task) else { return };
         let state = &mut *self.state;

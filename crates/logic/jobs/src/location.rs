@@ -1,5 +1,5 @@
-//! Inputs and outputs as users name them: `PATH`, `MACHINE:/PATH`, `topic:NAME` and
-//! `table:DATABASE.TABLE`.
+//! Inputs and outputs as users name them: `PATH`, `MACHINE:/PATH`, `s3://BUCKET/PATH`,
+//! `topic:NAME` and `table:DATABASE.TABLE`.
 
 use crate::graph::GraphError;
 use serde::{Deserialize, Serialize};
@@ -8,6 +8,9 @@ use std::fmt;
 /// The database of a table that is named without one.
 pub const DEFAULT_DATABASE: &str = "postgres";
 
+/// Begins the paths of files in buckets.
+pub const BUCKET_SCHEME: &str = "s3://";
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Location {
     Files(Place),
@@ -15,7 +18,7 @@ pub enum Location {
     Table(Table),
 }
 
-/// A path, on one machine or on all.
+/// A path, on one machine or on all, or in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Place {
     pub machine: Option<String>,
@@ -53,8 +56,15 @@ impl Location {
                 let (database, name) = name.split_once('.').unwrap_or((DEFAULT_DATABASE, name));
                 Ok(Location::Table(Table { database: database.into(), name: name.into() }))
             }
+            Some(("s3", rest)) if rest.starts_with("//") => {
+                let is_text = matches!(shown, std::borrow::Cow::Borrowed(_));
+                match is_text && rest[2..].split('/').next().is_some_and(is_name) {
+                    true => files(None, shown.trim_end_matches('/').as_bytes()),
+                    false => Err(wrong("s3://BUCKET/PATH")),
+                }
+            }
             Some((scheme, rest)) if is_name(scheme) && rest.starts_with("//") => {
-                Err(wrong("PATH, MACHINE:/PATH, topic:NAME or table:DATABASE.TABLE"))
+                Err(wrong("PATH, MACHINE:/PATH, s3://BUCKET/PATH, topic:NAME or table:DB.TABLE"))
             }
             Some((machine, rest)) if is_name(machine) && rest.starts_with('/') => {
                 files(Some(machine), &text[machine.len() + 1..])
@@ -127,7 +137,8 @@ mod tests {
         for path in ["12:30.log", "logs/a:/b", "./topic:x"] {
             assert_eq!(machine(path), None);
         }
-        for wrong in ["", "s3://lake/report", "topic:", "topic:a b", "table:shop.", "a\0"] {
+        for wrong in ["", "gs://lake/report", "s3://", "topic:", "topic:a b", "table:shop.", "a\0"]
+        {
             Location::parse(wrong.as_bytes()).expect_err(wrong);
         }
         assert_eq!(Location::parse(b"table:users").unwrap().to_string(), "table:postgres.users");

@@ -5,6 +5,7 @@
 use crate::limits::PATIENCE_MS;
 use crate::location::Place;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outline {
@@ -14,6 +15,9 @@ pub struct Outline {
     /// Whether slow attempts get backups.
     pub has_backups: bool,
     pub patience_ms: u64,
+    /// By task: the members that have a copy of its input.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub near: BTreeMap<usize, Vec<String>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +49,13 @@ pub enum TaskKind {
 
 impl Outline {
     pub fn new(stages: Vec<StageOutline>) -> Outline {
-        Outline { plan_digest: String::new(), stages, has_backups: true, patience_ms: PATIENCE_MS }
+        Outline {
+            plan_digest: String::new(),
+            stages,
+            has_backups: true,
+            patience_ms: PATIENCE_MS,
+            near: BTreeMap::new(),
+        }
     }
 
     /// Whether it refers only to earlier stages and tasks. Any client may have written it.

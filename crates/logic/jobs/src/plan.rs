@@ -23,6 +23,9 @@ pub struct Task {
     /// Its number within the stage.
     pub index: u32,
     pub source: Source,
+    /// The members that have a copy of its input, if that is in a bucket.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub near: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +126,11 @@ impl Plan {
         }
         let (name, needs) = ("clearing".to_owned(), (0..stages.len()).collect());
         stages.push(StageOutline { name, needs, tasks: vec![TaskKind::Clear] });
-        Outline::new(stages)
+        let near = self.tasks.iter().map(|task| task.near.clone()).enumerate();
+        Outline {
+            near: near.filter(|(_, members)| !members.is_empty()).collect(),
+            ..Outline::new(stages)
+        }
     }
 }
 
@@ -141,7 +148,12 @@ fn tasks(
                 sources.extend(earlier.map(Source::Task));
             }
         }
-        tasks.extend((0..).zip(sources).map(|(index, source)| Task { stage, index, source }));
+        tasks.extend((0..).zip(sources).map(|(index, source)| Task {
+            stage,
+            index,
+            source,
+            near: Vec::new(),
+        }));
         if tasks.len() > TASKS_MAX {
             return Err(GraphError::TaskCount(tasks.len()));
         }

@@ -28,14 +28,24 @@ pub enum Extent {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InputFile {
-    /// Absolute, or a name in the job's store.
+    /// Absolute, in a bucket, or a name in the job's store.
     pub path: RawPath,
     /// What the command is told.
     pub name: RawPath,
     pub bytes: u64,
     pub compression: Option<Compression>,
-    /// None for a file in the job's store.
+    /// Only for a file in the file system, outside the job's store.
     pub version: Option<FileVersion>,
+    /// Only for a file in a bucket, outside the job's store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<ObjectVersion>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectVersion {
+    pub etag: String,
+    /// The members that have its first bytes.
+    pub copies: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,8 +120,8 @@ pub(crate) fn weight(extent: &Extent) -> u64 {
 /// The sources of a stage's tasks, in the order of its inputs.
 pub fn cut(extents: &[Extent], sizes: Sizes) -> Vec<Source> {
     let mut sources = Vec::new();
-    // The last task of each machine, and its weight, if it may take further files.
-    let mut packs: BTreeMap<&Option<String>, (usize, u64)> = BTreeMap::new();
+    // The last task of each machine or set of members, and its weight, if it may take more files.
+    let mut packs = BTreeMap::<_, (usize, u64)>::new();
     for extent in extents {
         let (machine, file) = match extent {
             Extent::File { machine, file } => (machine, file),
@@ -126,24 +136,35 @@ pub fn cut(extents: &[Extent], sizes: Sizes) -> Vec<Source> {
                 continue;
             }
         };
+        let place = (machine, file.object.as_ref().map(|object| &object.copies));
         let split = |range| Split { file: file.clone(), range };
         let source =
             |range| Source::Splits { machine: machine.clone(), splits: vec![split(range)] };
         if file.compression.is_none() && file.bytes > sizes.split_bytes {
-            sources.extend(ranges(0..file.bytes, sizes.split_bytes).map(source));
-            packs.remove(machine);
-        } else if let Some((task, packed)) = packs.get_mut(machine)
+            match file.object {
+                Some(_) => sources.extend(aligned(file.bytes, sizes.split_bytes).map(source)),
+                None => sources.extend(ranges(0..file.bytes, sizes.split_bytes).map(source)),
+            }
+            packs.remove(&place);
+        } else if let Some((task, packed)) = packs.get_mut(&place)
             && packed.saturating_add(weight(extent)) <= sizes.pack_bytes
             && let Source::Splits { splits, .. } = &mut sources[*task]
         {
             splits.push(split(0..file.bytes));
             *packed += weight(extent);
         } else {
-            packs.insert(machine, (sources.len(), weight(extent)));
+            packs.insert(place, (sources.len(), weight(extent)));
             sources.push(source(0..file.bytes));
         }
     }
     sources
+}
+
+/// Ranges whose length is a power of two. So none lies in two chunks of a bucket, which different
+/// members may have.
+fn aligned(bytes: u64, length_max: u64) -> impl Iterator<Item = Range<u64>> {
+    let length = 1 << length_max.max(1).ilog2();
+    (0..bytes.div_ceil(length)).map(move |index| index * length..bytes.min((index + 1) * length))
 }
 
 /// As few ranges of about equal length as cover `all`.
@@ -162,7 +183,8 @@ pub(crate) mod tests {
 
     pub(crate) fn file(bytes: u64, compression: Option<Compression>) -> Extent {
         let path = RawPath(b"/f".to_vec());
-        let file = InputFile { name: path.clone(), path, bytes, compression, version: None };
+        let file =
+            InputFile { name: path.clone(), path, bytes, compression, version: None, object: None };
         Extent::File { machine: None, file }
     }
 

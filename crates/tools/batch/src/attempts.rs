@@ -14,6 +14,7 @@ mod topic_records;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use jobs::attempt::{AttemptError, AttemptId, Counters, Order, Part, Report, Work};
 use jobs::commit::{self, Commit, Draft, Progress, Store};
@@ -26,11 +27,11 @@ use temporal_api::common::v1::Payloads;
 use tokio::runtime::Handle;
 
 use crate::cluster::Cluster;
-use crate::directory_store::{self, DirectoryStore, copy_part, remove_drafts};
 use crate::error::{about, of_attempt, permanent};
 use crate::input_files::{self, path_of};
+use crate::job_store::{self, JobStore, copy_part, remove_drafts};
 use crate::limits::LISTED_FILES_MAX;
-use crate::named_file::{NamedFile, Spills, at};
+use crate::named_file::{Spills, at};
 use crate::stored_job::StoredJob;
 use cancellation::Cancellation;
 use delivery::Delivery;
@@ -45,6 +46,8 @@ pub(crate) struct Attempt<'a> {
     pub(crate) job: &'a str,
     /// The job's own directory in the store.
     pub(crate) store: &'a Path,
+    /// Where its files are written before they are sealed: `store`, unless that is in a bucket.
+    pub(crate) staging: &'a Path,
     pub(crate) scratch: &'a Path,
     pub(crate) sort_bytes: usize,
     pub(crate) cluster: &'a Cluster,
@@ -61,7 +64,8 @@ impl Attempt<'_> {
     ) -> Result<Payloads, AttemptError> {
         let tables = stored.as_ref().ok().map(|stored| &stored.tables);
         let delivery = Delivery::new(self.cluster, self.runtime, tables);
-        let mut store = DirectoryStore { job: self.job, directory: self.store, delivery };
+        let (job, staging, storage) = (self.job, self.staging, self.cluster.storage());
+        let mut store = JobStore { job, directory: self.store, staging, storage, delivery };
         let mut report = Report::default();
         match &order.work {
             Work::Read | Work::Follow(_) | Work::Merge(_) => {
@@ -73,7 +77,7 @@ impl Attempt<'_> {
                 let done = done.and_then(|report| commit::complete(&mut store, &files, &report));
                 // If they have filled the disk, a private node could not even log the failure.
                 for name in files.iter().filter(|_| done.is_err()) {
-                    drop(std::fs::remove_file(self.store.join(name)));
+                    drop(std::fs::remove_file(staging.join(name)));
                 }
                 return done;
             }
@@ -110,16 +114,16 @@ impl Attempt<'_> {
     /// The directory, if the job that asks has written it. Fails if something else is there.
     fn own_output(&self, path: &RawPath) -> io::Result<Option<InputFile>> {
         let asking = self.job.rsplit_once(SURVEY).map_or(self.job, |(job, _)| job);
-        if !directory_store::is_output_of(asking, path_of(path)) {
-            return directory_store::check_vacant(path_of(path)).map(|()| None);
+        if !self.cluster.storage().is_output_of(asking, path_of(path)) {
+            return job_store::check_vacant(path_of(path)).map(|()| None);
         }
         let (path, name) = (path.clone(), path.clone());
-        Ok(Some(InputFile { path, name, bytes: 0, compression: None, version: None }))
+        Ok(Some(InputFile { path, name, bytes: 0, compression: None, version: None, object: None }))
     }
 
     fn publish(
         &self,
-        store: &mut DirectoryStore<'_>,
+        store: &mut JobStore<'_>,
         attempt: AttemptId,
         output: &Location,
         parts: &[Part],
@@ -137,7 +141,7 @@ impl Attempt<'_> {
             // The worker that clears the store may be on another machine.
             (Location::Files(output), Ok(())) => remove_drafts(self.job, path_of(&output.path)),
             (Location::Files(output), Err(_)) => {
-                drop(directory_store::remove(&store.draft_path(Draft { output, attempt })));
+                drop(job_store::remove(&store.draft_path(Draft { output, attempt })));
             }
             _ => {}
         }
@@ -148,7 +152,7 @@ impl Attempt<'_> {
     fn run_task(&self, order: &Order, stored: &StoredJob, task: &Task) -> io::Result<Report> {
         let stage = &stored.plan.stages[task.stage];
         let directory = tempfile::tempdir_in(self.scratch).map_err(at(self.scratch))?;
-        stored.unpack(self.store, directory.path())?;
+        stored.unpack(self.cluster.storage(), self.store, directory.path())?;
         let mut environment = stored.rules.environment.clone();
         environment.insert("mapreduce_job_id".to_owned(), self.job.to_owned());
         environment.insert("mapreduce_task_attempt_id".to_owned(), order.attempt.to_string());
@@ -157,15 +161,18 @@ impl Attempt<'_> {
         let (spills, wanted) = (Spills(self.scratch), stored.plan.products(task.stage));
         let combiner = stage.combiner.as_deref().map(|command| (&shell, command));
         let mut products = Products::create(self, order.attempt, &wanted, &spills, combiner)?;
+        let locality = Locality::default();
         for input in inputs(task, &order.work)? {
             let (mut lines, file) = (WholeLines::new(&mut products), input.file());
-            let feed = &|out: &mut dyn Write| self.read(input, stored, task, out);
+            let feed = &|out: &mut dyn Write| self.read(input, stored, task, &locality, out);
             let ran = shell.run(stage.command.as_deref(), file.as_deref(), feed, &mut lines);
             let subject = |error| about(input.describe(stored, task), &error);
             ran.and_then(|()| lines.finish()).map_err(subject)?;
         }
         let report = products.finish()?;
-        Ok(Report { counters: shell.into_counters(), ..report })
+        let mut counters = shell.into_counters();
+        counters.extend(locality.counters());
+        Ok(Report { counters, ..report })
     }
 
     fn read(
@@ -173,14 +180,21 @@ impl Attempt<'_> {
         input: Input<'_>,
         stored: &StoredJob,
         task: &Task,
+        locality: &Locality,
         out: &mut dyn Write,
     ) -> io::Result<()> {
+        let storage = self.cluster.storage();
         match input {
-            Input::Split(split) => split_reader::copy(split, self.store, out),
+            Input::Split(split) => {
+                let mut file = storage.open_input(&split.file, self.store)?;
+                let copied = split_reader::copy(split, &mut file, out);
+                locality.count(file.was_local().filter(|_| split.file.object.is_some()));
+                copied
+            }
             Input::Records(records) => {
                 self.runtime.block_on(self.read_records(stored, records, out))
             }
-            Input::Part(part) => copy_part(self.store, *part, out),
+            Input::Part(part) => copy_part(storage, self.store, *part, out),
             Input::Partition(winners) => {
                 let partitions = stored.plan.stages[task.stage].partitions.unwrap_or(1);
                 let spills = Spills(self.scratch);
@@ -188,12 +202,32 @@ impl Attempt<'_> {
                 for winner in winners {
                     self.cancellation.check()?;
                     let path = self.store.join(winner.run_file(partitions));
-                    let file = Box::new(NamedFile::open(&path)?);
+                    let file = storage.open_run(&path)?;
                     runs.add(Run::open(file, path.display().to_string())?.only(task.index)?)?;
                 }
                 runs.write_text(out)
             }
         }
+    }
+}
+
+/// Counts the splits that an attempt has read from buckets.
+#[derive(Default)]
+struct Locality {
+    all: AtomicI64,
+    local: AtomicI64,
+}
+
+impl Locality {
+    fn count(&self, was_local: Option<bool>) {
+        self.all.fetch_add(was_local.is_some().into(), Ordering::Relaxed);
+        self.local.fetch_add((was_local == Some(true)).into(), Ordering::Relaxed);
+    }
+
+    fn counters(self) -> impl Iterator<Item = (String, i64)> {
+        let (all, local) = (self.all.into_inner(), self.local.into_inner());
+        let counters = [("splits from buckets", all), ("splits from a local copy", local)];
+        counters.into_iter().filter(move |_| all > 0).map(|(name, count)| (name.to_owned(), count))
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod sql_connection;
 pub(crate) mod temporal_client;
 
 use std::io;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use admin::advertised;
@@ -20,8 +21,10 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use crate::BatchError;
+use crate::buckets::Buckets;
 use crate::error::{disconnected, permanent};
 use crate::limits::{CLUSTER_PATIENCE, PAUSE};
+use crate::storage::Storage;
 use sql_connection::{SqlConnection, SqlError};
 use temporal_client::TemporalClient;
 
@@ -36,6 +39,8 @@ pub struct Addresses {
     pub temporal: Vec<String>,
     pub kafka: Vec<String>,
     pub postgres: Vec<String>,
+    /// The first is asked while it answers.
+    pub s3: Vec<String>,
 }
 
 pub struct Cluster {
@@ -44,11 +49,26 @@ pub struct Cluster {
     pub(crate) namespace: String,
     kafka: OnceCell<Vec<String>>,
     postgres: OnceCell<Vec<String>>,
+    storage: OnceLock<Storage>,
 }
 
 impl Cluster {
     pub fn new(access: ClientAccess, given: Addresses, namespace: String) -> Cluster {
-        Cluster { access, given, namespace, kafka: OnceCell::new(), postgres: OnceCell::new() }
+        Cluster {
+            access,
+            given,
+            namespace,
+            kafka: OnceCell::new(),
+            postgres: OnceCell::new(),
+            storage: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn storage(&self) -> &Storage {
+        self.storage.get_or_init(|| {
+            let cluster = Cluster::new(self.access.clone(), self.given.clone(), String::new());
+            Storage { buckets: Arc::new(Buckets::new(cluster)) }
+        })
     }
 
     pub(crate) async fn workflows(&self) -> Result<TemporalClient, BatchError> {
@@ -86,7 +106,11 @@ impl Cluster {
         Err(last)
     }
 
-    async fn addresses(&self, protocol: &str, given: &[String]) -> io::Result<Vec<String>> {
+    pub(crate) async fn addresses(
+        &self,
+        protocol: &str,
+        given: &[String],
+    ) -> io::Result<Vec<String>> {
         if !given.is_empty() {
             return Ok(given.to_vec());
         }

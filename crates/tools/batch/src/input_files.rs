@@ -123,7 +123,7 @@ fn is_hidden(path: &Path) -> bool {
 }
 
 /// After a mismatch, the last star takes one more character. So the time is at most quadratic.
-fn matches(pattern: &[char], name: &[char]) -> bool {
+pub(crate) fn matches(pattern: &[char], name: &[char]) -> bool {
     let (mut at, mut taken, mut star) = (0, 0, None);
     while taken < name.len() {
         if pattern.get(at) == Some(&'*') {
@@ -161,13 +161,18 @@ fn describe(path: &Path) -> io::Result<InputFile> {
     let bytes = file.metadata()?.len();
     let mut magic = [0; 4];
     file.read_exact_at(&mut magic[..bytes.min(4) as usize], 0)?;
-    let compression = match magic {
+    let compression = compression(magic);
+    let version = Some(version(&file, bytes)?);
+    Ok(InputFile { path: raw(path), name: raw(path), bytes, compression, version, object: None })
+}
+
+/// By the first bytes of a file.
+pub(crate) fn compression(magic: [u8; 4]) -> Option<Compression> {
+    match magic {
         [0x1f, 0x8b, 0x08, _] => Some(Compression::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(Compression::Zstd),
         _ => None,
-    };
-    let version = Some(version(&file, bytes)?);
-    Ok(InputFile { path: raw(path), name: raw(path), bytes, compression, version })
+    }
 }
 
 fn version(file: &File, bytes: u64) -> io::Result<FileVersion> {

@@ -28,3 +28,15 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Bytes that are read or written at once.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
+
+/// How long one request to a bucket may take.
+pub(crate) const S3_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// Larger files go to a bucket in parts of this size, each of which is in memory.
+pub(crate) const UPLOADED_PART_BYTES: u64 = 16 << 20;
+
+/// The first range that is read of a file in a bucket, the longest one, and the longest one of a
+/// run that is merged with many others.
+pub(crate) const FIRST_RANGE_BYTES: u64 = 64 << 10;
+pub(crate) const RANGE_BYTES: u64 = 4 << 20;
+pub(crate) const MERGED_RANGE_BYTES: u64 = 512 << 10;

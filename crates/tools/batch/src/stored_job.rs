@@ -18,8 +18,9 @@ use crate::digest;
 use crate::error::permanent;
 use crate::input_files::path_of;
 use crate::named_file::{at, sync, write_synced};
+use crate::storage::Storage;
 
-const PLAN: &str = "plan.json";
+pub(crate) const PLAN: &str = "plan.json";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StoredJob {
@@ -72,14 +73,13 @@ impl StoredJob {
         sync(directory).map(|()| digest(&bytes))
     }
 
-    pub(crate) fn exists(directory: &Path) -> bool {
-        directory.join(PLAN).exists()
-    }
-
-    /// The job and its digest.
-    pub(crate) fn load(directory: &Path) -> io::Result<(StoredJob, String)> {
+    /// The job and its digest. `read` returns the bytes of a file.
+    pub(crate) fn load(
+        directory: &Path,
+        read: impl FnOnce(&Path) -> io::Result<Vec<u8>>,
+    ) -> io::Result<(StoredJob, String)> {
         let path = directory.join(PLAN);
-        let bytes = std::fs::read(&path).map_err(at(&path))?;
+        let bytes = read(&path)?;
         let job = serde_json::from_slice(&bytes).map_err(io::Error::other).map_err(at(&path))?;
         Ok((job, digest(&bytes)))
     }
@@ -102,10 +102,15 @@ impl StoredJob {
     }
 
     /// Copies the shipped files into a command's directory. All may be executed.
-    pub(crate) fn unpack(&self, store: &Path, directory: &Path) -> io::Result<()> {
+    pub(crate) fn unpack(
+        &self,
+        storage: &Storage,
+        store: &Path,
+        directory: &Path,
+    ) -> io::Result<()> {
         for file in &self.files {
             let (from, to) = (store.join(&file.digest), directory.join(path_of(&file.name)));
-            let bytes = std::fs::read(&from).map_err(at(&from))?;
+            let bytes = storage.read(&from)?;
             if digest(&bytes) != file.digest {
                 return Err(permanent(format!("the store's copy of {} has changed", file.name)));
             }

@@ -19,10 +19,10 @@ use jobs::outline::Outline;
 use temporal_api::workflowservice::v1::RequestCancelWorkflowExecutionRequest;
 use tonic::{Code, Status};
 
+use crate::buckets::Object;
 use crate::cluster::Cluster;
 use crate::cluster::temporal_client::{TemporalClient, execution, is_transient};
-use crate::directory_store;
-use crate::stored_job::StoredJob;
+use crate::stored_job::PLAN;
 use crate::{BatchError, interruption, note, random_token};
 use definition::Definition;
 use planner::{Planner, Venue};
@@ -38,10 +38,9 @@ pub async fn run(
     cluster: &Cluster,
     store: &Path,
 ) -> Result<Completed, BatchError> {
-    let store = &std::path::absolute(store)?;
-    if !store.is_dir() {
-        return Err(BatchError::Refused(format!("the store {} is no directory", store.display())));
-    }
+    let store =
+        &if Object::of(store).is_some() { store.into() } else { std::path::absolute(store)? };
+    cluster.storage().prepare_store(store)?;
     let client = &connect(cluster).await?;
     let workers = client.workers().await?;
     let slots = workers.iter().fold(0, |sum, worker| worker.slots.saturating_add(sum));
@@ -133,7 +132,7 @@ impl Submitted {
     /// After a failure the same command starts a new job, unless that could double rows.
     fn finish(self, planner: &Planner<'_>, progress: &Progress) -> Result<Completed, BatchError> {
         // A worker of another user may not have been allowed to.
-        if let Err(error) = directory_store::remove(&planner.store.join(&self.job)) {
+        if let Err(error) = planner.cluster.storage().remove(&planner.store.join(&self.job)) {
             note(format!("the files of the job stay in the store: {error}"));
         }
         let failure = match progress.outcome() {
@@ -182,7 +181,7 @@ async fn submit(planner: &Planner<'_>, client: &TemporalClient) -> Result<Submit
                     return Ok(Submitted { job: entry.job, headline, ticket: ticket.unlock()? });
                 }
                 next => {
-                    directory_store::remove(&store.join(&entry.job))?;
+                    planner.cluster.storage().remove(&store.join(&entry.job))?;
                     (next == Earlier::Unstarted).then_some(entry.job)
                 }
             }
@@ -196,7 +195,7 @@ async fn submit(planner: &Planner<'_>, client: &TemporalClient) -> Result<Submit
         Ok(headline) => Ok(Submitted { job, headline, ticket: ticket.unlock()? }),
         Err(StartError::Undecided(error)) => Err(error),
         Err(StartError::Refused(error)) => {
-            directory_store::remove(&store.join(&job))?;
+            planner.cluster.storage().remove(&store.join(&job))?;
             ticket.discard(&job)?;
             Err(error)
         }
@@ -254,7 +253,8 @@ async fn resume(
     let Some(progress) = Progress::read(client, job).await? else {
         // A job removes its plan when it ends.
         let has_run = *phase == Phase::Started
-            || *phase == Phase::Sent && !StoredJob::exists(&planner.store.join(job));
+            || *phase == Phase::Sent
+                && !planner.cluster.storage().exists(&planner.store.join(job).join(PLAN))?;
         return match has_run {
             false => Ok(Earlier::Unstarted),
             true if appended.is_empty() => Ok(Earlier::Over),

@@ -109,9 +109,9 @@ impl Worker {
         if !is_name(&machine) {
             return refused(format!("{machine:?} is no name for a machine: say --machine"));
         }
-        if !settings.store.is_dir() {
-            return refused(format!("the store {} is no directory", settings.store.display()));
-        }
+        cluster.storage().prepare_store(&settings.store)?;
+        let reads_buckets = !cluster.given.s3.is_empty() && settings.private.is_none();
+        let member = reads_buckets.then(|| cluster.storage().buckets.member()).transpose()?;
         let (client, token) = match &settings.private {
             Some(private) => (private.node.client()?, private.token.clone()),
             None => (cluster.workflows().await?, random_token()),
@@ -122,7 +122,7 @@ impl Worker {
         let guard = (!settings.allows_anyone).then(|| client.anonymous());
         check_guard(guard.as_ref()).await?;
         raise_limit_of_files();
-        let me = assignment::Worker { machine, token, slots: settings.slots };
+        let me = assignment::Worker { machine, token, slots: settings.slots, member };
         let worker = Worker {
             scratch: ScratchDirectory::create(&settings.scratch)?,
             driver: tokio::sync::Mutex::new(Driver::new(me.clone())),

@@ -12,3 +12,4 @@ pub mod local_certificates;
 pub mod member_client;
 pub mod record_batch;
 pub mod redis_connection;
+pub mod s3_connection;

@@ -176,7 +176,7 @@ fn what_cannot_run_is_refused_at_the_start() {
     let folder = JobFolder::new("refused-jobs");
     let job = "quorate mapreduce --output out --input";
     folder.fails(&format!("{job} 'none/*.txt'"), 2, &["no file matches", "none/*.txt"]);
-    folder.fails(&format!("{job} s3://lake/in"), 2, &["s3://lake/in"]);
+    folder.fails(&format!("{job} gs://lake/in"), 2, &["gs://lake/in"]);
     folder.fails(&format!("{job} in --temporal 127.0.0.1:1"), 2, &["--store"]);
     folder.write("job.toml", "[stage.a]\nneeds = ['a']\noutput = 'out'\n");
     folder.fails("quorate batch run job.toml", 2, &["cycle: a needs a"]);

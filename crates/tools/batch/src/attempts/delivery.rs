@@ -15,11 +15,10 @@ use tokio::runtime::Handle;
 use super::copy_text::read_record;
 use crate::cluster::sql_connection::{SqlConnection, SqlError, quoted};
 use crate::cluster::{Cluster, patiently};
-use crate::directory_store::copy_part;
 use crate::error::permanent;
 use crate::hex;
+use crate::job_store::copy_part;
 use crate::limits::{PIECE_BYTES, PIECE_LINES};
-use crate::named_file::NamedFile;
 
 const MARKERS: &str = "public.quorate_batch_pieces";
 /// A worker that stands still in a transaction would keep its marker locked against the next one.
@@ -83,9 +82,9 @@ impl<'a> Delivery<'a> {
         let Piece { part, offset } = piece;
         if offset == 0 {
             // Rows cannot be taken back, so the checksum is verified before the first one.
-            copy_part(store, part, &mut io::sink())?;
+            copy_part(self.cluster.storage(), store, part, &mut io::sink())?;
         }
-        let mut file = NamedFile::open(&store.join(part.attempt.lines_file()))?;
+        let mut file = self.cluster.storage().open(&store.join(part.attempt.lines_file()))?;
         file.go_to(offset)?;
         let (mut file, mut lines, mut count) = (BufReader::new(file), Vec::new(), 0);
         while count < PIECE_LINES && lines.len() < PIECE_BYTES {

@@ -44,7 +44,7 @@ impl<'a> Products<'a> {
         scratch: &'a dyn Scratch,
         combiner: Option<(&'a Shell<'a>, &'a str)>,
     ) -> io::Result<Products<'a>> {
-        let Attempt { store, cancellation, sort_bytes, .. } = *attempt;
+        let Attempt { staging: store, cancellation, sort_bytes, .. } = *attempt;
         let bytes = sort_bytes / (wanted.runs.len() + usize::from(combiner.is_some())).max(1);
         let sorter = |partitions: &u32| Sorter::new(Buffer::new(bytes, *partitions), scratch);
         let sorters = Sorters(wanted.runs.iter().map(sorter).collect());

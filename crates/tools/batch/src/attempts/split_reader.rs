@@ -4,7 +4,6 @@
 //! is added.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
 use jobs::splits::{Compression, Split};
@@ -12,18 +11,15 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
 use crate::error::permanent;
-use crate::input_files::{check_unchanged, path_of};
 use crate::limits::CHUNK_BYTES;
-use crate::named_file::NamedFile;
+use crate::storage::Opened;
 
-/// A file without an absolute path lies in the `store`.
-pub(super) fn copy(split: &Split, store: &Path, out: &mut dyn Write) -> io::Result<()> {
-    let mut file = NamedFile::open(&store.join(path_of(&split.file.path)))?;
-    check_unchanged(&file.file, &split.file)?;
-    let start = line_start(&mut file, split.range.start, split.file.bytes)?;
-    let end = line_start(&mut file, split.range.end, split.file.bytes)?;
+pub(super) fn copy(split: &Split, file: &mut Opened, out: &mut dyn Write) -> io::Result<()> {
+    file.check_unchanged(&split.file)?;
+    let start = line_start(file, split.range.start, split.file.bytes)?;
+    let end = line_start(file, split.range.end, split.file.bytes)?;
     file.go_to(start)?;
-    let mut bytes = BufReader::with_capacity(CHUNK_BYTES, (&mut file).take(end - start));
+    let mut bytes = BufReader::with_capacity(CHUNK_BYTES, (&mut *file).take(end - start));
     let mut lines = Lines { out, last_byte: b'\n' };
     let copied = match split.file.compression {
         None => lines.copy(&mut bytes, |error| error),
@@ -31,7 +27,7 @@ pub(super) fn copy(split: &Split, store: &Path, out: &mut dyn Write) -> io::Resu
         Some(Compression::Zstd) => lines.copy_zstd(&mut bytes),
     };
     let unread = bytes.get_ref().limit();
-    check_unchanged(&file.file, &split.file).and(copied)?;
+    file.check_unchanged(&split.file).and(copied)?;
     if unread > 0 {
         return Err(permanent("the file is shorter than it was"));
     }
@@ -39,7 +35,7 @@ pub(super) fn copy(split: &Split, store: &Path, out: &mut dyn Write) -> io::Resu
 }
 
 /// The first offset from `offset` on at which a line begins, or the file's planned length.
-fn line_start(file: &mut NamedFile, offset: u64, length: u64) -> io::Result<u64> {
+fn line_start(file: &mut Opened, offset: u64, length: u64) -> io::Result<u64> {
     if offset == 0 || offset >= length {
         return Ok(offset.min(length));
     }
@@ -99,6 +95,8 @@ fn undecodable(error: io::Error) -> io::Error {
 mod tests {
     use super::*;
     use crate::input_files::list;
+    use crate::input_files::path_of;
+    use crate::named_file::NamedFile;
     use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
     /// The lines of all splits of this size.
@@ -108,7 +106,8 @@ mod tests {
         let (file, mut lines) = (list(file.path(), Path::new(""), 1)?.remove(0), Vec::new());
         for start in (0..file.bytes).step_by(split_bytes as usize) {
             let range = start..file.bytes.min(start + split_bytes);
-            copy(&Split { file: file.clone(), range }, Path::new(""), &mut lines)?;
+            let mut opened = Opened::File(NamedFile::open(path_of(&file.path))?);
+            copy(&Split { file: file.clone(), range }, &mut opened, &mut lines)?;
             assert!(lines.is_empty() || lines.ends_with(b"\n"), "a split ends with a line");
         }
         Ok(lines)

@@ -10,8 +10,8 @@ use jobs::splits::Records;
 use tokio::time::{Instant, sleep};
 
 use super::{Attempt, copy_text};
-use crate::directory_store::copy_part;
 use crate::error::{disconnected, of_cluster};
+use crate::job_store::copy_part;
 use crate::limits::{CHUNK_BYTES, CLUSTER_PATIENCE, PAUSE};
 use crate::stored_job::StoredJob;
 
@@ -53,7 +53,9 @@ impl Attempt<'_> {
         parts: &[Part],
     ) -> io::Result<()> {
         let mut lines = LineCount(0);
-        parts.iter().try_for_each(|part| copy_part(self.store, *part, &mut lines))?;
+        parts.iter().try_for_each(|part| {
+            copy_part(self.cluster.storage(), self.store, *part, &mut lines)
+        })?;
         let (mut topic, planned) = stored.topic(self.cluster, name).await?;
         let (mut arrived, mut grown_at) = (0, Instant::now());
         loop {

@@ -8,6 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use jobs::graph::{Graph, Stage};
 use jobs::location::{Location, Place, RawPath};
 
+use crate::buckets::Object;
 use crate::input_files::{path_of, raw};
 use crate::limits::SHIPPED_BYTES_MAX;
 use crate::named_file::NamedFile;
@@ -52,7 +53,12 @@ impl Definition {
         let inputs = inputs.iter().map(|input| locate(input, &base)).collect::<Result<_, _>>()?;
         let output = locate(&output, &base)?;
         let namesake = match &output {
-            Location::Files(place) => path_of(&place.path).to_owned(),
+            Location::Files(place) => match Object::of(path_of(&place.path)) {
+                Some(object) => {
+                    base.join(format!("{}-{}", object.bucket, object.name.replace('/', "-")))
+                }
+                None => path_of(&place.path).to_owned(),
+            },
             other => base.join(other.to_string().replace('/', "-")),
         };
         let map =
@@ -124,7 +130,7 @@ impl Definition {
 /// Parses an input or output. A relative path begins at `base`.
 pub(super) fn locate(text: &OsStr, base: &Path) -> Result<Location, BatchError> {
     Ok(match Location::parse(text.as_encoded_bytes())? {
-        Location::Files(Place { machine, path }) => {
+        Location::Files(Place { machine, path }) if Object::of(path_of(&path)).is_none() => {
             let path: PathBuf = base.join(path_of(&path)).components().collect();
             Location::Files(Place { machine, path: raw(&path) })
         }

@@ -31,8 +31,8 @@ use super::progress::Progress;
 use super::ticket::{Entry, Phase, Ticket};
 use crate::cluster::Cluster;
 use crate::cluster::temporal_client::{TemporalClient, execution};
-use crate::directory_store::{self, check_vacant, create_durably, remove_drafts};
 use crate::input_files::{check_unchanged, list, path_of};
+use crate::job_store::{self, check_vacant, create_durably, remove_drafts};
 use crate::limits::INPUT_FILES_MAX;
 use crate::named_file::{at, sync, write_synced};
 use crate::stored_job::StoredJob;
@@ -112,7 +112,7 @@ impl JobDirectory {
         }
         let directory = JobDirectory { path: path.clone(), _lock: lock };
         if directory.is_outdated(definition)? {
-            directory_store::remove(path)?;
+            job_store::remove(path)?;
             return JobDirectory::open(definition);
         }
         create_durably(&directory.store())?;
@@ -127,7 +127,7 @@ impl JobDirectory {
     /// Removes it, unless its job is unfinished. The node must have stopped.
     pub fn close(self) -> Result<(), BatchError> {
         if Ticket::all(&self.store()).is_empty() {
-            directory_store::remove(&self.path)?;
+            job_store::remove(&self.path)?;
         }
         Ok(())
     }
@@ -153,7 +153,9 @@ impl JobDirectory {
                 ))),
             };
         }
-        let stored = StoredJob::load(&self.store().join(&job)).ok().map(|(stored, _)| stored);
+        let stored = StoredJob::load(&self.store().join(&job), |path| std::fs::read(path))
+            .ok()
+            .map(|(stored, _)| stored);
         let Some(StoredJob { plan, .. }) = &stored else { return Ok(!is_same) };
         let why = match self.changed_input(definition, plan) {
             _ if !is_same => CHANGED.to_owned(),
@@ -268,7 +270,12 @@ impl Foreman<'_> {
         let mut is_restart = true;
         loop {
             let known = self.workers.len();
-            let new = || Worker { machine: MACHINE.to_owned(), token: random_token(), slots: 1 };
+            let new = || Worker {
+                machine: MACHINE.to_owned(),
+                token: random_token(),
+                slots: 1,
+                member: None,
+            };
             self.workers.resize_with(self.crew.count as usize, new);
             let roster = Roster { workers: self.workers.clone(), is_restart };
             let signal = SignalWorkflowExecutionRequest {

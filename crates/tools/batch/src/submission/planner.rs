@@ -14,21 +14,22 @@ use jobs::job_state::Ending;
 use jobs::location::{Location, Place, RawPath, Table};
 use jobs::outline::{Outline, StageOutline, TaskKind};
 use jobs::payload;
-use jobs::plan::Plan;
+use jobs::plan::{Plan, Source};
 use jobs::splits::{Extent, InputFile, Records};
 
 use super::definition::Definition;
 use super::progress::Progress;
 use crate::attempts::{SURVEY, delivery};
+use crate::buckets::Object;
 use crate::cluster::Cluster;
 use crate::cluster::sql_connection::quoted;
 use crate::cluster::temporal_client::TemporalClient;
-use crate::directory_store::{check_vacant, create_durably, is_output_of};
 use crate::error::{about, of_cluster};
-use crate::input_files::{self, path_of};
+use crate::input_files::path_of;
+use crate::job_store::{create_durably, refuse_occupant};
 use crate::limits::{CHUNK_BYTES, INPUT_FILES_MAX};
 use crate::named_file::{NamedFile, at, sync, write_synced};
-use crate::stored_job::{PlannedTopic, ShippedFile, StoredJob};
+use crate::stored_job::{PLAN, PlannedTopic, ShippedFile, StoredJob};
 use crate::{BatchError, digest, note, random_token};
 
 /// How long the start of a job waits for the worker of a machine that it names.
@@ -58,24 +59,49 @@ pub(super) enum Venue<'a> {
 impl Planner<'_> {
     /// Returns the job as it is stored, and its digest.
     pub(super) async fn plan(&self, job: &str) -> Result<(StoredJob, String), BatchError> {
-        let Definition { graph, files, rules, split_bytes, .. } = self.definition;
         let tables = self.prepare_outputs(job).await?;
         let directory = &self.store.join(job);
-        create_durably(directory)?;
-        // Workers may run as other users, with whom the store is shared.
-        let shared = self.store.metadata().map_err(at(self.store))?.mode() & !STICKY;
-        let shared = Permissions::from_mode(shared);
-        std::fs::set_permissions(directory, shared).map_err(at(directory))?;
+        let Some(prefix) = Object::of(directory) else {
+            create_durably(directory)?;
+            // Workers may run as other users, with whom the store is shared.
+            let shared = self.store.metadata().map_err(at(self.store))?.mode() & !STICKY;
+            let shared = Permissions::from_mode(shared);
+            std::fs::set_permissions(directory, shared).map_err(at(directory))?;
+            return self.plan_in(directory, job, tables).await;
+        };
+        let staging = tempfile::tempdir()?;
+        let planned = self.plan_in(staging.path(), job, tables).await?;
+        let files = std::fs::read_dir(staging.path())?;
+        let names = files.map(|file| Ok(file?.file_name().to_string_lossy().into_owned()));
+        let mut names = names.collect::<io::Result<Vec<String>>>()?;
+        names.sort_by_key(|name| name == PLAN);
+        self.cluster.storage().upload(staging.path(), &names, &prefix)?;
+        Ok(planned)
+    }
+
+    /// Writes the files of the job to a local directory.
+    async fn plan_in(
+        &self,
+        directory: &Path,
+        job: &str,
+        tables: BTreeMap<String, u32>,
+    ) -> Result<(StoredJob, String), BatchError> {
+        let Definition { graph, files, rules, split_bytes, .. } = self.definition;
         let topics = self.topics().await?;
         let mut extents = Vec::new();
         for stage in graph.stages() {
             let mut of_stage = Vec::new();
             for input in &stage.inputs {
-                of_stage.extend(self.extents(job, input).await?);
+                of_stage.extend(self.extents(directory, job, input).await?);
             }
             extents.push(of_stage);
         }
-        let plan = Plan::new(graph, &extents, self.slots, *split_bytes)?;
+        let mut plan = Plan::new(graph, &extents, self.slots, *split_bytes)?;
+        for task in &mut plan.tasks {
+            if let Source::Splits { splits, .. } = &task.source {
+                task.near = self.cluster.storage().buckets.members_near(&splits[0])?;
+            }
+        }
         let mut shipped = Vec::new();
         for (name, content) in files {
             let digest = digest(content);
@@ -97,7 +123,10 @@ impl Planner<'_> {
                 Location::Files(place) if place.machine.is_some() => {
                     self.survey(job, TaskKind::Vacant(place.clone())).await?;
                 }
-                Location::Files(place) => check_vacant(path_of(&place.path))?,
+                Location::Files(place) => {
+                    let path = path_of(&place.path);
+                    refuse_occupant(&self.cluster.storage().occupant(job, path)?, path)?;
+                }
                 // Each stage would take the records of the other for its own, and end too early.
                 Location::Topic(name) if !topics.insert(name) => {
                     return Err(BatchError::Refused(format!(
@@ -139,7 +168,9 @@ impl Planner<'_> {
     pub(super) async fn has_outputs_of(&self, job: &str) -> bool {
         for output in self.definition.outputs() {
             let is_there = match output {
-                Location::Files(Place { machine: None, path }) => is_output_of(job, path_of(path)),
+                Location::Files(Place { machine: None, path }) => {
+                    self.cluster.storage().is_output_of(job, path_of(path))
+                }
                 Location::Files(place) => {
                     let found = self.survey(job, TaskKind::Vacant(place.clone())).await;
                     found.is_ok_and(|own| !own.is_empty())
@@ -153,16 +184,21 @@ impl Planner<'_> {
         true
     }
 
-    async fn extents(&self, job: &str, input: &Location) -> Result<Vec<Extent>, BatchError> {
+    async fn extents(
+        &self,
+        directory: &Path,
+        job: &str,
+        input: &Location,
+    ) -> Result<Vec<Extent>, BatchError> {
         let (machine, files) = match input {
             Location::Files(Place { machine: None, path }) => {
-                (None, input_files::list(path_of(path), self.own, INPUT_FILES_MAX)?)
+                (None, self.cluster.storage().inputs(path_of(path), self.own, INPUT_FILES_MAX)?)
             }
             Location::Files(place) => {
                 (place.machine.clone(), self.survey(job, TaskKind::List(place.clone())).await?)
             }
             Location::Table(table) => {
-                let copied = self.copy_table(job, table).await;
+                let copied = self.copy_table(directory, table).await;
                 (None, vec![copied.map_err(|error| about(input, &error))?])
             }
             Location::Topic(topic) => return Ok(self.records(topic).await?),
@@ -186,9 +222,9 @@ impl Planner<'_> {
         Ok(records.collect())
     }
 
-    async fn copy_table(&self, job: &str, table: &Table) -> io::Result<InputFile> {
+    async fn copy_table(&self, directory: &Path, table: &Table) -> io::Result<InputFile> {
         let name = format!("table-{}", random_token());
-        let path = self.store.join(job).join(&name);
+        let path = directory.join(&name);
         let mut file = BufWriter::with_capacity(CHUNK_BYTES, NamedFile::create(&path)?);
         let copy = format!("copy (select * from {}) to stdout", quoted(&table.name));
         self.cluster.database(&table.database).await?.copy(&copy, &[], &mut file).await?;
@@ -200,6 +236,7 @@ impl Planner<'_> {
             bytes: path.metadata()?.len(),
             compression: None,
             version: None,
+            object: None,
         })
     }
 

@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use jobs::location::is_name;
 use serde::{Deserialize, Serialize};
 
+use crate::buckets::Object;
+use crate::job_store::create_durably;
 use crate::named_file::{at, sync};
 
 const EXTENSION: &str = "ticket";
@@ -56,7 +58,7 @@ impl Phase {
 impl Ticket {
     /// Waits while the same command holds it elsewhere.
     pub(super) fn lock(store: &Path, digest: &str) -> io::Result<Ticket> {
-        let path = store.join(digest).with_extension(EXTENSION);
+        let path = directory_for(store)?.join(digest).with_extension(EXTENSION);
         loop {
             let mut options = File::options();
             options.read(true).write(true).create(true).truncate(false);
@@ -122,4 +124,15 @@ impl Ticket {
         }
         std::fs::remove_file(&self.path).map_err(at(&self.path))
     }
+}
+
+/// A bucket has no locks, so the tickets of such a store lie in the user's directory for state.
+fn directory_for(store: &Path) -> io::Result<PathBuf> {
+    let Some(prefix) = Object::of(store) else { return Ok(store.to_owned()) };
+    let home = || std::env::home_dir().map(|home| home.join(".local/state"));
+    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).or_else(home);
+    let state = state.ok_or_else(|| io::Error::other("set HOME or XDG_STATE_HOME"))?;
+    let directory =
+        state.join("quorate/jobs").join(&crate::digest(prefix.to_string().as_bytes())[..16]);
+    create_durably(&directory).map(|()| directory)
 }

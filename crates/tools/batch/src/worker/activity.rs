@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::Worker;
 use crate::attempts::Attempt;
 use crate::attempts::cancellation::Cancellation;
+use crate::buckets::Object;
 use crate::cluster::temporal_client::is_transient;
 use crate::error::{about, permanent};
 use crate::limits::PAUSE;
@@ -109,10 +110,14 @@ async fn execute(
     let (worker, shared) = (Arc::clone(worker), Arc::clone(cancellation));
     let runtime = Handle::current();
     let mut running = spawn_blocking(move || {
+        let (store, scratch) = (&worker.settings.store.join(&job), &worker.scratch.path);
+        let staging = Object::of(store).map(|_| tempfile::tempdir_in(scratch));
+        let staging = staging.transpose().map_err(crate::error::of_attempt)?;
         let attempt = Attempt {
             job: &job,
-            store: &worker.settings.store.join(&job),
-            scratch: &worker.scratch.path,
+            store,
+            staging: staging.as_ref().map_or(store, |directory| directory.path()),
+            scratch,
             sort_bytes: (worker.settings.sort_mib as usize) << 20,
             cluster: &worker.cluster,
             runtime: &runtime,
@@ -140,7 +145,10 @@ fn load(worker: &Worker, job: &str, digest: &str) -> io::Result<Arc<StoredJob>> 
     }
     let machine = &worker.me.machine;
     let unshared = |error| about(format!("is --store on {machine} the job's store?"), &error);
-    let (stored, found) = StoredJob::load(&worker.settings.store.join(job)).map_err(unshared)?;
+    let (stored, found) = StoredJob::load(&worker.settings.store.join(job), |path| {
+        worker.cluster.storage().read(path)
+    })
+    .map_err(unshared)?;
     if found != digest {
         return Err(permanent("the plan in the store is not the one that the job began with"));
     }

@@ -22,11 +22,15 @@ pub struct BatchContact {
     /// The same for PostgreSQL's clients.
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub postgres: Vec<String>,
+    /// The same for S3's clients, the nearest member first. The key is that in AWS_ACCESS_KEY_ID
+    /// and AWS_SECRET_ACCESS_KEY.
+    #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
+    pub s3: Vec<String>,
     /// Namespace of the jobs and their workers.
     #[arg(long, global = true, default_value = "batch")]
     pub namespace: String,
-    /// A directory that all workers and this command share. With it, a job runs on the cluster's
-    /// workers.
+    /// s3://BUCKET/PATH, or a directory that all workers and this command share. With it, a job
+    /// runs on the cluster's workers [default with --temporal and --s3: s3://NAMESPACE].
     #[arg(long, global = true, value_name = "DIR")]
     pub store: Option<PathBuf>,
     #[command(flatten)]
@@ -36,8 +40,8 @@ pub struct BatchContact {
 /// Options of `mapreduce`.
 #[derive(Debug, Args)]
 pub struct MapReduceOptions {
-    /// A file, directory or pattern, MACHINE:/PATH, topic:NAME or table:DATABASE.TABLE. gzip and
-    /// zstd are decompressed. Can be repeated.
+    /// A file, directory or pattern, MACHINE:/PATH, s3://BUCKET/PATH, topic:NAME or
+    /// table:DATABASE.TABLE. gzip and zstd are decompressed. Can be repeated.
     #[arg(long = "input", value_name = "INPUT", required = true, num_args = 1..)]
     pub inputs: Vec<OsString>,
     /// Shell command that gets the lines of a split. The key of a line that it prints ends at the

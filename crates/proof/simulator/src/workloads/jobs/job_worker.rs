@@ -94,7 +94,8 @@ enum Stage {
 
 impl JobWorker {
     pub(super) fn new(number: u64, rng: Rng) -> JobWorker {
-        let me = Worker { machine: format!("m{number}"), token: "0".to_owned(), slots: 1 };
+        let me =
+            Worker { machine: format!("m{number}"), token: "0".to_owned(), slots: 1, member: None };
         JobWorker {
             calls: WorkflowCalls::new(number),
             rng,

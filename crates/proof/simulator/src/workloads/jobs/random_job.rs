@@ -54,7 +54,8 @@ impl Job {
         let mut file = |_| {
             let (path, bytes) = (RawPath(Vec::new()), rng.between(0, 3 * SPLIT_BYTES));
             let name = path.clone();
-            let file = InputFile { path, name, bytes, compression: None, version: None };
+            let file =
+                InputFile { path, name, bytes, compression: None, version: None, object: None };
             Extent::File { machine: None, file }
         };
         let of_stage = |stage: &Stage| (0..stage.inputs.len()).map(&mut file).collect();

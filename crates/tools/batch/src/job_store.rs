@@ -1,8 +1,9 @@
-//! The store of a job as a directory that all workers reach, and outputs in directories.
+//! The store of a job as a directory or a prefix that all workers reach, and outputs in either.
 //!
 //! Invariant: a directory is renamed before it is removed, and nothing creates it again. So a late
 //! attempt can neither add to a cleared store nor reveal a draft that has lost parts.
-//! Not here: the order of a commit's steps (`jobs::commit`).
+//! Not here: the order of a commit's steps (`jobs::commit`), and how an output in a bucket is
+//! claimed (`buckets::outputs`).
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,21 +16,27 @@ use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 
 use crate::attempts::delivery::Delivery;
+use crate::buckets::Object;
 use crate::error::{of_attempt, permanent};
 use crate::input_files::path_of;
 use crate::limits::CHUNK_BYTES;
 use crate::named_file::{NamedFile, at, sync, write_synced};
+use crate::storage::Storage;
+use crate::stored_job::PLAN;
 
 /// Ends the name of a directory that is being removed.
 const REMOVED: &str = ".removed";
 
-pub(crate) struct DirectoryStore<'a> {
+pub(crate) struct JobStore<'a> {
     pub(crate) job: &'a str,
     pub(crate) directory: &'a Path,
+    /// Has the files that are to be sealed.
+    pub(crate) staging: &'a Path,
+    pub(crate) storage: &'a Storage,
     pub(crate) delivery: Delivery<'a>,
 }
 
-impl DirectoryStore<'_> {
+impl JobStore<'_> {
     pub(crate) fn draft_path(&self, draft: Draft<'_>) -> PathBuf {
         path_of(&draft.output.path).with_file_name(format!(".{}+{}", self.job, draft.attempt))
     }
@@ -40,21 +47,44 @@ impl DirectoryStore<'_> {
             let is_whole = to.metadata().map_err(at(to))?.len() == part.bytes;
             return if is_whole { Ok(()) } else { Err(damaged(&from)) };
         }
-        copy_part(self.directory, part, &mut NamedFile::create(to)?)?;
+        copy_part(self.storage, self.directory, part, &mut NamedFile::create(to)?)?;
         sync(to)
+    }
+
+    fn link_or_upload(&self, part: Part, to: &Object) -> io::Result<()> {
+        let from = self.directory.join(part.attempt.lines_file());
+        if let Some(from) = Object::of(&from) {
+            return self.storage.buckets.link(&from, to);
+        }
+        copy_part(self.storage, self.directory, part, &mut io::sink())?;
+        self.storage.buckets.create(to, &mut NamedFile::open(&from)?)
+    }
+
+    /// The store may be cleared meanwhile. Its plan goes first, so files that its clearing has not
+    /// seen are removed here.
+    fn upload(&self, files: &[String], store: &Object) -> io::Result<()> {
+        self.storage.upload(self.staging, files, store)?;
+        if self.storage.buckets.exists(&store.join(PLAN))? {
+            return Ok(());
+        }
+        files.iter().try_for_each(|name| self.storage.buckets.delete(&store.join(name)))?;
+        Err(io::Error::other("the job has ended"))
     }
 }
 
-impl Store for DirectoryStore<'_> {
+impl Store for JobStore<'_> {
     fn seal(&mut self, files: &[String]) -> Result<(), AttemptError> {
+        if let Some(store) = Object::of(self.directory) {
+            return self.upload(files, &store).map_err(of_attempt);
+        }
         let synced = files.iter().try_for_each(|name| sync(&self.directory.join(name)));
         synced.and_then(|()| sync(self.directory)).map_err(of_attempt)
     }
 
     fn occupant(&mut self, output: &Place) -> Result<Occupant, AttemptError> {
         let output = path_of(&output.path);
-        let occupant = occupant(output).map_err(of_attempt)?;
-        if let Occupant::Job(_) = occupant {
+        let occupant = self.storage.occupant(self.job, output).map_err(of_attempt)?;
+        if matches!(occupant, Occupant::Job(_)) && Object::of(output).is_none() {
             // The attempt that renamed it may have ended before its sync.
             sync(parent(output)).map_err(of_attempt)?;
         }
@@ -62,19 +92,37 @@ impl Store for DirectoryStore<'_> {
     }
 
     fn begin(&mut self, draft: Draft<'_>) -> Result<(), AttemptError> {
-        create_durably(&self.draft_path(draft)).map_err(of_attempt)
+        let begun = match in_bucket(draft) {
+            Some(output) => self.storage.buckets.claim(self.job, &output),
+            None => create_durably(&self.draft_path(draft)),
+        };
+        begun.map_err(of_attempt)
     }
 
     fn add_part(&mut self, draft: Draft<'_>, name: &str, part: Part) -> Result<(), AttemptError> {
-        self.link_or_copy(part, &self.draft_path(draft).join(name)).map_err(of_attempt)
+        let added = match in_bucket(draft) {
+            Some(output) => self.link_or_upload(part, &output.join(name)),
+            None => self.link_or_copy(part, &self.draft_path(draft).join(name)),
+        };
+        added.map_err(of_attempt)
     }
 
     fn add_success(&mut self, draft: Draft<'_>, manifest: &Manifest) -> Result<(), AttemptError> {
         let text = serde_json::to_string_pretty(manifest).expect("its keys are strings") + "\n";
-        write_synced(&self.draft_path(draft).join(SUCCESS), text.as_bytes()).map_err(of_attempt)
+        let added = match in_bucket(draft) {
+            Some(output) => {
+                self.storage.buckets.create(&output.join(SUCCESS), &mut text.as_bytes())
+            }
+            None => write_synced(&self.draft_path(draft).join(SUCCESS), text.as_bytes()),
+        };
+        added.map_err(of_attempt)
     }
 
     fn reveal(&mut self, draft: Draft<'_>) -> Result<(), AttemptError> {
+        if in_bucket(draft).is_some() {
+            // Its `_SUCCESS` has done that.
+            return Ok(());
+        }
         let (from, to) = (self.draft_path(draft), path_of(&draft.output.path));
         let renamed = sync(&from).and_then(|()| rename_to_vacant(&from, to).map_err(at(to)));
         renamed.and_then(|()| sync(parent(to))).map_err(of_attempt)
@@ -86,8 +134,12 @@ impl Store for DirectoryStore<'_> {
     }
 
     fn clear(&mut self) -> Result<(), AttemptError> {
-        remove(self.directory).map_err(of_attempt)
+        self.storage.remove(self.directory).map_err(of_attempt)
     }
+}
+
+fn in_bucket(draft: Draft<'_>) -> Option<Object> {
+    Object::of(path_of(&draft.output.path))
 }
 
 pub(crate) fn occupant(output: &Path) -> io::Result<Occupant> {
@@ -102,12 +154,13 @@ pub(crate) fn occupant(output: &Path) -> io::Result<Occupant> {
     }
 }
 
-pub(crate) fn is_output_of(job: &str, output: &Path) -> bool {
-    matches!(occupant(output), Ok(Occupant::Job(writer)) if writer == job)
+/// Looks only at the file system.
+pub(crate) fn check_vacant(output: &Path) -> io::Result<()> {
+    refuse_occupant(&occupant(output)?, output)
 }
 
-pub(crate) fn check_vacant(output: &Path) -> io::Result<()> {
-    if occupant(output)? == Occupant::Nothing {
+pub(crate) fn refuse_occupant(occupant: &Occupant, output: &Path) -> io::Result<()> {
+    if *occupant == Occupant::Nothing {
         return Ok(());
     }
     Err(permanent(format!(
@@ -117,9 +170,14 @@ pub(crate) fn check_vacant(output: &Path) -> io::Result<()> {
 }
 
 /// Writes the lines of a part, and fails afterwards if they are not those that were stored.
-pub(crate) fn copy_part(store: &Path, part: Part, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn copy_part(
+    storage: &Storage,
+    store: &Path,
+    part: Part,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let path = store.join(part.attempt.lines_file());
-    let (mut file, mut chunk) = (NamedFile::open(&path)?, vec![0; CHUNK_BYTES]);
+    let (mut file, mut chunk) = (storage.open(&path)?, vec![0; CHUNK_BYTES]);
     let (mut bytes, mut checksum) = (0, 0);
     while let length @ 1.. = file.read(&mut chunk)? {
         out.write_all(&chunk[..length])?;

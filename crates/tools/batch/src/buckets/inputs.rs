@@ -1,0 +1,124 @@
+//! Finds the files of a bucket that a pattern names, and the members that have their bytes.
+//!
+//! Patterns are those of `input_files`, with the slashes in names as directories.
+
+use std::io;
+
+use clients::s3_connection::S3Response;
+use jobs::location::RawPath;
+use jobs::splits::{InputFile, ObjectVersion, Split};
+
+use super::{Buckets, COPIES, Listed, Object, for_good};
+use crate::error::permanent;
+use crate::input_files::{compression, matches, path_of};
+
+impl Buckets {
+    /// The files of a pattern, in the order of their names.
+    pub(crate) fn inputs(&self, pattern: &Object, count_max: usize) -> io::Result<Vec<InputFile>> {
+        let parts: Vec<&str> = pattern.name.split('/').filter(|part| !part.is_empty()).collect();
+        let fixed = pattern.name.split(['*', '?', '[']).next().unwrap_or_default();
+        let (mut files, mut has_match) = (Vec::new(), false);
+        let listed = self.list(&pattern.beside(fixed.to_owned()), |listed| {
+            let name: Vec<&str> = listed.object.name.split('/').collect();
+            let Some(below) = rest_after(&parts, &name) else { return Ok(true) };
+            has_match = true;
+            // A name that ends in a slash only marks a folder.
+            if !below.iter().any(|part| part.is_empty() || is_hidden(part)) {
+                if files.len() == count_max {
+                    return Err(permanent(format!(
+                        "the input has too many files, at {}",
+                        listed.object
+                    )));
+                }
+                files.push(self.describe(listed)?);
+            }
+            Ok(true)
+        });
+        listed.map_err(for_good)?;
+        if has_match { Ok(files) } else { Err(permanent(format!("no file matches {pattern}"))) }
+    }
+
+    /// The members that have a copy of most of a split. None if it is not in a bucket.
+    pub(crate) fn members_near(&self, Split { file, range }: &Split) -> io::Result<Vec<String>> {
+        let Some((object, version)) = Object::of(path_of(&file.path)).zip(file.object.as_ref())
+        else {
+            return Ok(Vec::new());
+        };
+        if range.start == 0 {
+            return Ok(version.copies.clone());
+        }
+        let request = object.request("HEAD").header(COPIES, 1);
+        let request = request.header("range", format!("bytes={}-{}", range.start, range.end - 1));
+        Ok(copies(&self.send(&request)?))
+    }
+
+    fn describe(&self, Listed { object, bytes, etag }: Listed) -> io::Result<InputFile> {
+        let (mut magic, mut version) = ([0; 4], ObjectVersion { etag, copies: Vec::new() });
+        if bytes > 0 {
+            let first =
+                self.send(&object.request("GET").header("range", "bytes=0-3").header(COPIES, 1))?;
+            magic.iter_mut().zip(&first.body).for_each(|(to, byte)| *to = *byte);
+            version.copies = copies(&first);
+        }
+        let (path, compression) = (RawPath(object.to_string().into_bytes()), compression(magic));
+        Ok(InputFile {
+            name: path.clone(),
+            path,
+            bytes,
+            compression,
+            version: None,
+            object: Some(version),
+        })
+    }
+}
+
+fn copies(response: &S3Response) -> Vec<String> {
+    response.header(COPIES).split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+fn is_hidden(part: &str) -> bool {
+    part.starts_with(['.', '_'])
+}
+
+/// If a pattern matches the beginning of a name: the parts of the name below that. The time is at
+/// most the product of both lengths.
+fn rest_after<'a>(pattern: &[&str], name: &'a [&'a str]) -> Option<&'a [&'a str]> {
+    let letters = |text: &str| text.chars().collect::<Vec<_>>();
+    // Whether the pattern so far matches the first so many parts.
+    let mut reached: Vec<bool> = (0..=name.len()).map(|count| count == 0).collect();
+    for wanted in pattern {
+        let mut next = vec![*wanted == "**" && reached[0]];
+        for (place, part) in name.iter().enumerate() {
+            let is_shown = !is_hidden(part) || part.get(..1) == wanted.get(..1);
+            next.push(match *wanted {
+                "**" => reached[place + 1] || next[place] && is_shown,
+                _ => {
+                    reached[place]
+                        && (part == wanted || is_shown && matches(&letters(wanted), &letters(part)))
+                }
+            });
+        }
+        reached = next;
+    }
+    reached.iter().rposition(|is_reached| *is_reached).map(|count| &name[count..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_files_and_the_folders_above_them() {
+        let rest = |pattern: &str, name: &str| {
+            let (pattern, name): (Vec<_>, Vec<_>) =
+                (pattern.split('/').collect(), name.split('/').collect());
+            rest_after(&pattern, &name).map(|rest| rest.join("/"))
+        };
+        assert_eq!(rest("logs", "logs/a/b"), Some("a/b".into()));
+        assert_eq!(rest("logs", "logs2/a"), None);
+        assert_eq!(rest("logs/*.gz", "logs/a.gz"), Some(String::new()));
+        assert_eq!(rest("logs/*", "logs/_SUCCESS"), None);
+        assert_eq!(rest("**/*.gz", "a/b/c.gz"), Some(String::new()));
+        assert_eq!(rest("**/*.gz", "a/.b/c.gz"), None);
+    }
+}

@@ -1,0 +1,218 @@
+//! A connection for S3's protocol: signed requests over HTTP/1.1, with bodies in memory.
+//!
+//! It talks only to the address that it is given, and takes its key from its caller.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::io::{self, ErrorKind};
+
+use bytes::Bytes;
+use ring::digest::{SHA256, digest};
+use ring::hmac;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+
+use crate::client_access::{ClientAccess, Stream};
+
+/// Limits of a response.
+const HEAD_BYTES_MAX: u64 = 64 << 10;
+const BODY_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Clone)]
+pub struct AccessKey {
+    pub id: String,
+    pub secret: String,
+}
+
+impl AccessKey {
+    /// For a cluster without authentication.
+    pub fn any() -> AccessKey {
+        AccessKey { id: "any".to_owned(), secret: "any".to_owned() }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct S3Request {
+    pub method: &'static str,
+    /// Not escaped, such as `/bucket/a name`.
+    pub path: String,
+    pub query: BTreeMap<String, String>,
+    /// Names in lower case.
+    pub headers: BTreeMap<String, String>,
+    pub body: Bytes,
+}
+
+impl S3Request {
+    pub fn new(method: &'static str, path: impl Into<String>) -> S3Request {
+        S3Request { method, path: path.into(), ..S3Request::default() }
+    }
+
+    pub fn parameter(mut self, name: &str, value: impl ToString) -> S3Request {
+        self.query.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    pub fn header(mut self, name: &str, value: impl ToString) -> S3Request {
+        self.headers.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    pub fn body(self, body: impl Into<Bytes>) -> S3Request {
+        S3Request { body: body.into(), ..self }
+    }
+
+    /// The line and the headers, with a signature of version 4.
+    fn head(&self, host: &str, key: &AccessKey) -> String {
+        let (date, payload) = (now(), sha256(&self.body));
+        let mut headers = self.headers.clone();
+        let own = [("host", host), ("x-amz-date", &date), ("x-amz-content-sha256", &payload)];
+        headers.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let pairs =
+            self.query.iter().map(|(name, value)| (name, escape(value).replace('/', "%2F")));
+        let query =
+            pairs.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&");
+        let names = headers.keys().map(String::as_str).collect::<Vec<_>>().join(";");
+        let lines = |end| {
+            headers.iter().map(|(name, value)| [name, ":", value, end].concat()).collect::<String>()
+        };
+        let (method, path) = (self.method, escape(&self.path));
+        let request = format!("{method}\n{path}\n{query}\n{}\n{names}\n{payload}", lines("\n"));
+        let scope = format!("{}/us-east-1/s3/aws4_request", &date[..8]);
+        let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", sha256(request.as_bytes()));
+        let secret = format!("AWS4{}", key.secret).into_bytes();
+        let signature = scope.split('/').chain([text.as_str()]).fold(secret, |key, part| {
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
+        });
+        let (id, signature, length) = (&key.id, hex(&signature), self.body.len());
+        format!(
+            "{method} {path}?{query} HTTP/1.1\r\n{}content-length:{length}\r\nauthorization:\
+             AWS4-HMAC-SHA256 Credential={id}/{scope},SignedHeaders={names},Signature={signature}\r\n\r\n",
+            lines("\r\n")
+        )
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct S3Response {
+    pub status: u16,
+    /// Names in lower case.
+    pub headers: BTreeMap<String, String>,
+    pub body: Bytes,
+}
+
+impl S3Response {
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Empty if it is missing.
+    pub fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", String::as_str)
+    }
+
+    /// The texts of all elements with this name, which must have no attributes or children.
+    pub fn texts(&self, element: &str) -> Vec<String> {
+        let (body, start) = (String::from_utf8_lossy(&self.body), format!("<{element}>"));
+        let plain = |rest: &str| {
+            let entities = [("&quot;", "\""), ("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")];
+            let text = rest.split('<').next().unwrap_or_default().to_owned();
+            entities.into_iter().fold(text, |text, (entity, letter)| text.replace(entity, letter))
+        };
+        body.split(&start).skip(1).map(plain).collect()
+    }
+
+    /// The text of the first such element; empty if there is none.
+    pub fn text(&self, element: &str) -> String {
+        self.texts(element).into_iter().next().unwrap_or_default()
+    }
+}
+
+#[derive(Debug)]
+pub struct S3Connection {
+    stream: BufReader<Box<dyn Stream>>,
+    host: String,
+}
+
+impl S3Connection {
+    pub async fn open(access: &ClientAccess, address: &str) -> io::Result<S3Connection> {
+        let stream = access.stream(address).await;
+        let stream = stream.map_err(|why| io::Error::new(ErrorKind::NotConnected, why))?;
+        let host = address.rsplit("://").next().unwrap_or(address).trim_end_matches('/');
+        Ok(S3Connection { stream: BufReader::new(stream), host: host.to_owned() })
+    }
+
+    /// After an error, or a response with `connection: close`, the connection is of no use.
+    pub async fn send(&mut self, request: &S3Request, key: &AccessKey) -> io::Result<S3Response> {
+        self.stream.write_all(request.head(&self.host, key).as_bytes()).await?;
+        self.stream.write_all(&request.body).await?;
+        self.stream.flush().await?;
+        let malformed = || io::Error::new(ErrorKind::UnexpectedEof, "no whole response of S3 came");
+        let (mut head, mut text) = ((&mut self.stream).take(HEAD_BYTES_MAX), Vec::new());
+        while !text.ends_with(b"\r\n\r\n") {
+            if head.read_until(b'\n', &mut text).await? == 0 {
+                return Err(malformed());
+            }
+        }
+        let text = String::from_utf8_lossy(&text);
+        let status =
+            text.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(malformed)?;
+        let pairs = text.lines().skip(1).filter_map(|line| line.split_once(':'));
+        let headers =
+            pairs.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()));
+        let mut response = S3Response { status, headers: headers.collect(), body: Bytes::new() };
+        if request.method != "HEAD" && ![204, 304].contains(&status) {
+            let length = response.header("content-length").parse().ok();
+            let mut body =
+                vec![0; length.filter(|bytes| *bytes <= BODY_BYTES_MAX).ok_or_else(malformed)?];
+            self.stream.read_exact(&mut body).await?;
+            response.body = body.into();
+        }
+        Ok(response)
+    }
+}
+
+/// Escapes all but slashes and the characters that URLs never escape.
+pub fn escape(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut text, byte| {
+        if byte.is_ascii_alphanumeric() || b"-_.~/".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            let _ = write!(text, "%{byte:02X}");
+        }
+        text
+    })
+}
+
+/// Reads a name of a listing with `encoding-type=url`.
+pub fn unescape(text: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for (digits, rest) in pieces.filter_map(|piece| piece.split_at_checked(2)) {
+        bytes.extend(u8::from_str_radix(digits, 16).into_iter().chain(rest.bytes()));
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    hex(digest(&SHA256, bytes).as_ref())
+}
+
+/// Such as `20260131T235959Z`.
+fn now() -> String {
+    let seconds = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let (mut days, time, mut year, mut month) = (seconds / 86_400, seconds % 86_400, 1970_u32, 1);
+    loop {
+        let is_leap =
+            year.is_multiple_of(4) && !year.is_multiple_of(100) || year.is_multiple_of(400);
+        let length =
+            [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month - 1];
+        if days < length {
+            let (day, hour, minute, second) = (days + 1, time / 3600, time / 60 % 60, time % 60);
+            return format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z");
+        }
+        (days, year, month) = (days - length, year + u32::from(month == 12), month % 12 + 1);
+    }
+}
