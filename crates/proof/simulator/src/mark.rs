@@ -47,6 +47,10 @@ marks! {
     WorkerServed,
     /// A batch job completed.
     JobCompleted,
+    /// A multipart upload became a file.
+    UploadCompleted,
+    /// A backup of files was taken and judged.
+    FilesBackedUp,
     /// A task of a batch job got another attempt.
     TaskRanAgain,
     /// A member of a consumer group committed its offset.

@@ -5,6 +5,7 @@
 //! anything else in `World::workloads`. `redis` is a short example.
 
 mod available;
+pub(crate) mod files;
 mod jobs;
 mod keys;
 mod members;
@@ -46,6 +47,7 @@ pub(crate) const WORKLOADS: &[&dyn Workload] = &[
     &sql::Sql,
     &available::Available,
     &jobs::Jobs,
+    &files::Files,
 ];
 
 /// A service in the simulator. Most need only the first four methods and `check_final`.

@@ -209,6 +209,7 @@ fn shape_for_space(bug: Bug, swarm: &mut Swarm) {
 
 fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
     match bug {
+        _ if crate::workloads::files::has(bug) => crate::workloads::files::shape_for(bug, swarm),
         Bug::CommitRepeated => {
             // Many commits take longer than their clients wait.
             swarm.clients.timeout = 100 * MILLISECOND;

@@ -1,0 +1,141 @@
+//! Files: clients put, copy, delete, list, read ranges and upload parts on a few names, through the
+//! tasks that ship. Blocks have 16 bytes and chunks four blocks, and contents expire within
+//! seconds, so a run meets every edge. What is checked is in `file_contents`.
+
+mod backups;
+mod file_calls;
+mod file_contents;
+mod file_worker;
+
+use crate::cluster::network::Slot;
+use crate::cluster::witness::Violation;
+use crate::cluster::world::World;
+use crate::faults::fault_kind::FaultKind;
+use crate::faults::mutant::Mutant;
+use crate::faults::mutant_worlds::often;
+use crate::feature::Feature;
+use crate::swarm::Swarm;
+use crate::workloads::Workload;
+use crate::workloads::roster::Roster;
+use determinism::{Chance, MILLISECOND};
+use file_contents::FileJudge;
+use file_tasks::{FileStore, Limits, SharedStore};
+use file_worker::FileWorker;
+use files::Shape;
+use mutants::Bug;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use store::Kind;
+
+impl Feature {
+    /// Files are written, read and collected.
+    pub const FILES: Feature = Feature::new(38, "Files", 15).busy();
+}
+
+const WORKERS: usize = 5;
+const BUCKET: &str = "lake";
+
+const LIMITS: Limits = Limits {
+    shape: Shape { block_bytes: 16, chunk_blocks: 4 },
+    window_bytes: 64,
+    read_blocks: 3,
+    part_bytes_min: 8,
+    open_lifetime: Duration::from_secs(2),
+    upload_lifetime: Duration::from_secs(4),
+    completion_memory: Duration::from_secs(2),
+    garbage_delay: Duration::from_secs(1),
+    garbage_delay_in_shortage: Duration::from_millis(200),
+    collection_interval: Duration::from_millis(400),
+    first_sweep: Duration::from_millis(100),
+    sweep_interval: Duration::from_millis(400),
+};
+
+/// What the tasks of a process share.
+struct OfProcess(SharedStore);
+
+impl Default for OfProcess {
+    fn default() -> OfProcess {
+        OfProcess(SharedStore::new(LIMITS))
+    }
+}
+
+fn store_of(world: &mut World, slot: Slot) -> FileStore {
+    let process = world.process(slot);
+    let host = process.tasks.host();
+    process.workloads.of::<OfProcess>().0.through(host)
+}
+
+pub(super) struct Files;
+
+impl Workload for Files {
+    fn features(&self) -> &'static [Feature] {
+        &[Feature::FILES]
+    }
+
+    fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
+        let kinds = || vec![files::kind_with(|| files::decider(None)), chunks::kind()];
+        features.contains(&Feature::FILES).then(kinds).unwrap_or_default()
+    }
+
+    fn clients(&self, roster: &mut Roster<'_>) {
+        roster.add(Feature::FILES, WORKERS, FileWorker::new);
+    }
+
+    fn on_started(&self, world: &mut World, slot: Slot) {
+        if world.swarm.features.contains(&Feature::FILES) {
+            let store = store_of(world, slot);
+            // One member always collects as if it were short of space, beside the leader.
+            world
+                .begin_background(slot, Box::pin(store.clone().collect_garbage(move || slot == 2)));
+            world.begin_background(slot, Box::pin(store.sweep_chunks()));
+        }
+    }
+
+    fn check_settled(&self, world: &mut World) -> Result<(), Violation> {
+        if !world.swarm.features.contains(&Feature::FILES) {
+            return Ok(());
+        }
+        let state = world.occupied().into_iter().find_map(|slot| world.state(slot));
+        state.map_or(Ok(()), |state| file_contents::check_collected(&state.0))
+    }
+
+    fn check_final(&self, world: &mut World) -> Result<(), Violation> {
+        if !world.swarm.features.contains(&Feature::FILES) {
+            return Ok(());
+        }
+        let (now, states) = (world.heap.now(), world.final_states());
+        let judge = world.judges.of::<FileJudge>();
+        states.iter().try_for_each(|state| judge.check_state(&state.0, now))?;
+        judge.check_history()
+    }
+}
+
+/// Whether a planted bug is one of files.
+pub(crate) const fn has(bug: Bug) -> bool {
+    matches!(
+        bug,
+        Bug::ConditionAtOpen
+            | Bug::CommitBeforeLastBlock
+            | Bug::ExpiredChunkCommitted
+            | Bug::CopyUnreferenced
+            | Bug::LateAbortDrops
+            | Bug::SweepWithoutBarrier
+            | Bug::ChunkIdsWithoutTerm
+            | Bug::BackupChunksFirst
+    )
+}
+
+/// The small world in which a planted bug of files shows.
+pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
+    swarm.nodes = 3;
+    swarm.clients.clients_per_node = 1;
+    swarm.faults.clear();
+    if matches!(bug, Bug::CommitBeforeLastBlock | Bug::SweepWithoutBarrier) {
+        // One group gets ahead of another.
+        swarm.disk.stall = Chance::percent(3);
+        swarm.disk.mean_stall = 200 * MILLISECOND;
+        let faults =
+            [(FaultKind::Kill, 3_000), (FaultKind::Tangle, 700), (FaultKind::Partition, 1_500)];
+        often(swarm, &faults);
+    }
+}
