@@ -32,6 +32,7 @@ x-settings: &settings
   QUORATE_POSTGRES: 0.0.0.0:5432
   QUORATE_REDIS: 0.0.0.0:6379
   QUORATE_TEMPORAL: 0.0.0.0:7233
+  QUORATE_S3: 0.0.0.0:9000
   QUORATE_WEB: 0.0.0.0:2385
 
 services:
@@ -45,6 +46,7 @@ services:
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:5433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:6379
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:7233
+      QUORATE_ADVERTISE_S3: 127.0.0.1:9000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:2385
     ports:
       - 127.0.0.1:2379:2379
@@ -52,6 +54,7 @@ services:
       - 127.0.0.1:5433:5432
       - 127.0.0.1:6379:6379
       - 127.0.0.1:7233:7233
+      - 127.0.0.1:9000:9000
       - 127.0.0.1:2385:2385
     volumes:
       - n1:/var/lib/quorate
@@ -66,6 +69,7 @@ services:
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:15433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:16379
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:17233
+      QUORATE_ADVERTISE_S3: 127.0.0.1:19000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:12385
     ports:
       - 127.0.0.1:12379:2379
@@ -73,6 +77,7 @@ services:
       - 127.0.0.1:15433:5432
       - 127.0.0.1:16379:6379
       - 127.0.0.1:17233:7233
+      - 127.0.0.1:19000:9000
       - 127.0.0.1:12385:2385
     volumes:
       - n2:/var/lib/quorate
@@ -87,6 +92,7 @@ services:
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:25433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:26379
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:27233
+      QUORATE_ADVERTISE_S3: 127.0.0.1:29000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:22385
     ports:
       - 127.0.0.1:22379:2379
@@ -94,6 +100,7 @@ services:
       - 127.0.0.1:25433:5432
       - 127.0.0.1:26379:6379
       - 127.0.0.1:27233:7233
+      - 127.0.0.1:29000:9000
       - 127.0.0.1:22385:2385
     volumes:
       - n3:/var/lib/quorate

@@ -5,6 +5,7 @@
 
 mod batch_jobs;
 mod bench;
+mod buckets;
 mod chaos;
 mod completions;
 mod dev;
@@ -144,6 +145,8 @@ fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
         Task::User(options) => user::run(options),
         Task::Role(options) => role::run(options),
         Task::Auth(options) => user::auth(&options),
+        Task::AccessKey(options) => buckets::access_key(&options),
+        Task::Buckets(options) => buckets::run(&options),
         Task::Topics(options) => topics::topics(&options),
         Task::Groups(options) => topics::groups(&options),
         Task::Workflows(options) => workflows::list(&options),

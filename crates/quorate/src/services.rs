@@ -29,14 +29,23 @@ pub(crate) fn with_workflows(
     let mut services =
         vec![Service { console: etcd::CONSOLE, ..Service::of_keys(EtcdFace::new(authentication)) }];
     services.extend(beside_keys(config.spread_tables.then(SpreadLimits::default), workflows));
-    let long_polls = [etcd::LONG_POLLS, kafka::LONG_POLLS, redis::LONG_POLLS, temporal::LONG_POLLS];
+    services.push(s3::service(config));
+    let long_polls = [
+        etcd::LONG_POLLS,
+        kafka::LONG_POLLS,
+        redis::LONG_POLLS,
+        temporal::LONG_POLLS,
+        s3::LONG_CALLS,
+    ];
     services.push(web::service(config, long_polls.concat()));
     Ok(services)
 }
 
 /// The services for commands that read or restore a backup, and serve no client.
 pub(crate) fn for_backups() -> Vec<Service> {
-    beside_keys(None, InitialSetup::default())
+    let mut services = beside_keys(None, InitialSetup::default());
+    services.push(s3::without_face());
+    services
 }
 
 fn beside_keys(spread: Option<SpreadLimits>, workflows: InitialSetup) -> Vec<Service> {
@@ -50,8 +59,15 @@ fn beside_keys(spread: Option<SpreadLimits>, workflows: InitialSetup) -> Vec<Ser
 
 /// The protocols beside etcd's.
 pub(crate) fn protocols() -> Vec<Protocol> {
-    [kafka::PROTOCOLS, postgres::PROTOCOLS, redis::PROTOCOLS, temporal::PROTOCOLS, web::PROTOCOLS]
-        .concat()
+    [
+        kafka::PROTOCOLS,
+        postgres::PROTOCOLS,
+        redis::PROTOCOLS,
+        temporal::PROTOCOLS,
+        web::PROTOCOLS,
+        s3::PROTOCOLS,
+    ]
+    .concat()
 }
 
 /// Users who start this program under etcd's name expect etcd's strict check.

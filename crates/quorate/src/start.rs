@@ -215,6 +215,8 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_skip_client_cert: options.web_skip_client_cert,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
+        files_window_mib: options.files_window_mib,
+        backup_files: options.backup_files,
         heartbeat_ms: options.heartbeat_ms,
         election_ms: options.election_ms,
         lease_ms: options.lease_ms,

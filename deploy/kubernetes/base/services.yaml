@@ -22,4 +22,5 @@ spec:
     - {name: postgres, port: 5432, targetPort: postgres}
     - {name: redis, port: 6379, targetPort: redis}
     - {name: temporal, port: 7233, targetPort: temporal}
+    - {name: s3, port: 9000, targetPort: s3}
     - {name: web, port: 2385, targetPort: web}

@@ -60,6 +60,8 @@ spec:
             - {name: QUORATE_ADVERTISE_REDIS, value: "$(ADDRESS):6379"}
             - {name: QUORATE_TEMPORAL, value: "0.0.0.0:7233"}
             - {name: QUORATE_ADVERTISE_TEMPORAL, value: "$(ADDRESS):7233"}
+            - {name: QUORATE_S3, value: "0.0.0.0:9000"}
+            - {name: QUORATE_ADVERTISE_S3, value: "$(ADDRESS):9000"}
             - {name: QUORATE_WEB, value: "0.0.0.0:2385"}
             - {name: QUORATE_ADVERTISE_WEB, value: "$(ADDRESS):2385"}
           ports:
@@ -71,6 +73,7 @@ spec:
             - {name: postgres, containerPort: 5432}
             - {name: redis, containerPort: 6379}
             - {name: temporal, containerPort: 7233}
+            - {name: s3, containerPort: 9000}
           # An update goes on to the next pod once this one has what all its groups have committed. The check takes up
           # to two seconds. There is no liveness probe: a node that cannot go on ends by itself, and a restart would
           # only set back one that is copying its data.

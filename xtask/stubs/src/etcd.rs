@@ -5,12 +5,13 @@ use protox::Compiler;
 use std::path::Path;
 
 /// Files that import all others: of etcd, of gRPC's health checks, and our own.
-const ROOTS: [&str; 8] = [
+const ROOTS: [&str; 9] = [
     "rpc.proto",
     "lock.proto",
     "election.proto",
     "health.proto",
     "grants.proto",
+    "files.proto",
     "topics.proto",
     "shards.proto",
     "workflows.proto",

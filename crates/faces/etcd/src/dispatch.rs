@@ -5,6 +5,7 @@
 //! messages. It also selects the compression of the answer.
 
 use crate::admission::Admission;
+use crate::bucket_service::BucketService;
 use crate::call_meters::{CallMeters, Method};
 use crate::cluster_service::ClusterService;
 use crate::health_service::HealthService;
@@ -21,6 +22,7 @@ use crate::reflection;
 use crate::refusal;
 use crate::shard_service::ShardService;
 use crate::topic_service::TopicService;
+use crate::users::access_key_service::AccessKeyService;
 use crate::users::auth_service::AuthService;
 use crate::users::authentication::Authentication;
 use crate::users::client_common_name::{ClientAddress, ClientCommonName};
@@ -37,6 +39,8 @@ use etcd_api::etcdserverpb::lease_server::LeaseServer;
 use etcd_api::etcdserverpb::maintenance_server::MaintenanceServer;
 use etcd_api::etcdserverpb::watch_server::WatchServer;
 use etcd_api::health::health_server::HealthServer;
+use etcd_api::quorate::access_keys_server::AccessKeysServer;
+use etcd_api::quorate::buckets_server::BucketsServer;
 use etcd_api::quorate::grants_server::GrantsServer;
 use etcd_api::quorate::shards_server::ShardsServer;
 use etcd_api::quorate::topics_server::TopicsServer;
@@ -85,6 +89,8 @@ pub(super) struct Dispatch {
     lease: LeaseServer<LeaseService>,
     auth: AuthServer<AuthService>,
     grants: GrantsServer<GrantService>,
+    access_keys: AccessKeysServer<AccessKeyService>,
+    buckets: BucketsServer<BucketService>,
     topics: TopicsServer<TopicService>,
     shards: ShardsServer<ShardService>,
     lock: LockServer<LockService>,
@@ -115,6 +121,8 @@ impl Dispatch {
             lock: as_all!(LockServer::new(LockService::new(locks.clone()))),
             election: as_all!(ElectionServer::new(ElectionService::new(locks))),
             grants: as_all!(GrantsServer::new(GrantService::new(Arc::clone(&auth)))),
+            access_keys: as_all!(AccessKeysServer::new(AccessKeyService::new(Arc::clone(&auth)))),
+            buckets: as_all!(BucketsServer::new(BucketService::new(handle.clone()))),
             topics: as_all!(TopicsServer::new(TopicService::new(handle.clone()))),
             shards: as_all!(ShardsServer::new(ShardService::new(handle.clone()))),
             auth: as_all!(AuthServer::from_arc(auth)),
@@ -193,6 +201,8 @@ impl Dispatch {
             "etcdserverpb.Lease" => self.lease.call(request),
             "etcdserverpb.Auth" => self.auth.call(request),
             "quorate.Grants" => self.grants.call(request),
+            "quorate.AccessKeys" => self.access_keys.call(request),
+            "quorate.Buckets" => self.buckets.call(request),
             "quorate.Topics" => self.topics.call(request),
             "quorate.Shards" => self.shards.call(request),
             "v3lockpb.Lock" => self.lock.call(request),

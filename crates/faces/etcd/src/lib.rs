@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 mod admission;
+mod bucket_service;
 mod call_meters;
 mod cluster_service;
 mod connection_settings;

@@ -91,7 +91,7 @@ impl Maintenance for MaintenanceService {
         }
         errors.extend(alarms(&status).iter().map(described));
         let keyspace = status.groups.iter().find(|group| group.group == GroupId::KEYSPACE);
-        let size = i64::try_from(handle.engine_bytes()).unwrap_or(i64::MAX);
+        let size = i64::try_from(handle.counted_bytes()).unwrap_or(i64::MAX);
         let quota = i64::try_from(handle.quota_bytes()).unwrap_or(i64::MAX);
         Ok(Response::new(pb::StatusResponse {
             header: self.header(self.revision()?),

@@ -1,2 +1,32 @@
 //! S3's protocol.
+//!
+//! `dispatch` finds a request's row in `operations`, which says what the call may carry and which
+//! right it needs. `login` checks the signature. A service then asks `file_tasks`. Bodies stream
+//! through `incoming` and `outgoing`, so no file is ever in memory as a whole.
+//!
+//! Invariant: a parameter or an `x-amz-` header is obeyed or refused, never ignored.
+//!
+//! Not here: the rules for names (`files`), and other protocols.
 #![forbid(unsafe_code)]
+
+mod backup_rules;
+mod bucket_service;
+mod call;
+mod console;
+mod dispatch;
+mod download_service;
+mod file_metrics;
+mod front_end;
+mod incoming;
+mod limits;
+mod listing_service;
+mod login;
+mod object_service;
+mod operations;
+mod outgoing;
+mod refusal;
+mod service;
+mod upload_service;
+mod wire;
+
+pub use service::{LONG_CALLS, PROTOCOLS, service, without_face};

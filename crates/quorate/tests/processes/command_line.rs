@@ -114,6 +114,7 @@ fn the_packaged_settings_and_the_help_know_every_protocol() {
         redis::PROTOCOLS,
         temporal::PROTOCOLS,
         web::PROTOCOLS,
+        s3::PROTOCOLS,
     ];
     node::Settings::from_file(&settings, "quorate.toml", &served.concat())
         .expect("every line is a setting");

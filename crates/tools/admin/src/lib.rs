@@ -7,6 +7,7 @@
 pub mod accounts;
 pub mod advertised;
 pub mod backups;
+pub mod buckets;
 pub mod cluster_admission;
 pub mod command_error;
 pub mod committed_records;

@@ -7,6 +7,7 @@ mod access_options;
 mod backup_options;
 mod batch_options;
 mod bench_options;
+mod bucket_options;
 mod chaos_options;
 mod etcd_options;
 mod face_options;
@@ -30,6 +31,7 @@ pub use batch_options::{
     BatchContact, BatchOptions, BatchTask, MapReduceOptions, RunOptions, WorkerOptions,
 };
 pub use bench_options::BenchOptions;
+pub use bucket_options::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
 pub use chaos_options::ChaosOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
@@ -57,7 +59,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use simulator::Profile;
 
-/// A replicated store that serves the clients of etcd, Kafka, PostgreSQL, Redis and Temporal.
+/// A replicated store that serves the clients of etcd, Kafka, PostgreSQL, Redis, Temporal and S3.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, args_override_self = true)]
 pub struct Arguments {
@@ -101,10 +103,14 @@ pub enum Task {
     Disarm(Contact),
     /// Add and delete users, and change their passwords and roles.
     User(UserOptions),
-    /// Add and delete roles, and grant them keys, topics, databases and namespaces.
+    /// Add and delete roles, and grant them keys, topics, databases, namespaces and buckets.
     Role(RoleOptions),
     /// Turn authentication on or off.
     Auth(AuthOptions),
+    /// Add, list and remove the access keys with which S3's clients sign requests.
+    AccessKey(AccessKeyOptions),
+    /// Show what S3's buckets hold, set a quota, or check that all files can be read.
+    Buckets(BucketOptions),
     /// Show Kafka's topics: leaders, replicas in sync, offsets. Or create, change, move and delete
     /// them, and produce or consume records.
     Topics(TopicOptions),

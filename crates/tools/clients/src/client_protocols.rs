@@ -11,7 +11,7 @@ pub struct ClientProtocol {
 
 /// All client protocols. A new row gives every member a listener for it, even in existing
 /// directories. The tools use some by their places.
-pub const CLIENT_PROTOCOLS: [ClientProtocol; 7] = [
+pub const CLIENT_PROTOCOLS: [ClientProtocol; 8] = [
     ClientProtocol { name: "etcd", port: 2379 },
     ClientProtocol { name: "kafka", port: 9092 },
     // One above the standard port, where many machines run PostgreSQL itself.
@@ -22,6 +22,7 @@ pub const CLIENT_PROTOCOLS: [ClientProtocol; 7] = [
     ClientProtocol { name: "temporal", port: 7233 },
     // No other port ends in 5, so clusters whose offsets are multiples of ten never meet here.
     ClientProtocol { name: "web", port: 2385 },
+    ClientProtocol { name: "s3", port: 9000 },
 ];
 
 /// The default address of another protocol for a member with this etcd address. Both have the same

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 63] = [
+pub(crate) const GUARDS: [(&str, Guard); 69] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -69,6 +69,12 @@ pub(crate) const GUARDS: [(&str, Guard); 63] = [
     ("/quorate.Grants/Grant", Guard::User),
     ("/quorate.Grants/Revoke", Guard::User),
     ("/quorate.Grants/List", Guard::User),
+    ("/quorate.AccessKeys/AddKey", Guard::Root),
+    ("/quorate.AccessKeys/RemoveKey", Guard::Root),
+    ("/quorate.AccessKeys/ListKeys", Guard::User),
+    ("/quorate.Buckets/ListBuckets", Guard::User),
+    ("/quorate.Buckets/SetQuota", Guard::Root),
+    ("/quorate.Buckets/CheckBucket", Guard::User),
     ("/quorate.Topics/Describe", Guard::User),
     ("/quorate.Topics/DescribeGroups", Guard::User),
     ("/quorate.Shards/DescribeShards", Guard::User),

@@ -24,7 +24,7 @@ pub struct ChaosOptions {
     #[arg(long, value_delimiter = ',')]
     pub faults: Option<Vec<Fault>>,
     /// Requests of the clients: mixed, reads, writes, transactions; topics, structures,
-    /// available, tables or workflows, which is mixed with clients of that service besides.
+    /// available, tables, workflows or files, which is mixed with clients of that service besides.
     #[arg(long, default_value = "mixed")]
     pub workload: Workload,
     /// Shell command of your own load, in place of a workload. It finds the nodes in

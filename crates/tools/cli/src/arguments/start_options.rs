@@ -70,6 +70,13 @@ pub struct StartOptions {
     /// [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// MiB that all uploads of files may have under way. Other writes wait behind them
+    /// [default: 2].
+    #[arg(long, value_name = "MIB")]
+    pub files_window_mib: Option<u32>,
+    /// Put the files of S3's clients into the backups that this node takes [default: true].
+    #[arg(long, value_name = "BOOL")]
+    pub backup_files: Option<bool>,
     /// Milliseconds between heartbeats [default: 100].
     #[arg(long)]
     pub heartbeat_ms: Option<u64>,

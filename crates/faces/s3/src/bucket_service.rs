@@ -1,0 +1,75 @@
+//! Calls on buckets. Not here: listings of their files (`listing_service`).
+
+use crate::call::Call;
+use crate::download_service::MEMBER;
+use crate::incoming::Payload;
+use crate::operations::Right;
+use crate::outgoing::Reply;
+use crate::refusal::{Result, refuse};
+use crate::wire::dates;
+use crate::wire::head::escape;
+use crate::wire::xml::Element;
+use files::{Bucket, Reader, exchange};
+use hyper::StatusCode;
+
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
+    let (prefix, after) =
+        (call.head.parameter("prefix"), call.head.parameter("continuation-token"));
+    let count = call.head.number("max-buckets")?.unwrap_or(usize::MAX).max(1);
+    let mut buckets = call.store().read_all(Reader::buckets).await?.unwrap_or_default();
+    buckets.retain(|Bucket { name, .. }| {
+        name.starts_with(prefix.unwrap_or_default())
+            && after.is_none_or(|after| name.as_str() > after)
+            && call.check(name, Right::Either).is_ok()
+    });
+    let next = (buckets.len() > count).then(|| &buckets[count - 1].name);
+    let reply = Reply::xml(call.connection, "ListAllMyBucketsResult", |xml| {
+        xml.owner("Owner").optional("Prefix", prefix).optional("ContinuationToken", next);
+        xml.group("Buckets", |xml| {
+            for Bucket { name, date_ms, .. } in buckets.iter().take(count) {
+                xml.group("Bucket", |xml| {
+                    _ = xml.text("Name", name).text("CreationDate", dates::iso(*date_ms))
+                });
+            }
+        });
+    });
+    Ok(reply?.with(MEMBER, escape(&call.connection.node.identity().name)))
+}
+
+pub(crate) async fn create(call: &mut Call<'_>) -> Result<Reply> {
+    if !Bucket::allows_name(&call.head.bucket) {
+        let text = "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens";
+        return refuse("InvalidBucketName", text);
+    }
+    let configured = Payload::of(call)?.parse(call, |body, _| match body {
+        [] => Ok(()),
+        // Any region is this cluster.
+        _ => Element::parse(body, "CreateBucketConfiguration")?
+            .takes_only(|name| name == "LocationConstraint"),
+    });
+    configured.await?;
+    call.check(&call.head.bucket, Right::Write)?;
+    call.store().create_bucket(&call.head.bucket).await?;
+    Ok(Reply::empty().with("location", format!("/{}", call.head.bucket)))
+}
+
+pub(crate) async fn head(call: &Call<'_>) -> Result<Reply> {
+    find(call).await?;
+    Ok(Reply::empty())
+}
+
+pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
+    call.decide(exchange::Call::DeleteBucket(call.head.bucket.clone())).await?;
+    Ok(Reply::empty().status(StatusCode::NO_CONTENT))
+}
+
+/// A setting that no bucket has.
+pub(crate) async fn unset(call: &Call<'_>, setting: &str) -> Result<Reply> {
+    find(call).await?;
+    Reply::xml(call.connection, setting, |_| {})
+}
+
+async fn find(call: &Call<'_>) -> Result<Bucket> {
+    let name = call.head.bucket.clone();
+    call.read(move |names| names.bucket(&name)).await
+}

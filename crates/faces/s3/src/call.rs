@@ -1,0 +1,140 @@
+//! Call: one admitted request, with what all services read from it.
+
+use crate::front_end::Connection;
+use crate::incoming::RequestBody;
+use crate::limits::{FILE_HEADER_BYTES_MAX, METADATA_BYTES_MAX};
+use crate::login::Login;
+use crate::operations::{COPY_SOURCE, Right, check_version};
+use crate::refusal::{Refusal, Result, refuse};
+use crate::wire::dates;
+use crate::wire::head::{Head, decode};
+use crate::wire::signature::ChunkSigner;
+use file_tasks::FileStore;
+use files::exchange::{self, Answer, Path};
+use files::limits::NAME_BYTES_MAX;
+use files::{Bucket, Failure, Header, ReadCondition, Reader, WriteCondition};
+
+/// The headers that a file keeps, beside the user's metadata.
+pub(crate) const FILE_HEADERS: [&str; 6] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+];
+
+pub(crate) struct Call<'a> {
+    pub(crate) connection: &'a Connection,
+    pub(crate) head: Head,
+    pub(crate) body: &'a mut RequestBody,
+    pub(crate) login: Login,
+    pub(crate) signer: Option<ChunkSigner>,
+}
+
+impl Call<'_> {
+    pub(crate) fn store(&self) -> &FileStore {
+        &self.connection.store
+    }
+
+    pub(crate) fn path(&self) -> Path {
+        Path { bucket: self.head.bucket.clone(), name: self.head.name.clone() }
+    }
+
+    pub(crate) fn check(&self, bucket: &str, right: Right) -> Result<()> {
+        self.login.check(&self.connection.node, bucket, right)
+    }
+
+    /// Has the leader decide a write. The right is checked again, since a body can take long.
+    pub(crate) async fn decide(&self, call: exchange::Call) -> Result<Answer> {
+        self.check(&self.head.bucket, Right::Write)?;
+        Ok(self.store().decide(&self.head.bucket, call).await?)
+    }
+
+    /// A linearizable read of the names.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Reader) -> std::result::Result<T, Failure> + Send + 'static,
+    ) -> Result<T> {
+        Ok(self.store().read(&self.head.bucket, read).await?)
+    }
+
+    pub(crate) fn write_condition(&self) -> WriteCondition {
+        let [if_match, if_none_match] =
+            ["if-match", "if-none-match"].map(|name| self.head.owned_header(name));
+        WriteCondition { if_match, if_none_match }
+    }
+
+    /// From the headers that begin with `prefix`. A date that cannot be read is no condition
+    /// (RFC 9110, section 13.1.3).
+    pub(crate) fn read_condition(&self, prefix: &str) -> ReadCondition {
+        let header = |name: &str| self.head.owned_header(&format!("{prefix}if-{name}"));
+        let date = |name: &str| dates::parse_http(&header(name)?);
+        ReadCondition {
+            if_match: header("match"),
+            if_none_match: header("none-match"),
+            if_modified_since: date("modified-since"),
+            if_unmodified_since: date("unmodified-since"),
+        }
+    }
+
+    /// The source of a copy, if the user may read it, and the condition on it.
+    pub(crate) fn source(&self) -> Result<(Path, ReadCondition)> {
+        let text = self.head.header(COPY_SOURCE).unwrap_or_default();
+        let (path, version) = text.split_once("?versionId=").unzip();
+        check_version(version)?;
+        let path = decode(path.unwrap_or(text))?;
+        let parts = path.strip_prefix('/').unwrap_or(&path).split_once('/');
+        let (bucket, name) = parts.ok_or_else(|| Refusal::invalid(COPY_SOURCE, text))?;
+        self.check(bucket, Right::Read)?;
+        check_path(bucket, name)?;
+        let source = Path { bucket: bucket.to_owned(), name: name.to_owned() };
+        Ok((source, self.read_condition("x-amz-copy-source-")))
+    }
+
+    /// The headers that the new file is to have.
+    pub(crate) fn file_headers(&self) -> Result<Vec<Header>> {
+        let (mut headers, mut metadata, mut all) = (Vec::new(), 0, 0);
+        for name in self.head.headers.keys().map(|name| name.as_str()) {
+            let own = name.strip_prefix("x-amz-meta-");
+            if own.is_none() && !FILE_HEADERS.contains(&name) {
+                continue;
+            }
+            let values = self.head.headers.get_all(name).iter().map(|value| value.as_bytes());
+            let mut value = values.collect::<Vec<_>>().join(&b',');
+            if name == "content-encoding" {
+                // That one belongs to the request, and not to the file.
+                let codings = value.split(|byte| *byte == b',');
+                let kept = codings.filter(|coding| coding.trim_ascii() != b"aws-chunked");
+                value = kept.collect::<Vec<_>>().join(&b',').trim_ascii().to_vec();
+                if value.is_empty() {
+                    continue;
+                }
+            }
+            metadata += own.map_or(0, |own| own.len() + value.len());
+            all += name.len() + value.len();
+            headers.push(Header { name: name.to_owned(), value: value.into() });
+        }
+        if metadata > METADATA_BYTES_MAX || all > FILE_HEADER_BYTES_MAX {
+            let text = format!(
+                "a file may have {METADATA_BYTES_MAX} bytes of metadata, and {FILE_HEADER_BYTES_MAX} of headers"
+            );
+            return refuse("MetadataTooLarge", text);
+        }
+        Ok(headers)
+    }
+}
+
+/// Refuses names that nothing can have, before they cost the leader anything.
+pub(crate) fn check_path(bucket: &str, name: &str) -> Result<()> {
+    if !Bucket::allows_name(bucket) {
+        return refuse(
+            "NoSuchBucket",
+            format!("there is no bucket {}", format!("{bucket:.100}").escape_debug()),
+        );
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return refuse("KeyTooLongError", format!("a name has at most {NAME_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}

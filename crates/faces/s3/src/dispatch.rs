@@ -1,0 +1,125 @@
+//! Dispatch: admits a request, passes it to its service, and counts it.
+
+use crate::call::{Call, check_path};
+use crate::front_end::Connection;
+use crate::incoming::RequestBody;
+use crate::limits::ACCOUNTS_TIMEOUT;
+use crate::login::Login;
+use crate::operations::{Operation, Right, Row};
+use crate::outgoing::{Reply, ReplyBody};
+use crate::refusal::{Result, refuse};
+use crate::wire::head::Head;
+use crate::wire::signature::{ChunkSigner, Claim};
+use crate::{bucket_service, download_service, listing_service, object_service, upload_service};
+use clocks::GroupId;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Request, Response, Version};
+use node::{Access, CallSummary, Surroundings, TraceParent, foreign_page_objection, wall_now};
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+pub(crate) async fn answer(
+    connection: Connection,
+    request: Request<Incoming>,
+) -> Response<ReplyBody> {
+    let (begun, node, (parts, body)) = (Instant::now(), &connection.node, request.into_parts());
+    let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
+    let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
+    let (mut body, mut name) = (RequestBody::new(body, expects), "other");
+    let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut name))).await;
+    // A file that is absent or has changed is an answer, and no failure.
+    let is_answer = |code: &&str| ["NoSuchKey", "PreconditionFailed"].contains(code);
+    let failure = served.as_ref().err().map(|refusal| refusal.code).filter(|code| !is_answer(code));
+    connection.shared.calls.add(name, begun.elapsed(), failure.is_some());
+    trace.end(|| {
+        let summary = CallSummary::new(format!("S3.{name}")).text("rpc.system", "aws-api");
+        summary
+            .text("rpc.service", "S3")
+            .text("rpc.method", name)
+            .failure(failure.map(str::to_owned))
+    });
+    let id = format!("{:016X}", connection.shared.requests.fetch_add(1, Ordering::Relaxed));
+    let mut reply = served.unwrap_or_else(|refusal| Reply::refusal(&refusal, &id));
+    if !body.settle().await && version < Version::HTTP_2 {
+        reply = reply.with("connection", "close");
+    }
+    reply.with("x-amz-request-id", id).with("x-content-type-options", "nosniff").0
+}
+
+async fn serve(
+    connection: &Connection,
+    parts: Parts,
+    body: &mut RequestBody,
+    name: &mut &'static str,
+) -> Result<Reply> {
+    let mut head = Head::of(parts)?;
+    let claim = Claim::take(&mut head, wall_now().0 / 1000)?;
+    let row = Row::of(&head)?;
+    *name = row.name;
+    let (login, signer) = match admit(connection, &head, claim.as_ref(), row.right) {
+        // The key or the right may be newer than what this member has applied.
+        Err(refusal) if claim.is_some() && refusal.code != "SignatureDoesNotMatch" => {
+            let _ = connection.node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await;
+            admit(connection, &head, claim.as_ref(), row.right)
+        }
+        admitted => admitted,
+    }?;
+    row.check(&head)?;
+    if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
+        check_path(&head.bucket, &head.name)?;
+    }
+    run(row.operation, &mut Call { connection, head, body, login, signer }).await
+}
+
+fn admit(
+    connection: &Connection,
+    head: &Head,
+    claim: Option<&Claim>,
+    right: Right,
+) -> Result<(Login, Option<ChunkSigner>)> {
+    let node = &connection.node;
+    // With authentication on, a page needs a signature like any other client.
+    if !node.is_guarded() {
+        let (is_local, advertised) =
+            (connection.from.ip().is_loopback(), connection.shared.advertised.as_slice());
+        let around = Surroundings { is_local, is_guarded: false, advertised };
+        if let Some(objection) = foreign_page_objection(&head.headers, &head.uri, &around) {
+            return refuse("AccessDenied", objection);
+        }
+    }
+    let (login, signer) = Login::of(node, claim)?;
+    login.check(node, &head.bucket, right)?;
+    Ok((login, signer))
+}
+
+async fn run(operation: Operation, call: &mut Call<'_>) -> Result<Reply> {
+    match operation {
+        Operation::ListBuckets => bucket_service::list(call).await,
+        Operation::CreateBucket => bucket_service::create(call).await,
+        Operation::HeadBucket => bucket_service::head(call).await,
+        Operation::DeleteBucket => bucket_service::delete(call).await,
+        Operation::GetBucketLocation => bucket_service::unset(call, "LocationConstraint").await,
+        Operation::GetBucketVersioning => {
+            bucket_service::unset(call, "VersioningConfiguration").await
+        }
+        Operation::ListObjects => listing_service::objects(call).await,
+        Operation::ListObjectsV2 => listing_service::objects_v2(call).await,
+        Operation::ListObjectVersions => listing_service::versions(call).await,
+        Operation::ListMultipartUploads => listing_service::uploads(call).await,
+        Operation::ListParts => listing_service::parts(call).await,
+        Operation::PutObject => object_service::put(call).await,
+        Operation::CopyObject => object_service::copy(call).await,
+        Operation::DeleteObject => object_service::delete(call).await,
+        Operation::DeleteObjects => object_service::delete_many(call).await,
+        Operation::GetObject | Operation::HeadObject => download_service::get(call).await,
+        Operation::GetObjectTagging => download_service::tags(call).await,
+        Operation::GetObjectAttributes => download_service::attributes(call).await,
+        Operation::CreateMultipartUpload => upload_service::create(call).await,
+        Operation::UploadPart => upload_service::put_part(call).await,
+        Operation::UploadPartCopy => upload_service::copy_part(call).await,
+        Operation::CompleteMultipartUpload => upload_service::complete(call).await,
+        Operation::AbortMultipartUpload => upload_service::abort(call).await,
+    }
+}

@@ -1,0 +1,90 @@
+//! Metrics of files. Names of buckets are labels, and clients choose them; so only the largest
+//! buckets have their own, and the rest is summed up.
+
+use crate::front_end::Shared;
+use crate::limits::{CENSUS_INTERVAL, METERED_BUCKETS, RECLAIMED_BYTES};
+use file_tasks::Blocks;
+use files::{Bucket, Reader};
+use node::{Counter, LabelledGauge, NodeHandle};
+use std::cmp::Reverse;
+use std::fmt::Write;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+#[derive(Default)]
+pub(crate) struct FileMeters {
+    pub(crate) written: Counter,
+    read_here: Counter,
+    read_elsewhere: Counter,
+    census: Mutex<Census>,
+}
+
+/// What the last look has found.
+#[derive(Clone, Default)]
+pub(crate) struct Census {
+    /// The largest first.
+    pub(crate) buckets: Vec<Bucket>,
+    /// Of the blocks in this member's copies.
+    pub(crate) stored_bytes: u64,
+}
+
+impl FileMeters {
+    pub(crate) fn count_read(&self, blocks: &Blocks) {
+        let counter = if blocks.is_local { &self.read_here } else { &self.read_elsewhere };
+        counter.add(blocks.bytes.iter().map(|block| block.len() as u64).sum());
+    }
+
+    pub(crate) fn census(&self) -> MutexGuard<'_, Census> {
+        self.census.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Keeps the census up to date. Deleted blocks keep their room until the engine merges, so this
+/// also asks for a merge once many are gone.
+pub(crate) async fn follow(node: NodeHandle, shared: Arc<Shared>) {
+    let (store, mut most_stored) = (shared.store(&node), 0);
+    loop {
+        if let Ok(Some(mut buckets)) = store.read_here(Reader::buckets).await
+            && let Ok(stored_bytes) = store.stored_bytes().await
+        {
+            buckets.sort_by_key(|bucket| Reverse(bucket.bytes));
+            *shared.meters.census() = Census { buckets, stored_bytes };
+            most_stored = stored_bytes.max(most_stored);
+            if most_stored - stored_bytes >= RECLAIMED_BYTES {
+                node.own_engine().reclaim();
+                most_stored = stored_bytes;
+            }
+        }
+        tokio::time::sleep(CENSUS_INTERVAL).await;
+    }
+}
+
+/// Appends the metrics as Prometheus text.
+pub(crate) fn render(meters: &FileMeters, text: &mut String) {
+    let census = meters.census();
+    let (named, others) = census.buckets.split_at(census.buckets.len().min(METERED_BUCKETS));
+    let mut of_buckets = |name, help, pick: fn(&Bucket) -> Option<u64>, has_sum: bool| {
+        let mut gauge = LabelledGauge::begin(text, name, help);
+        let samples = named.iter().filter_map(|bucket| Some((&*bucket.name, pick(bucket)?)));
+        let rest = (has_sum && !others.is_empty())
+            .then(|| ("(others)", others.iter().filter_map(pick).sum()));
+        samples
+            .chain(rest)
+            .for_each(|(name, value)| gauge.sample(&[("bucket", name)], value as f64));
+    };
+    of_buckets("quorate_bucket_files", "Files in the bucket.", |one| Some(one.files), true);
+    let help = "Bytes of the bucket's files and unfinished uploads.";
+    of_buckets("quorate_bucket_bytes", help, |one| Some(one.bytes + one.part_bytes), true);
+    of_buckets("quorate_bucket_quota_bytes", "The bucket's quota.", |one| one.quota, false);
+    let help = "Multipart uploads that have not ended.";
+    of_buckets("quorate_bucket_uploads", help, |one| Some(one.uploads), true);
+    let help = "Bytes of files in this member's copies, with garbage.";
+    LabelledGauge::begin(text, "quorate_file_stored_bytes", help)
+        .sample(&[], census.stored_bytes as f64);
+    let name = "quorate_file_written_bytes_total";
+    let _ = writeln!(text, "# HELP {name} Bytes that clients have sent.\n# TYPE {name} counter");
+    let _ = writeln!(text, "{name} {}", meters.written.get());
+    let name = "quorate_file_read_bytes_total";
+    let _ = writeln!(text, "# HELP {name} Bytes read for clients.\n# TYPE {name} counter");
+    let _ = writeln!(text, "{name}{{copy=\"local\"}} {}", meters.read_here.get());
+    let _ = writeln!(text, "{name}{{copy=\"remote\"}} {}", meters.read_elsewhere.get());
+}

@@ -1,0 +1,176 @@
+//! Serves the connections of S3's clients, with HTTP/1.1 or HTTP/2. Not here: accepting them
+//! (`node::ClientPort`).
+
+use crate::file_metrics::{self, FileMeters};
+use crate::limits::{CLOSING_TIME, CONNECTION_BUFFER_BYTES, MEMORY_PARTS, SILENCE, STREAMS_MAX};
+use crate::operations::OPERATIONS;
+use crate::refusal::{Refusal, Result};
+use crate::{console, dispatch};
+use file_tasks::{FileStore, Limits, SharedStore};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use memory::{Pool, Share};
+use node::{
+    CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting,
+    SecureStream, Serving,
+};
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use store::{Caller, Shortage};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+pub(crate) const FACE: &str = "s3";
+
+pub(crate) struct S3Face {
+    pub(crate) shared: Arc<Shared>,
+}
+
+/// What all connections of a node share.
+pub(crate) struct Shared {
+    /// The URL of `advertise-s3`.
+    pub(crate) advertised: Option<String>,
+    store: SharedStore,
+    /// This face's part of the clients' memory.
+    memory: OnceLock<Arc<Pool>>,
+    pub(crate) calls: Arc<CallMeters>,
+    pub(crate) requests: AtomicU64,
+    pub(crate) meters: FileMeters,
+}
+
+#[derive(Clone)]
+pub(crate) struct Connection {
+    pub(crate) node: NodeHandle,
+    pub(crate) store: FileStore,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) from: SocketAddr,
+    /// Ends the connection. Each clone of it stands for a call that is under way.
+    pub(crate) disconnect: Arc<Notify>,
+}
+
+/// Memory that a call has reserved.
+pub(crate) struct Memory {
+    _shares: [Share; 2],
+}
+
+impl S3Face {
+    pub(crate) fn new(limits: Limits, advertised: Option<&str>) -> S3Face {
+        let shared = Shared {
+            advertised: advertised.map(|address| format!("http://{address}")),
+            store: SharedStore::new(limits),
+            memory: OnceLock::new(),
+            calls: Arc::new(CallMeters::new(FACE, OPERATIONS.iter().map(|row| row.name))),
+            requests: AtomicU64::new(0),
+            meters: FileMeters::default(),
+        };
+        S3Face { shared: Arc::new(shared) }
+    }
+}
+
+impl Shared {
+    pub(crate) fn store(&self, node: &NodeHandle) -> FileStore {
+        self.store.through(Arc::new(node.clone()))
+    }
+}
+
+impl Face for S3Face {
+    fn name(&self) -> &'static str {
+        FACE
+    }
+
+    fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
+        let shared = Arc::clone(&self.shared);
+        Box::pin(async move {
+            node.meters().protocols.add(&shared.calls);
+            let (node, delivering) = node.with_mailbox();
+            let delivering = tokio::spawn(delivering);
+            let (handle, store) = (node.clone(), shared.store(&node));
+            let served = port.serve(&node, move |ClientConnection { stream, from, .. }| {
+                let disconnect = Arc::default();
+                converse(Connection { node: handle, store, shared, from, disconnect }, stream)
+            });
+            let served = served.await;
+            delivering.abort();
+            served
+        })
+    }
+
+    fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
+        let (store, handle) = (self.shared.store(&node), node.clone());
+        vec![
+            Box::pin(store.clone().collect_garbage(move || handle.own_shortage() > Shortage::None)),
+            Box::pin(store.sweep_chunks()),
+            Box::pin(file_metrics::follow(node, Arc::clone(&self.shared))),
+        ]
+    }
+
+    fn report(
+        &self,
+        node: NodeHandle,
+        question: &Question,
+        caller: Option<&Caller>,
+    ) -> Option<Reporting> {
+        console::report(&node, &self.shared, question, caller)
+    }
+}
+
+impl Connection {
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Memory> {
+        let clients = self.node.memory();
+        let own =
+            self.shared.memory.get_or_init(|| Arc::new(Pool::new(clients.most() / MEMORY_PARTS)));
+        let reserve = |pool: &Arc<Pool>| {
+            pool.reserve(bytes).map_err(|shortage| Refusal::new("SlowDown", shortage.to_string()))
+        };
+        Ok(Memory { _shares: [reserve(own)?, reserve(clients)?] })
+    }
+}
+
+async fn converse(connection: Connection, stream: SecureStream) {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        // Otherwise a body would be copied to a buffer that nothing counts.
+        .writev(true)
+        .timer(TokioTimer::new())
+        .header_read_timeout(SILENCE)
+        .max_buf_size(CONNECTION_BUFFER_BYTES);
+    builder
+        .http2()
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(CONNECTION_BUFFER_BYTES as u32);
+    let calls = AtomicU64::new(0);
+    let service = service_fn(|request| {
+        calls.fetch_add(1, Ordering::Relaxed);
+        // A task of its own, so that a write whose client leaves still gives up its content.
+        tokio::spawn(dispatch::answer(connection.clone(), request))
+    });
+    let idle = async {
+        loop {
+            let before = calls.load(Ordering::Relaxed);
+            sleep(SILENCE).await;
+            if calls.load(Ordering::Relaxed) == before
+                && Arc::strong_count(&connection.disconnect) == 1
+            {
+                return;
+            }
+        }
+    };
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    tokio::select! {
+        served = &mut serving => {
+            if let Err(error) = served {
+                tracing::debug!(%error, "the connection of an S3 client broke");
+            }
+            return;
+        }
+        () = connection.disconnect.notified() => return,
+        () = idle => {}
+        () = connection.node.stopping() => {}
+    }
+    serving.as_mut().graceful_shutdown();
+    drop(timeout(CLOSING_TIME, serving).await);
+}

@@ -1,0 +1,310 @@
+//! Incoming: the body of a request, decoded and checked while it streams.
+//!
+//! Invariant: [`Payload::finish`] succeeds only if the payload has the announced length and every
+//! hash, signature and checksum that the client has sent. Nothing is committed before that.
+
+use crate::call::Call;
+use crate::limits::{
+    DRAIN_TIME, FRAMING_BYTES_MIN, HASHED_AT_ONCE, INLINE_BYTES, SILENCE, XML_BYTES_MAX, XML_GROWTH,
+};
+use crate::operations::Right;
+use crate::refusal::{Refusal, Result, refuse};
+use crate::wire::checksums;
+use crate::wire::chunked_body::ChunkedBody;
+use crate::wire::signature::from_hex;
+use bytes::Bytes;
+use file_tasks::Writer;
+use files::checksum::{Algorithm, Checksum, Hasher};
+use http_body::Body;
+use hyper::body::Incoming;
+use md5::{Digest, Md5};
+use std::future::poll_fn;
+use std::pin::Pin;
+use tokio::time::timeout;
+
+/// The bytes of a request as they arrive.
+pub(crate) struct RequestBody {
+    body: Incoming,
+    /// The client waits for `100 Continue`, which hyper sends at the first read.
+    is_held_back: bool,
+    has_ended: bool,
+}
+
+impl RequestBody {
+    pub(crate) fn new(body: Incoming, expects_continue: bool) -> RequestBody {
+        RequestBody { has_ended: body.is_end_stream(), body, is_held_back: expects_continue }
+    }
+
+    /// Reads what a call has left. Returns whether the connection can serve another request. After
+    /// an answer in place of `100 Continue`, client and server may disagree on where that begins.
+    pub(crate) async fn settle(&mut self) -> bool {
+        if self.is_held_back {
+            return false;
+        }
+        let drained = async {
+            while self.next().await?.is_some() {}
+            Ok::<(), Refusal>(())
+        };
+        timeout(DRAIN_TIME, drained).await == Ok(Ok(()))
+    }
+
+    async fn next(&mut self) -> Result<Option<Bytes>> {
+        while !self.has_ended {
+            self.is_held_back = false;
+            let frame = poll_fn(|context| Pin::new(&mut self.body).poll_frame(context));
+            let Ok(frame) = timeout(SILENCE, frame).await else {
+                return refuse("RequestTimeout", format!("the body was silent for {SILENCE:?}"));
+            };
+            match frame.transpose().map_err(|_| short())? {
+                Some(frame) => {
+                    let unbuilt = |_| Refusal::unbuilt("trailers outside aws-chunked");
+                    return frame.into_data().map(Some).map_err(unbuilt);
+                }
+                None => self.has_ended = true,
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// What a file is known by.
+pub(crate) struct Digests {
+    pub(crate) md5: Bytes,
+    pub(crate) checksum: Option<Checksum>,
+}
+
+/// Hashes the bytes of a file, and takes them out of their framing.
+#[derive(Default)]
+pub(crate) struct Digester {
+    chunked: Option<ChunkedBody>,
+    md5: Md5,
+    sha256: Option<Hasher>,
+    checksum: Option<Hasher>,
+}
+
+impl Digester {
+    pub(crate) fn with(algorithm: Option<Algorithm>) -> Digester {
+        Digester { checksum: algorithm.map(Hasher::new), ..Digester::default() }
+    }
+
+    /// Returns the payload in these bytes. Many are hashed on another thread.
+    pub(crate) async fn feed(&mut self, input: Vec<Bytes>) -> Result<Vec<Bytes>> {
+        if input.iter().map(Bytes::len).sum::<usize>() < INLINE_BYTES {
+            return self.feed_here(input);
+        }
+        let mut moved = std::mem::take(self);
+        let fed = tokio::task::spawn_blocking(move || (moved.feed_here(input), moved)).await;
+        let (payload, back) = fed.or_else(|_| refuse("ServiceUnavailable", "the node stops"))?;
+        *self = back;
+        payload
+    }
+
+    fn feed_here(&mut self, mut pieces: Vec<Bytes>) -> Result<Vec<Bytes>> {
+        if let Some(chunked) = &mut self.chunked {
+            let framed = std::mem::take(&mut pieces);
+            framed.into_iter().try_for_each(|bytes| chunked.feed(bytes, &mut pieces))?;
+        }
+        for piece in &pieces {
+            self.md5.update(piece);
+            self.sha256
+                .iter_mut()
+                .chain(&mut self.checksum)
+                .for_each(|hasher| hasher.update(piece));
+        }
+        Ok(pieces)
+    }
+
+    pub(crate) fn finish(self) -> Digests {
+        Digests {
+            md5: self.md5.finalize().to_vec().into(),
+            checksum: self.checksum.map(Hasher::finish),
+        }
+    }
+}
+
+/// The payload of a request, with what the client says about it.
+pub(crate) struct Payload {
+    pub(crate) bytes: u64,
+    received: u64,
+    /// Bytes that the body may still have, with its framing.
+    allowance: u64,
+    digester: Digester,
+    md5: Option<Vec<u8>>,
+    sha256: Option<Vec<u8>>,
+    algorithm: Option<Algorithm>,
+    checksum: Option<Checksum>,
+    has_trailer: bool,
+}
+
+impl Payload {
+    pub(crate) fn of(call: &mut Call<'_>) -> Result<Payload> {
+        let head = &call.head;
+        let (chunked, sha256) = match head.header("x-amz-content-sha256") {
+            None | Some("UNSIGNED-PAYLOAD") => (None, None),
+            Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => (Some(ChunkedBody::new(None)), None),
+            Some(
+                "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" | "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER",
+            ) => (Some(ChunkedBody::new(call.signer.take())), None),
+            Some(text) => {
+                let hash = from_hex(text).filter(|hash| hash.len() == Algorithm::Sha256.length());
+                (None, Some(hash.ok_or_else(|| Refusal::invalid("x-amz-content-sha256", text))?))
+            }
+        };
+        let decoded: Option<u64> = head.header_number("x-amz-decoded-content-length")?;
+        let plain = head.header_number("content-length")?.or(call.body.has_ended.then_some(0));
+        let Some(bytes) = (if chunked.is_some() { decoded } else { plain }) else {
+            return refuse("MissingContentLength", "the length of the payload must be announced");
+        };
+        let trailer = head.header("x-amz-trailer").map(|name| {
+            checksums::of_header_name(&name.to_ascii_lowercase())
+                .ok_or_else(|| Refusal::unbuilt(name))
+        });
+        let (trailer, checksum) = (trailer.transpose()?, checksums::in_headers(head)?);
+        // Otherwise the framing would be stored as the file.
+        if chunked.is_none()
+            && (trailer.is_some() || decoded.is_some_and(|decoded| decoded != bytes))
+        {
+            return refuse(
+                "InvalidRequest",
+                "a chunked body needs x-amz-content-sha256: STREAMING-…",
+            );
+        }
+        let named =
+            head.header("x-amz-sdk-checksum-algorithm").map(checksums::named).transpose()?;
+        let mut payload = Payload {
+            bytes,
+            received: 0,
+            allowance: bytes.saturating_mul(2).saturating_add(FRAMING_BYTES_MIN),
+            digester: Digester {
+                chunked,
+                sha256: sha256.as_ref().map(|_| Hasher::new(Algorithm::Sha256)),
+                ..Digester::default()
+            },
+            md5: checksums::content_md5(head)?,
+            sha256,
+            algorithm: None,
+            has_trailer: trailer.is_some(),
+            checksum: None,
+        };
+        let sent = [named, trailer, checksum.as_ref().map(Checksum::algorithm)];
+        sent.into_iter().flatten().try_for_each(|algorithm| payload.sum_with(algorithm))?;
+        Ok(Payload { checksum, ..payload })
+    }
+
+    /// Has this checksum computed. Call it before the first read.
+    pub(crate) fn sum_with(&mut self, algorithm: Algorithm) -> Result<()> {
+        if let Some(other) = self.algorithm.replace(algorithm).filter(|other| *other != algorithm) {
+            let text = format!("the checksum is to be {} and {}", other.name(), algorithm.name());
+            return refuse("InvalidRequest", text);
+        }
+        self.digester.checksum = Some(Hasher::new(algorithm));
+        Ok(())
+    }
+
+    /// The next bytes of the payload; `None` at the end of the body.
+    async fn next(&mut self, body: &mut RequestBody) -> Result<Option<Vec<Bytes>>> {
+        // Small frames are copied together, since each keeps the buffer that it was read into.
+        let mut input = Vec::with_capacity(
+            self.allowance.min(self.bytes + 1).min(HASHED_AT_ONCE as u64) as usize,
+        );
+        let mut last = None;
+        while let Some(bytes) = body.next().await? {
+            self.allowance = self.allowance.checked_sub(bytes.len() as u64).ok_or_else(long)?;
+            if input.len() + bytes.len() >= HASHED_AT_ONCE {
+                last = Some(bytes);
+                break;
+            }
+            input.extend_from_slice(&bytes);
+        }
+        if input.is_empty() && last.is_none() {
+            return Ok(None);
+        }
+        let payload = self.digester.feed([input.into()].into_iter().chain(last).collect()).await?;
+        self.received += payload.iter().map(|piece| piece.len() as u64).sum::<u64>();
+        if self.received > self.bytes { Err(long()) } else { Ok(Some(payload)) }
+    }
+
+    fn finish(mut self) -> Result<Digests> {
+        let trailers = self.digester.chunked.take().map(ChunkedBody::finish).transpose()?;
+        if self.received < self.bytes {
+            return Err(short());
+        }
+        let trailer = match (
+            &trailers.unwrap_or_default()[..],
+            self.algorithm.filter(|_| self.has_trailer),
+        ) {
+            ([], None) => None,
+            ([(name, text)], Some(algorithm)) if *name == checksums::header_name(algorithm) => {
+                Some(checksums::parse(algorithm, text)?)
+            }
+            _ => {
+                return refuse("MalformedTrailerError", "the trailer is not that of x-amz-trailer");
+            }
+        };
+        if self.digester.sha256.take().map(|hasher| hasher.finish().value.to_vec()) != self.sha256 {
+            return refuse("XAmzContentSHA256Mismatch", "the body has another SHA-256");
+        }
+        let digests = self.digester.finish();
+        let mut sent = self.checksum.iter().chain(&trailer);
+        if self.md5.is_some_and(|md5| md5 != digests.md5)
+            || sent.any(|sum| Some(sum) != digests.checksum.as_ref())
+        {
+            return refuse(
+                "BadDigest",
+                "the body does not have the checksum that was sent with it",
+            );
+        }
+        Ok(digests)
+    }
+
+    /// Streams the payload to a writer, and waits until all of it is stored.
+    pub(crate) async fn store(
+        mut self,
+        call: &mut Call<'_>,
+        writer: &mut Writer,
+    ) -> Result<Digests> {
+        while let Some(pieces) = self.next(call.body).await? {
+            call.check(&call.head.bucket, Right::Write)?;
+            for piece in pieces {
+                writer.write(&piece).await?;
+                call.connection.shared.meters.written.add(piece.len() as u64);
+            }
+        }
+        let digests = self.finish()?;
+        writer.flush().await?;
+        call.check(&call.head.bucket, Right::Write).map(|()| digests)
+    }
+
+    /// Reads a payload that is empty or XML, and parses it while its memory is counted.
+    pub(crate) async fn parse<T: Send + 'static>(
+        mut self,
+        call: &mut Call<'_>,
+        parse: impl FnOnce(&[u8], Digests) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        if self.bytes > XML_BYTES_MAX {
+            return refuse(
+                "MaxMessageLengthExceeded",
+                format!("a body has at most {XML_BYTES_MAX} bytes"),
+            );
+        }
+        let _memory = call.connection.reserve(self.bytes as usize * XML_GROWTH)?;
+        let mut text = Vec::new();
+        while let Some(pieces) = self.next(call.body).await? {
+            pieces.iter().for_each(|piece| text.extend_from_slice(piece));
+        }
+        let digests = self.finish()?;
+        if text.len() < INLINE_BYTES {
+            return parse(&text, digests);
+        }
+        let parsed = tokio::task::spawn_blocking(move || parse(&text, digests)).await;
+        parsed.or_else(|_| refuse("ServiceUnavailable", "the node stops"))?
+    }
+}
+
+fn short() -> Refusal {
+    Refusal::new("IncompleteBody", "the body is shorter than was announced")
+}
+
+fn long() -> Refusal {
+    Refusal::new("InvalidRequest", "the body is longer than was announced")
+}

@@ -1,0 +1,74 @@
+//! All limits of this crate. Those of names, files and parts are in `files::limits`.
+
+use std::time::Duration;
+
+/// A request's line and headers, and what a connection reads at once.
+pub(crate) const CONNECTION_BUFFER_BYTES: usize = 128 << 10;
+
+/// Calls at a time on one connection with HTTP/2.
+pub(crate) const STREAMS_MAX: u32 = 32;
+
+/// A user's metadata of a file, and all its headers.
+pub(crate) const METADATA_BYTES_MAX: usize = 2 << 10;
+pub(crate) const FILE_HEADER_BYTES_MAX: usize = 8 << 10;
+
+/// An XML body. A completion of 10,000 parts with checksums has 2 MiB and 40,000 elements.
+pub(crate) const XML_BYTES_MAX: u64 = 4 << 20;
+pub(crate) const XML_ELEMENTS_MAX: usize = 50_000;
+pub(crate) const XML_DEPTH_MAX: usize = 4;
+
+/// A parsed XML body takes at most this many times its length.
+pub(crate) const XML_GROWTH: usize = 8;
+
+/// What one entry of a listing may take while the page is made, with a name that is escaped.
+pub(crate) const ENTRY_BYTES: usize = 8 << 10;
+
+/// A line of the framing of a chunked body, and its trailers.
+pub(crate) const FRAMING_LINE_BYTES: usize = 512;
+pub(crate) const TRAILERS_MAX: usize = 2;
+
+/// The framing of a chunked body may take so much, beyond the length of the payload.
+pub(crate) const FRAMING_BYTES_MIN: u64 = 64 << 10;
+
+/// So much of a body is decoded and hashed at once. Less than [`INLINE_BYTES`] needs no thread.
+pub(crate) const HASHED_AT_ONCE: usize = 256 << 10;
+pub(crate) const INLINE_BYTES: usize = 16 << 10;
+
+/// Memory of a write, beside the window: what is being hashed, and the block that is being filled.
+pub(crate) const UPLOAD_BYTES: u64 = 768 << 10;
+
+/// A download may be so many reads ahead of its client, and takes so much memory for that.
+pub(crate) const READS_AHEAD: u32 = 2;
+pub(crate) const DOWNLOAD_BYTES: u64 = 3 << 20;
+
+/// Smaller replies are not counted.
+pub(crate) const SMALL_REPLY_BYTES: usize = 16 << 10;
+
+/// This face takes at most one of so many parts of `clients-mib`.
+pub(crate) const MEMORY_PARTS: usize = 2;
+
+/// A client that neither sends nor reads for so long is disconnected.
+pub(crate) const SILENCE: Duration = Duration::from_secs(60);
+
+/// A refused request's body is read for so long, since many clients see no answer before its end.
+pub(crate) const DRAIN_TIME: Duration = Duration::from_secs(2);
+
+/// How long calls may go on once the node stops.
+pub(crate) const CLOSING_TIME: Duration = Duration::from_secs(2);
+
+/// How far a signature's date may be off, and how long a presigned URL may last.
+pub(crate) const SKEW_SECONDS: u64 = 15 * 60;
+pub(crate) const PRESIGNED_SECONDS_MAX: u64 = 7 * 24 * 60 * 60;
+
+/// How long a member tries to catch up with the accounts before it refuses a client.
+pub(crate) const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How often the metrics of buckets are read, and for how many buckets by name.
+pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const METERED_BUCKETS: usize = 100;
+
+/// Once this member's chunks have shrunk by so much, the engine is asked to free the space.
+pub(crate) const RECLAIMED_BYTES: u64 = 256 << 20;
+
+/// Rows of one table in the console.
+pub(crate) const LISTED_BYTES: usize = 512 << 10;

@@ -1,0 +1,134 @@
+//! Calls that write, copy and delete whole files.
+
+use crate::call::Call;
+use crate::incoming::{Digester, Digests, Payload};
+use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
+use crate::operations::check_version;
+use crate::outgoing::Reply;
+use crate::refusal::{Refusal, Result, refuse};
+use crate::wire::xml::{Element, malformed};
+use crate::wire::{checksums, dates};
+use files::File;
+use files::checksum::hex;
+use files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
+use files::limits::{NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+use hyper::StatusCode;
+
+pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
+    let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
+    let payload = Payload::of(call)?;
+    let purpose =
+        Purpose { path: path.clone(), condition: condition.clone(), ..Purpose::default() };
+    let commit = |content, Digests { md5, checksum }| {
+        let file = File { content, etag: hex(&md5), checksum, headers, ..File::default() };
+        exchange::Call::Put(Put { path, condition, file })
+    };
+    let answer = if payload.bytes == 0 {
+        let digests = payload.parse(call, |_, digests| Ok(digests)).await?;
+        call.decide(commit(None, digests)).await?
+    } else {
+        let _memory =
+            call.connection.reserve(payload.bytes.saturating_mul(2).min(UPLOAD_BYTES) as usize)?;
+        let mut writer = call.store().open(purpose, payload.bytes).await?;
+        let digests = payload.store(call, &mut writer).await?;
+        let content = Some(writer.content());
+        writer.commit(commit(content, digests)).await?
+    };
+    let File { etag, checksum, .. } = answer.file.unwrap_or_default();
+    Ok(Reply::empty().etag(&etag).checksum(checksum.as_ref()).checksum_type(checksum.as_ref()))
+}
+
+/// Moves no bytes. They are read only if the copy is to have another checksum.
+pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
+    let (source, source_condition) = call.source()?;
+    let replaces_headers = match call.head.header("x-amz-metadata-directive") {
+        None | Some("COPY") => false,
+        Some("REPLACE") => true,
+        Some(other) => return Err(Refusal::invalid("x-amz-metadata-directive", other)),
+    };
+    let algorithm =
+        call.head.header("x-amz-checksum-algorithm").map(checksums::named).transpose()?;
+    let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
+    if source == path && !replaces_headers && algorithm.is_none() {
+        return refuse("InvalidRequest", "a copy of a file onto itself must replace its metadata");
+    }
+    let (mut checksum, mut summed) = (None, None);
+    if let Some(algorithm) = algorithm {
+        let source = source.clone();
+        let file = call.read(move |names| names.file(&source)).await?;
+        if !file.checksum.as_ref().is_some_and(|sum| sum.algorithm() == algorithm) {
+            let _memory = call.connection.reserve(file.bytes.min(DOWNLOAD_BYTES) as usize)?;
+            let mut digester = Digester::with(Some(algorithm));
+            let mut download = call.store().download(&file, 0..file.bytes);
+            while let Some(blocks) = download.next().await? {
+                digester.feed(blocks.bytes).await?;
+            }
+            (checksum, summed) = (digester.finish().checksum, file.content);
+        }
+    }
+    let copy = CopyFile {
+        source,
+        source_condition,
+        path,
+        condition,
+        replaces_headers,
+        headers,
+        checksum,
+        summed,
+    };
+    let file = call.decide(exchange::Call::Copy(copy)).await?.file.unwrap_or_default();
+    Reply::xml(call.connection, "CopyObjectResult", |xml| {
+        xml.text("LastModified", dates::iso(file.date_ms)).etag(&file.etag);
+        xml.checksum(file.checksum.as_ref()).checksum_type(file.checksum.as_ref());
+    })
+}
+
+pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
+    let file =
+        Deletion { name: call.head.name.clone(), if_match: call.head.owned_header("if-match") };
+    let delete = Delete { bucket: call.head.bucket.clone(), files: vec![file] };
+    if !call.decide(exchange::Call::Delete(delete)).await?.kept.is_empty() {
+        return refuse("PreconditionFailed", "the file has another ETag");
+    }
+    Ok(Reply::empty().status(StatusCode::NO_CONTENT))
+}
+
+/// All files go in one decision.
+pub(crate) async fn delete_many(call: &mut Call<'_>) -> Result<Reply> {
+    let (files, is_quiet) = Payload::of(call)?.parse(call, |body, _| deletions(body)).await?;
+    let delete = Delete { bucket: call.head.bucket.clone(), files: files.clone() };
+    let kept = call.decide(exchange::Call::Delete(delete)).await?.kept;
+    Reply::xml(call.connection, "DeleteResult", |xml| {
+        for (place, Deletion { name, .. }) in (0..).zip(&files) {
+            if kept.binary_search(&place).is_ok() {
+                xml.group("Error", |xml| {
+                    xml.text("Key", name).text("Code", "PreconditionFailed");
+                    xml.text("Message", "the file has another ETag");
+                });
+            } else if !is_quiet {
+                xml.group("Deleted", |xml| _ = xml.text("Key", name));
+            }
+        }
+    })
+}
+
+/// The files of a request, and whether only failures are to be listed.
+fn deletions(body: &[u8]) -> Result<(Vec<Deletion>, bool)> {
+    let request = Element::parse(body, "Delete")?;
+    request.takes_only(|name| name == "Object" || name == "Quiet")?;
+    let deletion = |object: &Element| {
+        object.takes_only(|name| ["Key", "VersionId", "ETag"].contains(&name))?;
+        check_version(object.child("VersionId"))?;
+        let (name, etag) = (object.child("Key").unwrap_or_default(), object.child("ETag"));
+        if name.is_empty() || name.len().max(etag.map_or(0, str::len)) > NAME_BYTES_MAX {
+            return Err(malformed(&format!("a key has 1 to {NAME_BYTES_MAX} bytes")));
+        }
+        Ok(Deletion { name: name.to_owned(), if_match: etag.map(str::to_owned) })
+    };
+    let objects = request.children.iter().filter(|child| child.name == "Object");
+    let files = objects.map(deletion).collect::<Result<Vec<_>>>()?;
+    if !(1..=PAGE_ENTRIES_MAX).contains(&files.len()) {
+        return Err(malformed(&format!("it must name 1 to {PAGE_ENTRIES_MAX} files")));
+    }
+    Ok((files, request.child("Quiet") == Some("true")))
+}

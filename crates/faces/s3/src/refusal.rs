@@ -1,0 +1,97 @@
+//! S3's errors: a code that clients act on, a status, and a sentence for people.
+
+use file_tasks::Error;
+use files::Code;
+use hyper::StatusCode;
+use replica::RequestError;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) code: &'static str,
+    pub(crate) text: String,
+}
+
+pub(crate) type Result<T> = std::result::Result<T, Refusal>;
+
+pub(crate) fn refuse<T>(code: &'static str, text: impl Into<String>) -> Result<T> {
+    Err(Refusal::new(code, text))
+}
+
+impl Refusal {
+    pub(crate) fn new(code: &'static str, text: impl Into<String>) -> Refusal {
+        Refusal { code, text: text.into() }
+    }
+
+    pub(crate) fn invalid(what: &str, value: &str) -> Refusal {
+        Refusal::new("InvalidArgument", format!("{what} cannot be \"{value:.100}\""))
+    }
+
+    pub(crate) fn unbuilt(what: &str) -> Refusal {
+        Refusal::new("NotImplemented", format!("Quorate does not support {what:.100}"))
+    }
+
+    pub(crate) fn status(&self) -> StatusCode {
+        match self.code {
+            "AccessDenied"
+            | "InvalidAccessKeyId"
+            | "SignatureDoesNotMatch"
+            | "RequestTimeTooSkewed"
+            | "QuotaExceeded" => StatusCode::FORBIDDEN,
+            "NoSuchBucket" | "NoSuchKey" | "NoSuchUpload" | "NoSuchVersion" => {
+                StatusCode::NOT_FOUND
+            }
+            "MethodNotAllowed" => StatusCode::METHOD_NOT_ALLOWED,
+            "BucketNotEmpty" => StatusCode::CONFLICT,
+            "MissingContentLength" => StatusCode::LENGTH_REQUIRED,
+            "PreconditionFailed" => StatusCode::PRECONDITION_FAILED,
+            "InvalidRange" => StatusCode::RANGE_NOT_SATISFIABLE,
+            "InternalError" => StatusCode::INTERNAL_SERVER_ERROR,
+            "NotImplemented" => StatusCode::NOT_IMPLEMENTED,
+            "SlowDown" | "ServiceUnavailable" => StatusCode::SERVICE_UNAVAILABLE,
+            "InsufficientStorage" => StatusCode::INSUFFICIENT_STORAGE,
+            _ => StatusCode::BAD_REQUEST,
+        }
+    }
+}
+
+impl From<files::Refusal> for Refusal {
+    fn from(refusal: files::Refusal) -> Refusal {
+        let code = match refusal.code() {
+            Code::InvalidRequest => "InvalidRequest",
+            Code::NoSuchBucket => "NoSuchBucket",
+            Code::NoSuchKey => "NoSuchKey",
+            Code::NoSuchUpload => "NoSuchUpload",
+            Code::BucketNotEmpty => "BucketNotEmpty",
+            Code::TooManyBuckets => "TooManyBuckets",
+            Code::PreconditionFailed => "PreconditionFailed",
+            Code::QuotaExceeded => "QuotaExceeded",
+            Code::InvalidPart => "InvalidPart",
+            Code::InvalidPartOrder => "InvalidPartOrder",
+            Code::EntityTooSmall => "EntityTooSmall",
+            Code::EntityTooLarge => "EntityTooLarge",
+            Code::BadDigest => "BadDigest",
+            // Clients repeat a request after this one.
+            Code::Expired => "RequestTimeout",
+            Code::TooMuchWork => "SlowDown",
+            Code::NotImplemented => "NotImplemented",
+        };
+        Refusal::new(code, refusal.text)
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Refusal {
+        let code = match error {
+            Error::Refused(refusal) => return refusal.into(),
+            Error::Cluster(RequestError::NotCapable) => {
+                let text = "files need feature level 5: upgrade all members of the cluster";
+                return Refusal::new("NotImplemented", text);
+            }
+            Error::Cluster(RequestError::Overloaded) => "SlowDown",
+            Error::Cluster(RequestError::NoSpace) => "InsufficientStorage",
+            Error::Cluster(_) | Error::Unreadable(_) => "ServiceUnavailable",
+            Error::Missing => "InternalError",
+        };
+        Refusal::new(code, error.to_string())
+    }
+}

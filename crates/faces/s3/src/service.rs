@@ -1,0 +1,41 @@
+//! Declares files to the node.
+
+use crate::backup_rules::FileRules;
+use crate::console::CONSOLE;
+use crate::file_metrics;
+use crate::front_end::{FACE, S3Face};
+use file_tasks::Limits;
+use node::{NodeConfig, Protocol, Service, processor_time};
+use std::sync::Arc;
+
+/// The protocols of its face.
+pub const PROTOCOLS: &[Protocol] = &[Protocol { name: FACE, usual_port: 9000 }];
+
+/// Calls that last as long as their client sends or their file is, and so say nothing of latency.
+pub const LONG_CALLS: &[&str] = &["PutObject", "UploadPart", "UploadPartCopy"];
+
+/// Files, served through S3's protocol.
+#[must_use]
+pub fn service(config: &NodeConfig) -> Service {
+    let listen = config.faces.iter().find(|listen| listen.face == FACE);
+    let limits = Limits { window_bytes: config.files.window_bytes, ..Limits::default() };
+    let face = S3Face::new(limits, listen.and_then(|listen| listen.advertised.as_deref()));
+    let shared = Arc::clone(&face.shared);
+    Service {
+        faces: vec![Arc::new(face)],
+        backup: Some(Box::new(FileRules { is_backed_up: config.files.is_backed_up })),
+        metrics: Some(Box::new(move |_, text| file_metrics::render(&shared.meters, text))),
+        console: CONSOLE,
+        ..without_face()
+    }
+}
+
+/// Files for commands that read or restore a backup.
+#[must_use]
+pub fn without_face() -> Service {
+    Service {
+        kinds: vec![files::kind_with(|| files::decider(Some(processor_time))), chunks::kind()],
+        is_outside_quota: true,
+        ..Service::named("files")
+    }
+}
