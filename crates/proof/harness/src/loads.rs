@@ -19,6 +19,7 @@ pub(crate) mod topic_records;
 pub(crate) mod watch_recorder;
 pub(crate) mod workflow_load;
 
+pub(crate) mod file_load;
 mod kafka_routes;
 mod record_producer;
 mod temporal_connection;

@@ -185,10 +185,12 @@ pub enum Workload {
     Tables,
     /// As mixed, and callers and workers of workflows.
     Workflows,
+    /// As mixed, and writers and readers of files.
+    Files,
 }
 
 /// All workloads with their names.
-const WORKLOADS: [(&str, Workload); 9] = [
+const WORKLOADS: [(&str, Workload); 10] = [
     ("mixed", Workload::Mixed),
     ("reads", Workload::Reads),
     ("writes", Workload::Writes),
@@ -198,6 +200,7 @@ const WORKLOADS: [(&str, Workload); 9] = [
     ("available", Workload::Available),
     ("tables", Workload::Tables),
     ("workflows", Workload::Workflows),
+    ("files", Workload::Files),
 ];
 
 impl Workload {

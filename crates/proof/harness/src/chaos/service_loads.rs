@@ -15,6 +15,7 @@ use crate::chaos::chaos_plan::{Application, ChaosPlan, Fault, Target, Workload};
 use crate::chaos::journal::ApplicationRecord;
 use crate::loads::application_load::{ApplicationLoad, Surroundings};
 use crate::loads::client_load::Load;
+use crate::loads::file_load::FileLoad;
 use crate::loads::region_probe::RegionProbe;
 use crate::loads::service_log::ServiceLog;
 use crate::loads::table_load::TableLoad;
@@ -29,13 +30,14 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 const APPLICATION_DIRECTORY: &str = "application";
 
 /// The listeners whose addresses an application gets.
-const LISTENERS: [&str; 7] =
-    ["etcd", "kafka", "postgres", "redis", "sentinel", "temporal", "admin"];
+const LISTENERS: [&str; 8] =
+    ["etcd", "kafka", "postgres", "redis", "sentinel", "temporal", "s3", "admin"];
 
 pub(crate) struct ServiceLoads {
     pub(crate) log: Rc<ServiceLog>,
     tables: Option<TableLoad>,
     workflows: Option<WorkflowLoad>,
+    files: Option<FileLoad>,
     application: Option<ApplicationLoad>,
     probe: Option<RegionProbe>,
 }
@@ -65,13 +67,17 @@ impl ServiceLoads {
             let temporal = addresses(members, "temporal");
             workflows = Some(WorkflowLoad::start(load, &log, &temporal).await?);
         }
+        let mut files = None;
+        if plan.workload == Workload::Files {
+            files = Some(FileLoad::start(load, &log, addresses(members, "s3")).await?);
+        }
         if let Some(commands) = &plan.application {
             application = Some(start_application(plan, commands, load, &log, members).await?);
         }
         if plan.faults.contains(&Fault::RegionLoss) {
             probe = Some(RegionProbe::start(load, &log, addresses(members, "redis")).await?);
         }
-        Ok(ServiceLoads { log, tables, workflows, application, probe })
+        Ok(ServiceLoads { log, tables, workflows, files, application, probe })
     }
 
     /// Tells the application that a fault begins or ends.
@@ -124,6 +130,9 @@ impl ServiceLoads {
         }
         if let Some(workflows) = self.workflows {
             findings.verdicts.extend(workflows.end().await);
+        }
+        if let Some(files) = self.files {
+            findings.verdicts.extend(files.end().await);
         }
         if let Some(application) = self.application {
             let end = application.end().await;
