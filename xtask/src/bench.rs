@@ -13,7 +13,8 @@ mod comparisons;
 mod contestant;
 mod failover;
 mod figures;
-pub(crate) mod instructions;
+pub(crate) mod files;
+mod instructions;
 mod kafka;
 mod kept_figures;
 mod machine;
@@ -58,6 +59,9 @@ const CLUSTERS: [usize; 2] = [1, 3];
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
     if let ["batch", words @ ..] = words {
         return batch::run(context, words);
+    }
+    if let ["files", words @ ..] = words {
+        return files::run(context, words);
     }
     if let ["instructions", words @ ..] = words {
         return instructions::run(context, words);

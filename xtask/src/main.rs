@@ -53,6 +53,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask bench postgres|redis [--quick] [--long] [--rounds N]");
     eprintln!("       cargo xtask bench instructions [--quorate-binary PATH]");
     eprintln!("       cargo xtask bench batch [--quick | --rounds N]");
+    eprintln!("       cargo xtask bench files [--quick]");
     eprintln!("       cargo xtask bench bounds [--quick] [scenario…]");
     eprintln!("steps of ci: {}", GATE.step_names().join(", "));
     for (name, suite) in &DEEP {

@@ -11,7 +11,7 @@ pub(crate) mod batch_steps;
 mod changes;
 mod chaos_steps;
 pub(crate) mod client_cluster;
-mod client_suites;
+pub(crate) mod client_suites;
 mod deep;
 mod differential;
 mod etcdctl_suite;
@@ -146,6 +146,7 @@ pub(crate) const DEEP: [(&str, Suite); 23] = [
     ("temporal", Suite { steps: deep::TEMPORAL, profile: "release" }),
     ("shop", Suite { steps: deep::SHOP, profile: "release" }),
     ("batch", Suite { steps: deep::BATCH, profile: "release" }),
+    ("files", Suite { steps: deep::FILES, profile: "release" }),
     ("healing", Suite { steps: deep::HEALING, profile: "release" }),
     ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
     ("console", Suite { steps: client_suites::console::DEEP, profile: "release" }),

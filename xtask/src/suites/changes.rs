@@ -18,7 +18,7 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 
 /// The steps that run only for some changes: those that affect the crate in the first folder, or
 /// that lie at the second path.
-const NEEDED_BY: [(&str, &str, &str); 9] = [
+const NEEDED_BY: [(&str, &str, &str); 10] = [
     ("simulation", "crates/proof/simulator/", "crates/quorate/"),
     ("lab", "crates/lab/lab/", "crates/quorate/src/lab.rs"),
     ("failover", "crates/faces/etcd/", "crates/proof/harness/"),
@@ -27,6 +27,7 @@ const NEEDED_BY: [(&str, &str, &str); 9] = [
     ("psql", "crates/faces/postgres/", "xtask/clients/postgres/"),
     ("redis", "crates/faces/redis/", "xtask/clients/redis/"),
     ("temporal", "crates/faces/temporal/", "xtask/clients/temporal/"),
+    ("s3", "crates/faces/s3/", "xtask/clients/files/"),
     ("readme", "crates/quorate/", "README.md"),
 ];
 

@@ -104,3 +104,10 @@ fn page_says(context: &Context, name: &str, words: &str) -> Result<(), String> {
     let page = page.map_err(|error| format!("{}: {error}", path.display()))?;
     if page.contains(words) { Ok(()) } else { Err(format!("{} is not so", path.display())) }
 }
+
+/// With writers and readers of files besides.
+pub(super) fn files(context: &Context, tally: &mut Tally) {
+    tally.check("chaos: every fault, and files stay whole", || {
+        keeps_promises(context, "files", &["--for", "60s", "--workload", "files"])
+    });
+}

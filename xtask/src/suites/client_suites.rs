@@ -5,6 +5,7 @@
 //! check: `ok <name>` or `FAIL <name>: <why>`. With `--etcd-binary`, it runs against etcd.
 
 pub(super) mod console;
+pub(crate) mod files;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -132,6 +132,15 @@ pub(super) const SHOP: &[Step] = &[
 pub(super) const BATCH: &[Step] =
     &[("build", build), ("kills", batch_steps::kills), ("engines", batch_steps::engines)];
 
+/// Files behind S3's protocol.
+pub(super) const FILES: &[Step] = &[
+    ("build", build),
+    ("clients", client_suites::files::clients),
+    ("troubles", client_suites::files::troubles),
+    ("chaos", chaos_steps::files),
+    ("seeds", client_suites::files::seeds),
+];
+
 /// What a cluster heals from by itself.
 pub(super) const HEALING: &[Step] = &[
     ("build", build),

@@ -26,6 +26,7 @@ pub(super) const STEPS: &[Step] = &[
     ("psql", postgres_steps::psql),
     ("redis", redis_clients::python),
     ("temporal", temporal_clients::python),
+    ("s3", super::client_suites::files::boto3),
     ("readme", readme),
 ];
 

@@ -15,6 +15,9 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         name: "simulator",
         ours: &[
+            "chunks",
+            "file_tasks",
+            "files",
             "available",
             "available_tasks",
             "leaderless",

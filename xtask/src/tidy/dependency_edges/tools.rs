@@ -11,6 +11,7 @@ pub(super) const ROWS: &[Row] = &[
             "hyper-util",
             "kafka-protocol",
             "rcgen",
+            "ring",
             "tokio",
             "tokio-rustls",
             "tokio-stream",
@@ -114,6 +115,7 @@ pub(super) const ROWS: &[Row] = &[
             "simulator",
             "temporal",
             "web",
+            "s3",
         ],
         external: &["clap", "clap_complete", "mimalloc", "tokio", "tracing-subscriber"],
         development: &[
