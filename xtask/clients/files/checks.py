@@ -96,7 +96,8 @@ def a_short_body_is_no_file() -> None:
             pass
     headers = {"x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
                "x-amz-decoded-content-length": "4"}
-    equal(raw("PUT", "/lake/short", headers).send(b"3\r\nabc\r\n0\r\n\r\n").code(), "IncompleteBody")
+    equal(raw("PUT", "/lake/short", headers).send(b"3\r\nabc\r\n0\r\n\r\n").code(),
+          "IncompleteBody")
     is_absent("short")
 
 
@@ -151,7 +152,8 @@ def pages_of_one_entry_skip_and_repeat_nothing() -> None:
     for name in ("p", "p/a", "p/b/1", "p/b/2", "p/b0", "p/c/", "q"):
         s3.put_object(**LAKE, Key=name, Body=b"")
     for call, more in (("list_objects", {}), ("list_objects_v2", {"StartAfter": "a"})):
-        pages = s3.get_paginator(call).paginate(**LAKE, Prefix="p/", Delimiter="/", MaxKeys=1, **more)
+        pages = s3.get_paginator(call).paginate(**LAKE, Prefix="p/", Delimiter="/",
+                                                MaxKeys=1, **more)
         found = [[one.get("Key") or one["Prefix"]
                   for one in page.get("Contents", []) + page.get("CommonPrefixes", [])]
                  for page in pages]
@@ -167,7 +169,8 @@ def an_answer_in_place_of_100_continue_closes_the_connection() -> None:
 
 
 def odd_names_are_signed_and_stored_as_sent() -> None:
-    names = sorted(f"odd/{name}" for name in ("a+b", "a b", "a%20b", "a//b", "../a", "a", "a/b", "é&<"))
+    names = sorted(f"odd/{name}"
+                   for name in ("a+b", "a b", "a%20b", "a//b", "../a", "a", "a/b", "é&<"))
     for name in names:
         s3.put_object(**LAKE, Key=name, Body=name)
     equal([one["Key"] for one in s3.list_objects_v2(**LAKE, Prefix="odd/")["Contents"]], names)
@@ -205,7 +208,8 @@ def every_call_needs_its_right() -> None:
             method, target = call.split(" ")
             statuses = [RawRequest(AT, key, method, f"/{bucket}{target}").send().status
                         for bucket in ("rights", "lake")]
-            equal((call, [status == 403 for status in statuses]), (call, [call not in allowed, True]))
+            equal((call, [status == 403 for status in statuses]),
+                  (call, [call not in allowed, True]))
     writer = client(AT, key)
     writer.create_bucket(Bucket="rights")
     equal([one["Name"] for one in writer.list_buckets()["Buckets"]], ["rights"])
@@ -237,6 +241,8 @@ def a_quota_refuses_what_does_not_fit() -> None:
     refused("QuotaExceeded", s3.copy_object, Bucket="small", Key="b", CopySource="small/a")
     s3.put_object(Bucket="small", Key="a", Body=b"1234567890")
     assert "small 1 10 B 10 B 0" in " ".join(cluster.admin("buckets").split())
+    s3.delete_object(Bucket="small", Key="a")
+    refused("InvalidRequest", s3.delete_bucket, Bucket="small")
 
 
 def files_and_keys_survive_a_kill() -> None:

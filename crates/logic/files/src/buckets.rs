@@ -32,6 +32,13 @@ pub(crate) fn delete(work: &mut Work<'_>, name: &str) -> Result<()> {
     if bucket.files > 0 {
         return refuse(Code::BucketNotEmpty, format!("{name} still has {} files", bucket.files));
     }
+    // Otherwise a writer could shed the quota, by creating the bucket again.
+    if bucket.quota.is_some() {
+        return refuse(
+            Code::InvalidRequest,
+            format!("{name} has a quota, which root must lift first"),
+        );
+    }
     let mut totals = work.totals()?;
     totals.buckets -= 1;
     work.put(names::TOTALS, &totals);
