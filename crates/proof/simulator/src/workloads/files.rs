@@ -128,8 +128,9 @@ pub(crate) const fn has(bug: Bug) -> bool {
 /// The small world in which a planted bug of files shows.
 pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
     swarm.nodes = 3;
-    swarm.clients.clients_per_node = 1;
+    swarm.clients.mean_think = 400 * MILLISECOND;
     swarm.faults.clear();
+    often(swarm, &[(FaultKind::Kill, 5_000), (FaultKind::Pause, 4_000)]);
     if matches!(bug, Bug::CommitBeforeLastBlock | Bug::SweepWithoutBarrier) {
         // One group gets ahead of another.
         swarm.disk.stall = Chance::percent(3);

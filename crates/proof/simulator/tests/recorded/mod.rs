@@ -180,6 +180,23 @@ macro_rules! recorded {
             fn a_store_cleared_before_the_commit_is_recorded_is_caught() =
                 Mutant::Core(Bug::StoreClearedBeforeCommit), 0,
                 "a job with sound commands completes";
+            fn a_condition_tested_only_at_the_start_is_caught() =
+                Mutant::Core(Bug::ConditionAtOpen), 0, "operations on files are linearizable";
+            fn a_commit_before_the_last_block_is_caught() =
+                Mutant::Core(Bug::CommitBeforeLastBlock), 0, "a file has all its blocks";
+            fn a_commit_of_an_expired_chunk_is_caught() =
+                Mutant::Core(Bug::ExpiredChunkCommitted), 0, "a file has all its blocks";
+            fn a_copy_without_a_reference_is_caught() =
+                Mutant::Core(Bug::CopyUnreferenced), 0, "a file has all its blocks";
+            fn an_abort_that_drops_a_completed_file_is_caught() =
+                Mutant::Core(Bug::LateAbortDrops), 0, "a file has all its blocks";
+            fn a_sweep_without_a_barrier_is_caught() =
+                Mutant::Core(Bug::SweepWithoutBarrier), 0, "a file has all its blocks";
+            fn ids_of_chunks_without_the_term_are_caught() =
+                Mutant::Core(Bug::ChunkIdsWithoutTerm), 0,
+                "a restored cluster repeats no id of a chunk";
+            fn a_backup_that_opens_chunks_first_is_caught() =
+                Mutant::Core(Bug::BackupChunksFirst), 0, "a file has all its blocks";
             fn a_full_disk_that_refuses_deletions_is_caught() =
                 Mutant::Core(Bug::DeletionsRefused), 0, "a full disk takes what gives space back";
             fn a_shortage_that_never_ends_is_caught() = Mutant::Core(Bug::ShortageKept), 0, MOVES;

@@ -191,7 +191,7 @@ fn profiles_beyond_the_promises_end_in_a_violation() {
 fn files_stay_whole_and_garbage_goes() {
     let features = Some([Feature::FILES].into_iter().collect());
     let plan = Plan { safety: 10 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
-    let options = Options { features, plan, clients: Some(1), ..Options::default() };
+    let options = Options { features, plan, ..Options::default() };
     let totals = run_seeds(0..1, &options, |report| {
         println!("{report}");
         assert!(report.violation.is_none(), "seed {} failed", report.seed);
