@@ -91,7 +91,7 @@ fn own_state(member: &Member) -> Vec<Finding> {
     let Some(report) = member.report() else { return findings };
     let refused = match report.shortage {
         Shortage::None => None,
-        Shortage::Streams => Some("writes to topics and Redis keys"),
+        Shortage::Streams => Some("writes to topics, files and Redis keys"),
         Shortage::Tables => Some("all writes but those of etcd's keys"),
         Shortage::All => Some("all writes"),
     };

@@ -87,7 +87,7 @@ fn damage_shortage_and_alarms() {
     let remedy = "keep the others up until its log says that the damage is repaired";
     check_but(damaged, "ynn", &format!("n1 repairs damaged files; {remedy}"));
     let short = three().report(1, |report| report.shortage = Shortage::Streams);
-    let said = "n1 is short of space, so its groups refuse writes to topics and Redis keys; \
+    let said = "n1 is short of space, so its groups refuse writes to topics, files and Redis keys; \
                 delete data, or enlarge its disk or quota";
     check_but(short, "yyy", said);
     let alarm = three().answer(2, |answer| answer.complaint = "CORRUPT".to_owned());
