@@ -16,6 +16,6 @@ database.execute(
     [address, os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]],
 )
 database.execute("""copy (select n, n % 2 as odd from range(1000) numbers(n))
-                    to 's3://lake/duckdb' (format parquet, partition_by odd, overwrite_or_ignore)""")
+    to 's3://lake/duckdb' (format parquet, partition_by odd, overwrite_or_ignore)""")
 counts = "select odd, count(n) from 's3://lake/duckdb/*/*.parquet' group by odd order by odd"
 print(database.execute(counts).fetchall())

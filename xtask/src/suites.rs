@@ -132,7 +132,7 @@ pub(crate) struct Suite {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 23] = [
+pub(crate) const DEEP: [(&str, Suite); 24] = [
     ("core", Suite { steps: deep::CORE, profile: "release" }),
     ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
     ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),

@@ -427,10 +427,9 @@ impl Settings {
             .any(Option::is_some);
         let listeners = Listeners::read(&self, &own)?;
         let election_timeout = Duration::from_millis(self.election_ms.unwrap_or(1000));
-        let observation = ObservationConfig::of(&self)?;
         let engine = self.engine_limits()?;
         let config = NodeConfig {
-            observation,
+            observation: ObservationConfig::of(&self)?,
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
             files: FileConfig::of(&self)?,

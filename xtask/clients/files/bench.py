@@ -43,12 +43,14 @@ def measure(pids: list[int], clients: list[Any]) -> dict[str, float]:
         """Includes what the servers do in the seconds after the last answer."""
         before = processor_seconds(pids)
         with ThreadPoolExecutor(CLIENTS) as pool:
-            list(pool.map(lambda number: call(clients[number % len(clients)], number), range(count)))
+            list(pool.map(lambda number: call(clients[number % len(clients)], number),
+                          range(count)))
         time.sleep(3)
         return processor_seconds(pids) - before
 
     def put(prefix: str, length: int) -> Callable[[Any, int], object]:
-        return lambda s3, n: s3.put_object(Bucket="lake", Key=f"{prefix}{n}", Body=os.urandom(length))
+        return lambda s3, n: s3.put_object(Bucket="lake", Key=f"{prefix}{n}",
+                                           Body=os.urandom(length))
 
     total, written = LARGE_FILES * LARGE_BYTES, disk_bytes(pids)
     return {
@@ -74,7 +76,8 @@ def garage() -> Iterator[tuple[list[int], list[Any]]]:
         pids = []
         for number, port in enumerate(ports):
             pathlib.Path(f"{DIRECTORY}/garage{number}.toml").write_text(
-                f'metadata_dir = "{DIRECTORY}/meta{number}"\ndata_dir = "{DIRECTORY}/data{number}"\n'
+                f'metadata_dir = "{DIRECTORY}/meta{number}"\n'
+                f'data_dir = "{DIRECTORY}/data{number}"\n'
                 "replication_factor = 3\ndata_fsync = true\nmetadata_fsync = true\n"
                 f'rpc_bind_addr = "{HOST}:{port}"\nrpc_public_addr = "{HOST}:{port}"\n'
                 f'rpc_secret = "{secret}"\n[s3_api]\ns3_region = "us-east-1"\n'
@@ -131,8 +134,10 @@ def beside_etcd(cluster: FileCluster, s3: Any) -> dict[str, float]:
                "message.max.bytes=1048000", "-X", "max.in.flight=8", *[str(record)] * 32]
     return {
         "alone": median_put_ms(cluster, None),
-        "beside uploads": median_put_ms(cluster, lambda: s3.put_object(Bucket="lake", Key="x", Body=body)),
-        "beside Kafka's records": median_put_ms(cluster, lambda: subprocess.run(produce, check=True)),
+        "beside uploads":
+            median_put_ms(cluster, lambda: s3.put_object(Bucket="lake", Key="x", Body=body)),
+        "beside Kafka's records":
+            median_put_ms(cluster, lambda: subprocess.run(produce, check=True)),
     }
 
 

@@ -1,4 +1,4 @@
-"""Stock clients write, list and read back with authentication on. BINARY DIRECTORY FIRST_PORT [CHECK…]
+"""Stock clients with authentication on. BINARY DIRECTORY FIRST_PORT [CHECK…]
 
 Each gets only an endpoint, a key, a region and the style of paths. FILES_PROGRAMS is the folder
 with aws and rclone, and HADOOP_JARS that with Spark's connector.
@@ -107,8 +107,10 @@ async def slatedb_finds_its_keys_again() -> None:
 
 
 def duckdb_writes_and_reads_parquet() -> None:
-    extension = next(pathlib.Path(duckdb_extension_httpfs.__file__).parent.rglob("*.duckdb_extension"))
-    equal(run(sys.executable, RECIPES / "duckdb_parquet.py", AT, extension), "[(0, 500), (1, 500)]\n")
+    package = pathlib.Path(duckdb_extension_httpfs.__file__).parent
+    extension = next(package.rglob("*.duckdb_extension"))
+    equal(run(sys.executable, RECIPES / "duckdb_parquet.py", AT, extension),
+          "[(0, 500), (1, 500)]\n")
 
 
 def spark_writes_and_reads_parquet() -> None:

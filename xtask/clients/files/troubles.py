@@ -18,7 +18,7 @@ from typing import Any
 
 import report
 from botocore.exceptions import BotoCoreError, ClientError
-from file_cluster import MIB, FileCluster, client, noise, read, refused, sha256_of, write_noise
+from file_cluster import MIB, FileCluster, client, noise, read, sha256_of, write_noise
 from nodes import Node, until
 from report import equal
 
@@ -57,7 +57,8 @@ def a_large_file_survives_a_killed_leader_and_a_restore() -> None:
         digest, leader = write_noise(source, LARGE_MIB), cluster.leader_of_names()
         other = next(node for node in cluster.nodes if node is not leader)
         uploading = pool.submit(at(other).upload_file, str(source), "lake", "large")
-        until(lambda: uploading.done() or metric(other, "quorate_file_written") > LARGE_MIB * MIB / 3,
+        third = LARGE_MIB * MIB / 3
+        until(lambda: uploading.done() or metric(other, "quorate_file_written") > third,
               1800, "the upload stands still")
         assert not uploading.done(), f"the upload ended before the kill: {uploading.exception()}"
         leader.kill()
@@ -130,14 +131,16 @@ def a_flipped_byte_is_repaired() -> None:
         cluster.admin("defrag")
         node.process.terminate()
         node.process.wait()
-        values = max((node.data / "state/long-values").iterdir(), key=lambda file: file.stat().st_size)
+        values = max((node.data / "state/long-values").iterdir(),
+                     key=lambda file: file.stat().st_size)
         damaged = bytearray(values.read_bytes())
         damaged[len(damaged) // 2] ^= 1
         values.write_bytes(damaged)
         cluster.start_again(node)
         assert read(at(node), "lake", "a") == body
         until(lambda: "repaired" in node.log.read_text(), 30, "the log reports no repair")
-        assert "0 damaged" in cluster.run("buckets", "check", "lake", "--endpoints", node.at["etcd"])
+        assert "0 damaged" in cluster.run("buckets", "check", "lake",
+                                          "--endpoints", node.at["etcd"])
 
 
 def writes_return_after_a_full_disk_is_emptied() -> None:
@@ -173,7 +176,7 @@ def files_do_not_count_towards_the_quota_of_keys() -> None:
             # It ends with a look at the quota.
             cluster.admin("defrag")
         cluster.admin("put", "key", "value")
-        refused("NoSuchKey", s3.get_object, Bucket="lake", Key="c")
+        equal(cluster.admin("get", "key").split()[-1], "value")
 
 
 def spread(cluster: FileCluster) -> None:
@@ -194,7 +197,8 @@ def five_members_share_a_bucket() -> None:
         equal(sha256_of(at(cluster.nodes[4]), "lake", "large"), digest)
 
         def shares() -> list[float]:
-            stored = [metric(node, "quorate_file_stored") / MIB / LARGE_MIB for node in cluster.nodes]
+            stored = [metric(node, "quorate_file_stored") / MIB / LARGE_MIB
+                      for node in cluster.nodes]
             return stored if abs(sum(stored) - 3) < 0.01 else []
 
         found = until(shares, 120, "the bucket does not have three copies")
@@ -216,7 +220,8 @@ def word_count(cluster: FileCluster, output: str, has_kills: bool) -> dict[str, 
                 stderr=subprocess.DEVNULL))
         split_bytes = 1 << (LARGE_MIB * MIB // 500).bit_length() - 1
         job = subprocess.Popen(
-            [BINARY, "mapreduce", *temporal, "--s3", cluster.all("s3"), "--input", "s3://lake/books",
+            [BINARY, "mapreduce", *temporal, "--s3", cluster.all("s3"),
+             "--input", "s3://lake/books",
              "--mapper", r"tr ' ' '\n'", "--reducer", "uniq -c", "--output", f"s3://lake/{output}",
              f"--split-bytes={split_bytes}"], env=environment, stdout=subprocess.PIPE)
         workers.append(job)

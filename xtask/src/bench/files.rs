@@ -32,9 +32,8 @@ pub(super) fn run(context: &Context, words: &[&str]) -> ExitCode {
 fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Result<(), String> {
     ensure_installed("kcat", "kcat")?;
     let load_before = machine::load()?;
-    let (binary, directory) =
-        (super::given_or_built(context, binary)?, context.scratch("files-data")?);
-    let mut program = interpreter(context, "bench.py", Clients::All)?;
+    let binary = super::given_or_built(context, binary)?;
+    let (mut program, directory) = interpreter(context, "bench.py", Clients::All)?;
     run_to_end(program.arg(binary).arg(&directory).args(options))?;
     println!("load average before: {load_before}");
     if !options.is_empty() {

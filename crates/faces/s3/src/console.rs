@@ -84,20 +84,20 @@ fn usage(bucket: &Bucket) -> Option<Value> {
 }
 
 fn finding(bucket: &Bucket) -> Option<Value> {
+    let name = &bucket.name;
     is_nearly_full(bucket).then(|| {
         json!({
             "tone": "warn",
             "subject": "Files",
-            "cause": format!("bucket {} holds over {NEARLY_FULL_PERCENT} % of its quota", bucket.name),
+            "cause": format!("bucket {name} holds over {NEARLY_FULL_PERCENT} % of its quota"),
             "remedy": "Delete files, or raise the quota with quorate buckets quota.",
         })
     })
 }
 
 fn item(bucket: &Bucket) -> Option<Value> {
-    Some(
-        json!({ "kind": "bucket", "name": bucket.name, "bytes": used(bucket), "count": bucket.files }),
-    )
+    let Bucket { name, files, .. } = bucket;
+    Some(json!({ "kind": "bucket", "name": name, "bytes": used(bucket), "count": files }))
 }
 
 /// Answers `files.names?bucket=&prefix=&after=` with one page of a folder.

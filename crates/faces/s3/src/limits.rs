@@ -20,8 +20,8 @@ pub(crate) const XML_DEPTH_MAX: usize = 4;
 /// A parsed XML body takes at most this many times its length.
 pub(crate) const XML_GROWTH: usize = 8;
 
-/// What one entry of a listing may take while the page is made, with a name that is escaped.
-pub(crate) const ENTRY_BYTES: usize = 8 << 10;
+/// What one entry of a listing may take while the page is read.
+pub(crate) const ENTRY_BYTES: usize = 2 << 10;
 
 /// A line of the framing of a chunked body, and its trailers.
 pub(crate) const FRAMING_LINE_BYTES: usize = 512;

@@ -79,26 +79,34 @@ const LIST: &[&str] = &["prefix", "delimiter", "encoding-type"];
 
 operations! {
     ListBuckets: "GET" Service [], Login, [&["prefix", "max-buckets", "continuation-token"]];
-    CreateBucket: "PUT" Bucket [], Write, [BODY, &["x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]];
+    CreateBucket: "PUT" Bucket [], Write,
+        [BODY, &["x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]];
     HeadBucket: "HEAD" Bucket [], Either, [];
     DeleteBucket: "DELETE" Bucket [], Write, [];
     DeleteObjects: "POST" Bucket ["delete"], Write, [BODY, &["x-amz-bypass-governance-retention"]];
     GetBucketLocation: "GET" Bucket ["location"], Either, [];
     GetBucketVersioning: "GET" Bucket ["versioning"], Either, [];
-    ListMultipartUploads: "GET" Bucket ["uploads"], Read, [LIST, &["key-marker", "upload-id-marker", "max-uploads"]];
-    ListObjectVersions: "GET" Bucket ["versions"], Read, [LIST, &["key-marker", "version-id-marker", "max-keys"]];
-    ListObjectsV2: "GET" Bucket ["list-type"], Read, [LIST, &["continuation-token", "start-after", "fetch-owner", "max-keys"]];
+    ListMultipartUploads: "GET" Bucket ["uploads"], Read,
+        [LIST, &["key-marker", "upload-id-marker", "max-uploads"]];
+    ListObjectVersions: "GET" Bucket ["versions"], Read,
+        [LIST, &["key-marker", "version-id-marker", "max-keys"]];
+    ListObjectsV2: "GET" Bucket ["list-type"], Read,
+        [LIST, &["continuation-token", "start-after", "fetch-owner", "max-keys"]];
     ListObjects: "GET" Bucket [], Read, [LIST, &["marker", "max-keys"]];
-    CreateMultipartUpload: "POST" Object ["uploads"], Write, [NEW_FILE, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]];
-    UploadPartCopy: "PUT" Object ["uploadId", COPY_SOURCE], Write, [SOURCE, &["partNumber", "x-amz-copy-source-range"]];
+    CreateMultipartUpload: "POST" Object ["uploads"], Write,
+        [NEW_FILE, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]];
+    UploadPartCopy: "PUT" Object ["uploadId", COPY_SOURCE], Write,
+        [SOURCE, &["partNumber", "x-amz-copy-source-range"]];
     UploadPart: "PUT" Object ["uploadId"], Write, [BODY, &["partNumber"]];
-    CompleteMultipartUpload: "POST" Object ["uploadId"], Write, [ON_WRITE, &[SUM, "x-amz-checksum-type", "x-amz-mp-object-size"]];
+    CompleteMultipartUpload: "POST" Object ["uploadId"], Write,
+        [ON_WRITE, &[SUM, "x-amz-checksum-type", "x-amz-mp-object-size"]];
     AbortMultipartUpload: "DELETE" Object ["uploadId"], Write, [];
     ListParts: "GET" Object ["uploadId"], Either, [&["max-parts", "part-number-marker"]];
     CopyObject: "PUT" Object [COPY_SOURCE], Write, [NEW_FILE, ON_WRITE, SOURCE, COPY];
     PutObject: "PUT" Object [], Write, [BODY, NEW_FILE, ON_WRITE];
     GetObjectTagging: "GET" Object ["tagging"], Read, [&["versionId"]];
-    GetObjectAttributes: "GET" Object ["attributes"], Read, [&["versionId", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"]];
+    GetObjectAttributes: "GET" Object ["attributes"], Read,
+        [&["versionId", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"]];
     GetObject: "GET" Object [], Read, [ON_READ, DOWNLOAD];
     HeadObject: "HEAD" Object [], Read, [ON_READ, DOWNLOAD];
     DeleteObject: "DELETE" Object [], Write, [&["if-match", "versionId"]];

@@ -1,4 +1,4 @@
-//! Garbage collection at the names (GFS, section 4.4), and what ends at deadlines.
+//! Garbage collection by reference counts (GFS, section 4.4), and what ends at deadlines.
 //!
 //! Invariant: garbage never gets a reference again. So a collector may drop its chunks at any later
 //! time, and several collectors may do so at once. A content's record stays until its chunks are

@@ -1,4 +1,4 @@
-//! Files: the names of files, and S3's rules for them.
+//! The master of a distributed file system: the names of files, and S3's rules for them.
 //!
 //! All names lie in one group, as at GFS's master (Ghemawat et al., 2003); the bytes lie in groups
 //! of `chunks`. The group's leader decides each request before it is logged (`structures`), so

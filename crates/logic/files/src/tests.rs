@@ -72,7 +72,8 @@ impl Leader {
     }
 
     fn open(&mut self, purpose: Purpose, bytes: u64) -> Content {
-        let open = Open { purpose, bytes, shape: SHAPE, groups: vec![1, 2, 3], lifetime_ms: LIFETIME_MS };
+        let open =
+            Open { purpose, bytes, shape: SHAPE, groups: vec![1, 2, 3], lifetime_ms: LIFETIME_MS };
         self.ask(Call::Open(open)).unwrap().content.unwrap()
     }
 
@@ -88,11 +89,13 @@ impl Leader {
 
     /// An upload with so many parts of ten bytes, and the group of each.
     fn upload(&mut self, parts: u32) -> (UploadPath, Vec<u32>) {
-        let begin = BeginUpload { path: path("a"), lifetime_ms: LIFETIME_MS, ..BeginUpload::default() };
+        let begin =
+            BeginUpload { path: path("a"), lifetime_ms: LIFETIME_MS, ..BeginUpload::default() };
         let id = self.ask(Call::BeginUpload(begin)).unwrap().upload;
         let upload = UploadPath { path: path("a"), id: id.unwrap() };
         let send = |number| {
-            let purpose = Purpose { path: path("a"), upload: id, part: number, ..Purpose::default() };
+            let purpose =
+                Purpose { path: path("a"), upload: id, part: number, ..Purpose::default() };
             let content = self.open(purpose, 10);
             let part = Part { number, content: content.id, ..Part::default() };
             self.ask(Call::PutPart(PutPart { upload: upload.clone(), part })).unwrap();
@@ -194,15 +197,18 @@ fn pages_agree_with_a_plain_listing() {
     let mut leader = Leader::new();
     let all = ["a", "a/", "a//b", "a/b", "a/b/c", "a0", "ab/c", "b", "é/a"];
     all.iter().for_each(|name| drop(leader.commit(name, None).unwrap()));
-    for (prefix, delimiter) in [("", ""), ("", "/"), ("a", "/"), ("a/", "/"), ("", "/b"), ("c", "")] {
+    for (prefix, delimiter) in [("", ""), ("", "/"), ("a", "/"), ("a/", "/"), ("", "/b"), ("c", "")]
+    {
         let rolled_up = |name: &&'static str| {
-            let found = name.strip_prefix(prefix)?.find(delimiter).filter(|_| !delimiter.is_empty());
+            let found =
+                name.strip_prefix(prefix)?.find(delimiter).filter(|_| !delimiter.is_empty());
             Some(&name[..found.map_or(name.len(), |at| prefix.len() + at + delimiter.len())])
         };
         let mut expected: Vec<&str> = all.iter().filter_map(rolled_up).collect();
         expected.dedup();
         let (bucket, prefix, delimiter) = (LAKE.into(), prefix.into(), delimiter.into());
-        let (mut query, mut found) = (Query { bucket, prefix, delimiter, count: 1, ..Query::default() }, Vec::new());
+        let (mut query, mut found) =
+            (Query { bucket, prefix, delimiter, count: 1, ..Query::default() }, Vec::new());
         loop {
             let page = leader.names().list_files(&query).unwrap();
             found.extend(page.entries.into_iter().map(|(name, _)| name));

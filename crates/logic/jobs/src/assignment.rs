@@ -125,3 +125,19 @@ impl Slots {
         Some(chosen.queue.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_goes_to_a_worker_whose_member_has_its_input() {
+        let workers =
+            ["a/1/1/n1", "b/1/1/n2", "c/1/1"].map(|it| Worker::from_identity(it).unwrap());
+        assert_eq!(workers[1].identity(), "b/1/1/n2");
+        let mut slots = Slots::new(&workers, std::iter::empty(), &BTreeMap::new());
+        let near = Constraints { members: &["n2".into(), "n3".into()], ..Constraints::default() };
+        assert_eq!([slots.take(near), slots.take(near)], [Some("b/1".to_owned()), None]);
+        assert_eq!(slots.take(Constraints::default()).as_deref(), Some("a/1"));
+    }
+}

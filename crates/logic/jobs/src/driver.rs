@@ -5,6 +5,8 @@
 //!
 //! Invariant: a kept state has no decision that the history lacks. So it is kept only once the
 //! server has accepted the answer.
+//!
+//! Data locality: a task goes first to a worker whose member has a copy of its input.
 
 use crate::assignment::{Constraints, Slots, Worker};
 use crate::attempt::{AttemptError, AttemptId, Order, Work};

@@ -339,7 +339,7 @@ fn the_packaged_settings_are_sound() {
     let (_, example) = packaged.split_once("# One of three nodes:\n#\n").expect("an example");
     let lines = example.lines().map(|line| line.trim_start_matches("# "));
     let example: Vec<&str> = lines.filter(|line| line.contains(" = ")).collect();
-    let protocols = ["kafka", "postgres", "redis", "sentinel", "temporal", "web"];
+    let protocols = ["kafka", "postgres", "redis", "sentinel", "temporal", "web", "s3"];
     let protocols = protocols.map(|name| Protocol { name, usual_port: 0 });
     let settings = Settings::from_file(&example.join("\n"), "quorate.toml", &protocols);
     let config = settings.and_then(Settings::resolve).expect("sound");

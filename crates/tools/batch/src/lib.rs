@@ -4,7 +4,7 @@
 //! submission   definition ─▶ planner ─▶ ticket ─▶ the workflow starts ─▶ progress
 //! worker       polls ─▶ workflow tasks: the driver of `jobs`
 //!                    └▶ attempts: input ─▶ the user's command ─▶ products ─▶ store ─▶ outputs
-//! cluster      connections for workflows, topics and tables; `buckets` for files
+//! cluster      connections for workflows, topics and tables
 //! ```
 //! A job is a workflow; members run no user's command. Any worker drives it by folding its history,
 //! in which a task's first completion wins. Unlike in the MapReduce paper, map output lies in the

@@ -85,7 +85,8 @@ impl S3Request {
         let (id, signature, length) = (&key.id, hex(&signature), self.body.len());
         format!(
             "{method} {path}?{query} HTTP/1.1\r\n{}content-length:{length}\r\nauthorization:\
-             AWS4-HMAC-SHA256 Credential={id}/{scope},SignedHeaders={names},Signature={signature}\r\n\r\n",
+             AWS4-HMAC-SHA256 Credential={id}/{scope},SignedHeaders={names},\
+             Signature={signature}\r\n\r\n",
             lines("\r\n")
         )
     }

@@ -287,7 +287,8 @@ mod tests {
             r"--data-dir '/my data/it'\''s mine'",
             "--etcd 127.0.0.1:2379 --kafka 127.0.0.1:9092 --postgres 127.0.0.1:5433",
             "--redis 127.0.0.1:6379 --sentinel 127.0.0.1:7379 --temporal 127.0.0.1:7233",
-            "--web 127.0.0.1:2385 --peer 127.0.0.1:2380 --admin 127.0.0.1:2381 --enable-faults",
+            "--web 127.0.0.1:2385 --s3 127.0.0.1:9000",
+            "--peer 127.0.0.1:2380 --admin 127.0.0.1:2381 --enable-faults",
         ];
         assert_eq!(join, expected.join(" "));
         let spec = MemberSpec {

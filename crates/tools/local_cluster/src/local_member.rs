@@ -149,7 +149,7 @@ mod tests {
         let golden = "name n2\netcd 127.0.0.1:12386\nkafka 127.0.0.1:19099\n\
                       postgres 127.0.0.1:15440\nredis 127.0.0.1:16386\n\
                       sentinel 127.0.0.1:17386\ntemporal 127.0.0.1:17240\nweb 127.0.0.1:12392\n\
-                      peer 127.0.0.1:12387\nadmin 127.0.0.1:12388\n";
+                      s3 127.0.0.1:19007\npeer 127.0.0.1:12387\nadmin 127.0.0.1:12388\n";
         let path = data_dir.join(ADDRESSES);
         assert_eq!(std::fs::read_to_string(&path).expect("written"), golden);
         assert_eq!(recorded(data_dir), Ok(Some(member.clone())));

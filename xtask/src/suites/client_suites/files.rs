@@ -54,18 +54,18 @@ pub(crate) enum Clients {
 }
 
 /// A program of the folder, with the binary, an empty directory and a port as its arguments.
-pub(crate) fn program(context: &Context, name: &str, clients: Clients) -> Result<Command, String> {
-    let mut program = interpreter(context, name, clients)?;
-    program.arg(context.binary()).arg(context.scratch("files-data")?).arg(FIRST_PORT);
+fn program(context: &Context, name: &str, clients: Clients) -> Result<Command, String> {
+    let (mut program, directory) = interpreter(context, name, clients)?;
+    program.arg(context.binary()).arg(directory).arg(FIRST_PORT);
     Ok(program)
 }
 
-/// The same without arguments.
+/// The same without arguments, and the directory.
 pub(crate) fn interpreter(
     context: &Context,
     name: &str,
     clients: Clients,
-) -> Result<Command, String> {
+) -> Result<(Command, PathBuf), String> {
     let sources = context.root.join("xtask/clients/files");
     let python = match clients {
         Clients::Boto3 => {
@@ -81,7 +81,7 @@ pub(crate) fn interpreter(
     if clients == Clients::All {
         program.env("FILES_PROGRAMS", programs(context)?);
     }
-    Ok(program)
+    Ok((program, context.scratch("files-data")?))
 }
 
 fn run(tally: &mut Tally, name: &str, checks: impl FnOnce() -> Result<Command, String>) {

@@ -45,7 +45,11 @@ pub(crate) struct FileLoad {
 
 impl FileLoad {
     /// Starts the clients as local tasks. `members` are the addresses for S3's clients.
-    pub(crate) async fn start(load: &Rc<Load>, log: &Rc<ServiceLog>, members: Vec<String>) -> Result<FileLoad, String> {
+    pub(crate) async fn start(
+        load: &Rc<Load>,
+        log: &Rc<ServiceLog>,
+        members: Vec<String>,
+    ) -> Result<FileLoad, String> {
         if members.is_empty() {
             return Err("no member serves S3's clients".to_owned());
         }
@@ -63,7 +67,10 @@ impl FileLoad {
         let created = judge.patiently(&S3Request::new("PUT", BUCKET)).await;
         created.filter(S3Response::is_success).ok_or("cannot create a bucket")?;
         let clients = 0..members.len() * CLIENTS_PER_MEMBER;
-        Ok(FileLoad { judge, tasks: clients.map(|number| spawn_local(client(number).run())).collect() })
+        Ok(FileLoad {
+            judge,
+            tasks: clients.map(|number| spawn_local(client(number).run())).collect(),
+        })
     }
 
     /// Waits for the clients once the whole load is finished, reads every file, and judges.
@@ -79,7 +86,8 @@ impl FileLoad {
         let give_up = Instant::now() + 3 * PATIENCE;
         for version in &added {
             let request = S3Request::new("GET", format!("{BUCKET}/{version}"));
-            let found = if Instant::now() < give_up { self.judge.patiently(&request).await } else { None };
+            let found =
+                if Instant::now() < give_up { self.judge.patiently(&request).await } else { None };
             if found.is_none_or(|found| found.body != content(version)) {
                 self.judge.log.lost(SERVICE, version);
                 lost.push(format!("the file {version} is not as it was written"));
@@ -87,8 +95,18 @@ impl FileLoad {
         }
         let registers = linearizable(&history);
         vec![
-            Verdict::new("files", "every acknowledged file is there in the end", added.len(), shortened(lost)),
-            Verdict::new("file versions", "every read returns one whole version", reads, shortened(torn)),
+            Verdict::new(
+                "files",
+                "every acknowledged file is there in the end",
+                added.len(),
+                shortened(lost),
+            ),
+            Verdict::new(
+                "file versions",
+                "every read returns one whole version",
+                reads,
+                shortened(torn),
+            ),
             Verdict { checker: "file names", ..registers },
         ]
     }
@@ -116,7 +134,8 @@ impl Client {
         let mut turn = 0_u64;
         while !self.load.finished.get() {
             turn += 1;
-            let (version, name) = (format!("{}.{turn}", self.number), format!("register-{}", turn / 3 % NAMES));
+            let (version, name) =
+                (format!("{}.{turn}", self.number), format!("register-{}", turn / 3 % NAMES));
             let has_succeeded = match turn % 3 {
                 0 => self.add(&version).await,
                 _ => self.replace(&name, &version).await,
@@ -146,8 +165,14 @@ impl Client {
             None => (None, request.header("if-none-match", "*")),
         };
         let input = Input::CompareAndSet { expect, set: version.into() };
-        let id = self.told.borrow_mut().history.begin(self.number as u64, name.as_bytes(), input, self.load.now());
-        let Some(response) = self.send(&request).await.filter(|it| [200, 412].contains(&it.status)) else {
+        let id = self.told.borrow_mut().history.begin(
+            self.number as u64,
+            name.as_bytes(),
+            input,
+            self.load.now(),
+        );
+        let Some(response) = self.send(&request).await.filter(|it| [200, 412].contains(&it.status))
+        else {
             return false;
         };
         let output = Output::CompareAndSet { succeeded: response.is_success() };
@@ -157,15 +182,22 @@ impl Client {
 
     /// The version of a name and its ETag, if it has a file. `None`: the read has failed.
     async fn read(&mut self, name: &str) -> Option<Option<(Vec<u8>, String)>> {
-        let id = self.told.borrow_mut().history.begin(self.number as u64, name.as_bytes(), Input::Get, self.load.now());
+        let id = self.told.borrow_mut().history.begin(
+            self.number as u64,
+            name.as_bytes(),
+            Input::Get,
+            self.load.now(),
+        );
         let response = self.send(&S3Request::new("GET", format!("{BUCKET}/{name}"))).await;
         let response = response.filter(|response| [200, 404].contains(&response.status))?;
         let version = response.body.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let found = response.is_success().then(|| (version.to_vec(), response.header("etag").to_owned()));
+        let found =
+            response.is_success().then(|| (version.to_vec(), response.header("etag").to_owned()));
         let mut told = self.told.borrow_mut();
         told.reads += 1;
         if found.is_some() && response.body != content(&String::from_utf8_lossy(version)) {
-            told.torn.push(format!("{name} has {} bytes of no single version", response.body.len()));
+            told.torn
+                .push(format!("{name} has {} bytes of no single version", response.body.len()));
         }
         let value = found.clone().map(|(version, _)| version);
         told.history.succeed(id, None, Output::Get { value, mod_revision: None }, self.load.now());
