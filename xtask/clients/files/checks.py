@@ -180,6 +180,10 @@ def odd_names_are_signed_and_stored_as_sent() -> None:
 def forged_requests_and_old_keys_are_refused() -> None:
     equal(raw("GET", "/lake/framed").send(more="host: other\r\n").status, 400)
     equal(raw("PUT", "/lake/x").send(more="x-amz-meta-a: b\r\n").code(), "AccessDenied")
+    twice = raw("GET", "/lake/framed")
+    signature = twice.request.headers["Authorization"].replace("=host;", "=host;Host;")
+    twice.request.headers.replace_header("Authorization", signature)
+    equal(twice.send().code(), "AuthorizationHeaderMalformed")
     refused("SignatureDoesNotMatch", client(AT, (KEY[0], "wrong")).list_buckets)
     old = client(AT, cluster.user_with("gone"))
     old.list_buckets()
@@ -199,6 +203,7 @@ def presigned_urls_of_both_versions_work_until_they_expire() -> None:
 
         equal([status("put_object", "PUT", 600), status("get_object", "GET", 600)], [200, 200])
         equal([status("get_object", "DELETE", 600), status("get_object", "GET", -1)], [403, 403])
+        equal(status("get_object", "GET", 8 * 24 * 3600), 403)
 
 
 def every_call_needs_its_right() -> None:
@@ -229,6 +234,7 @@ def what_is_not_built_is_refused() -> None:
     refused("NotImplemented", s3.put_object_acl, **at, ACL="private")
     for more in ({"ServerSideEncryption": "AES256"}, {"ACL": "public-read"}, {"Tagging": "a=b"}):
         refused("NotImplemented", s3.put_object, **at, Body=b"other", **more)
+    equal(raw("PUT", "/lake/framed", {"content-range": "bytes 1-1/5"}).send(b"x").status, 501)
     refused("NotImplemented", s3.delete_bucket_policy, **LAKE)
     equal(read(s3, "lake", "framed"), b"abcde")
 
@@ -252,6 +258,14 @@ def files_and_keys_survive_a_kill() -> None:
     assert "0 damaged" in cluster.admin("buckets", "check", "lake")
 
 
+def foreign_pages_stay_out_without_authentication() -> None:
+    cluster.admin("auth", "disable")
+    for headers in ({"sec-fetch-site": "cross-site"}, {"origin": "http://other.example"}):
+        equal(raw("GET", "/lake/framed", headers).send().code(), "AccessDenied")
+    own = raw("GET", "/lake/framed", {"sec-fetch-site": "none"}).send()
+    equal((own.body, own.headers["content-security-policy"]), (b"abcde", "sandbox"))
+
+
 with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4") as cluster:
     AT, KEY = cluster.nodes[0].at["s3"], cluster.guard()
     s3 = client(AT, KEY)
@@ -273,4 +287,5 @@ with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4") as cl
         what_is_not_built_is_refused,
         a_quota_refuses_what_does_not_fit,
         files_and_keys_survive_a_kill,
+        foreign_pages_stay_out_without_authentication,
     ])

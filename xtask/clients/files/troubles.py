@@ -251,7 +251,7 @@ def word_count_over_a_bucket_equals_the_shell_and_reads_local_copies() -> None:
         with text.open("wb") as whole:
             for number in range(10):
                 book = "".join(generator.choices(lines, k=LARGE_MIB * MIB // 50 // 100)).encode()
-                s3.put_object(Bucket="lake", Key=f"books/{number}.txt", Body=book)
+                s3.put_object(Bucket="lake", Key=f"books//{number}.txt", Body=book)
                 whole.write(book)
         shell = subprocess.run(r"tr ' ' '\n' < text | LC_ALL=C sort -T . | uniq -c", shell=True,
                                cwd=cluster.directory, check=True, capture_output=True).stdout

@@ -45,6 +45,8 @@ pub(crate) async fn answer(
     if !body.settle().await && version < Version::HTTP_2 {
         reply = reply.with("connection", "close");
     }
+    // A stored page must not run with the origin of this port.
+    reply = reply.with("content-security-policy", "sandbox");
     reply.with("x-amz-request-id", id).with("x-content-type-options", "nosniff").0
 }
 
@@ -82,8 +84,16 @@ fn admit(
     let node = &connection.node;
     // With authentication on, a page needs a signature like any other client.
     if !node.is_guarded() {
-        let (is_local, advertised) =
-            (connection.from.ip().is_loopback(), connection.shared.advertised.as_slice());
+        // Links and frames name no origin, and a browser elsewhere can be misled like one here.
+        let site = head.header("sec-fetch-site");
+        if site.is_some_and(|site| !["none", "same-origin"].contains(&site)) {
+            return refuse("AccessDenied", "pages of other origins may not call this server");
+        }
+        let is_browser = site.is_some()
+            || head.headers.contains_key("origin")
+            || head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
+        let is_local = is_browser || connection.from.ip().is_loopback();
+        let advertised = connection.shared.advertised.as_slice();
         let around = Surroundings { is_local, is_guarded: false, advertised };
         if let Some(objection) = foreign_page_objection(&head.headers, &head.uri, &around) {
             return refuse("AccessDenied", objection);

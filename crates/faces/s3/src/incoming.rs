@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use md5::{Digest, Md5};
 use std::future::poll_fn;
 use std::pin::Pin;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// The bytes of a request as they arrive.
 pub(crate) struct RequestBody {
@@ -52,10 +52,7 @@ impl RequestBody {
         while !self.has_ended {
             self.is_held_back = false;
             let frame = poll_fn(|context| Pin::new(&mut self.body).poll_frame(context));
-            let Ok(frame) = timeout(SILENCE, frame).await else {
-                return refuse("RequestTimeout", format!("the body was silent for {SILENCE:?}"));
-            };
-            match frame.transpose().map_err(|_| short())? {
+            match frame.await.transpose().map_err(|_| short())? {
                 Some(frame) => {
                     let unbuilt = |_| Refusal::unbuilt("trailers outside aws-chunked");
                     return frame.into_data().map(Some).map_err(unbuilt);
@@ -208,7 +205,8 @@ impl Payload {
             self.allowance.min(self.bytes + 1).min(HASHED_AT_ONCE as u64) as usize,
         );
         let mut last = None;
-        while let Some(bytes) = body.next().await? {
+        let give_up = Instant::now() + SILENCE;
+        while let Some(bytes) = timeout_at(give_up, body.next()).await.map_err(|_| slow())?? {
             self.allowance = self.allowance.checked_sub(bytes.len() as u64).ok_or_else(long)?;
             if input.len() + bytes.len() >= HASHED_AT_ONCE {
                 last = Some(bytes);
@@ -289,7 +287,10 @@ impl Payload {
         }
         let _memory = call.connection.reserve(self.bytes as usize * XML_GROWTH)?;
         let mut text = Vec::new();
-        while let Some(pieces) = self.next(call.body).await? {
+        let give_up = Instant::now() + SILENCE;
+        while let Some(pieces) =
+            timeout_at(give_up, self.next(call.body)).await.map_err(|_| slow())??
+        {
             pieces.iter().for_each(|piece| text.extend_from_slice(piece));
         }
         let digests = self.finish()?;
@@ -299,6 +300,11 @@ impl Payload {
         let parsed = tokio::task::spawn_blocking(move || parse(&text, digests)).await;
         parsed.or_else(|_| refuse("ServiceUnavailable", "the node stops"))?
     }
+}
+
+/// A body that trickles would hold its memory for ever.
+fn slow() -> Refusal {
+    Refusal::new("RequestTimeout", format!("less than {HASHED_AT_ONCE} bytes came in {SILENCE:?}"))
 }
 
 fn short() -> Refusal {

@@ -3,7 +3,7 @@
 use crate::call::Call;
 use crate::incoming::{Digester, Digests, Payload};
 use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
-use crate::operations::check_version;
+use crate::operations::{Right, check_version};
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::xml::{Element, malformed};
@@ -11,7 +11,7 @@ use crate::wire::{checksums, dates};
 use files::File;
 use files::checksum::hex;
 use files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
-use files::limits::{NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+use files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
 use hyper::StatusCode;
 
 pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
@@ -54,14 +54,18 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
     }
     let (mut checksum, mut summed) = (None, None);
     if let Some(algorithm) = algorithm {
-        let source = source.clone();
-        let file = call.read(move |names| names.file(&source)).await?;
+        let path = source.clone();
+        let file = call.read(move |names| names.file(&path)).await?;
         if !file.checksum.as_ref().is_some_and(|sum| sum.algorithm() == algorithm) {
+            if file.bytes > CONTENT_BYTES_MAX {
+                return refuse("InvalidRequest", "a copy with another checksum has at most 5 GiB");
+            }
             let _memory = call.connection.reserve(file.bytes.min(DOWNLOAD_BYTES) as usize)?;
             let mut digester = Digester::with(Some(algorithm));
             let mut download = call.store().download(&file, 0..file.bytes);
             while let Some(blocks) = download.next().await? {
                 digester.feed(blocks.bytes).await?;
+                call.check(&source.bucket, Right::Read)?;
             }
             (checksum, summed) = (digester.finish().checksum, file.content);
         }

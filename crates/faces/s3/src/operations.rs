@@ -55,8 +55,9 @@ pub(crate) enum Right {
 
 pub(crate) const COPY_SOURCE: &str = "x-amz-copy-source";
 
-/// `x-id` repeats the call's name. The user agent of browsers and traces are no instructions.
-const ALWAYS: &[&str] = &["x-id", "x-amz-date", "x-amz-content-sha256", "x-amz-user-agent"];
+/// `x-id` repeats the call's name. S3 has one version, and a user agent asks for nothing.
+const ALWAYS: &[&str] =
+    &["x-id", "x-amz-date", "x-amz-content-sha256", "x-amz-user-agent", "x-amz-api-version"];
 const BODY: &[&str] =
     &["x-amz-decoded-content-length", "x-amz-trailer", "x-amz-sdk-checksum-algorithm", SUM];
 /// Stands for the header of each algorithm.
@@ -73,8 +74,12 @@ const SOURCE: &[&str] = &[
     "x-amz-copy-source-if-modified-since",
     "x-amz-copy-source-if-unmodified-since",
 ];
-const COPY: &[&str] =
-    &["x-amz-metadata-directive", "x-amz-tagging-directive", "x-amz-checksum-algorithm"];
+const COPY: &[&str] = &[
+    "x-amz-metadata-directive",
+    "x-amz-tagging-directive",
+    "x-amz-object-annotation-directive",
+    "x-amz-checksum-algorithm",
+];
 const LIST: &[&str] = &["prefix", "delimiter", "encoding-type"];
 
 operations! {
@@ -113,12 +118,15 @@ operations! {
 }
 
 /// Headers of which only some values ask for nothing that is missing here.
-const PLAIN_VALUES: [(&str, &[&str]); 6] = [
+const PLAIN_VALUES: [(&str, &[&str]); 8] = [
     ("x-amz-acl", &["private", "bucket-owner-full-control"]),
     ("x-amz-storage-class", &["STANDARD"]),
     ("x-amz-bucket-object-lock-enabled", &["false"]),
     ("x-amz-object-ownership", &["BucketOwnerEnforced"]),
     ("x-amz-tagging-directive", &["COPY", "REPLACE"]),
+    ("x-amz-object-annotation-directive", &["COPY", "EXCLUDE"]),
+    // It would replace the whole file by a part.
+    ("content-range", &[]),
     ("x-amz-checksum-mode", &["ENABLED"]),
 ];
 

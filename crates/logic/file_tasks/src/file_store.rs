@@ -1,13 +1,14 @@
 //! File Store: the files of a cluster, as the tasks of one member reach them.
 
 use crate::error::Error;
-use crate::limits::{GROUP_TIMEOUT, GROUPS_KNOWN, Limits};
+use crate::limits::{GROUP_AVOIDED, GROUP_TIMEOUT, GROUPS_KNOWN, Limits};
 use crate::window::Window;
 use clocks::{GroupId, Monotonic};
 use files::exchange::{Answer, Ask, Call};
 use files::{Failure, Reader, Refusal};
 use prost::Message;
 use replica::RequestError;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::Engine;
 use tasks::{DecidedGroup, GroupKind, Host, SharedHost, found_groups, known_groups};
@@ -28,6 +29,8 @@ pub(crate) struct Shared {
     names: DecidedGroup,
     /// The groups of chunks, and when they were looked up.
     groups: Mutex<Option<(Vec<GroupId>, Monotonic)>>,
+    /// When each has last failed to take a block.
+    failures: Mutex<BTreeMap<GroupId, Monotonic>>,
 }
 
 /// What all tasks of a member share, such as the window. It keeps no handle of the member.
@@ -39,7 +42,13 @@ impl SharedStore {
     pub fn new(limits: Limits) -> SharedStore {
         let names = DecidedGroup::new(NAME_GROUPS.code, NAME_GROUPS.since);
         let window = Window::new(limits.window_bytes);
-        SharedStore(Arc::new(Shared { limits, window, names, groups: Mutex::default() }))
+        SharedStore(Arc::new(Shared {
+            limits,
+            window,
+            names,
+            groups: Mutex::default(),
+            failures: Mutex::default(),
+        }))
     }
 
     #[must_use]
@@ -170,6 +179,21 @@ impl FileStore {
         };
         *cache() = Some((groups.clone(), host.now()));
         Ok(groups)
+    }
+
+    pub(crate) fn avoid(&self, group: GroupId) {
+        let now = self.host.now();
+        self.shared.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(group, now);
+    }
+
+    /// Leaves out the groups that were full or silent a moment ago, unless all were.
+    pub(crate) fn willing(&self, all: Vec<GroupId>) -> Vec<GroupId> {
+        let now = self.host.now();
+        let failures = self.shared.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_willing =
+            |group: &GroupId| failures.get(group).is_none_or(|at| now.since(*at) >= GROUP_AVOIDED);
+        let willing: Vec<GroupId> = all.iter().copied().filter(is_willing).collect();
+        if willing.is_empty() { all } else { willing }
     }
 
     /// Founds nothing: a cluster without buckets has no groups for files.

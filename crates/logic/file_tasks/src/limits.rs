@@ -73,3 +73,10 @@ pub(crate) const PARTS_AT_ONCE: usize = 16;
 /// One step of a check reads about so many bytes, of at most so many files.
 pub(crate) const CHECKED_BYTES: u64 = 64 << 20;
 pub(crate) const CHECKED_FILES: usize = 200;
+
+/// A block without an answer leaves the window after so long, so that a group without a majority
+/// does not stop the writes to others. Its request ends within fifteen times that.
+pub(crate) const WINDOW_HELD: Duration = Duration::from_secs(2);
+
+/// For so long, a node allots nothing to a group that has not taken a block.
+pub(crate) const GROUP_AVOIDED: Duration = MINUTE;

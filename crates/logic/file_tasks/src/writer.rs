@@ -5,7 +5,7 @@
 
 use crate::error::Error;
 use crate::file_store::FileStore;
-use crate::limits::{RENEWALS, RETRY_PAUSE};
+use crate::limits::{RENEWALS, RETRY_PAUSE, WINDOW_HELD};
 use bytes::{Bytes, BytesMut};
 use chunks::Command;
 use clocks::{GroupId, Monotonic};
@@ -14,6 +14,7 @@ use files::exchange::{Answer, Call, Open, Purpose, Renew};
 use files::{Content, Id};
 use mutants::{Bug, planted};
 use replica::RequestError;
+use std::pin::pin;
 use store::Refusal;
 use tasks::Host;
 use tasks::limits::CLUSTER_TIMEOUT;
@@ -27,7 +28,7 @@ pub struct Writer {
     /// Bytes in the blocks that were sent.
     sent: u64,
     unanswered: usize,
-    /// It holds at most the answers to the blocks of one window.
+    /// Each block that is sent empties it.
     answers: UnboundedReceiver<Result<(), RequestError>>,
     answer: UnboundedSender<Result<(), RequestError>>,
     renewed: Monotonic,
@@ -44,7 +45,8 @@ impl FileStore {
         if self.names_group().is_none() {
             self.read(&bucket, |_| Ok(())).await?;
         }
-        let groups = self.chunk_groups().await?.into_iter().map(|group| group.0).collect();
+        let groups =
+            self.willing(self.chunk_groups().await?).into_iter().map(|group| group.0).collect();
         let (shape, lifetime_ms) = (limits.shape, limits.open_lifetime.as_millis() as u64);
         let renewed = self.host.now();
         let opened = self.ask(Call::Open(Open { purpose, bytes, shape, groups, lifetime_ms }));
@@ -141,12 +143,18 @@ impl Writer {
         let (group, chunk, index) = self.content.block_at(self.sent).ok_or(Error::Missing)?;
         self.sent += bytes.len() as u64;
         self.unanswered += 1;
-        let (host, answer) = (self.store.host.clone(), self.answer.clone());
+        let (store, answer) = (self.store.clone(), self.answer.clone());
         self.store.host.spawn(Box::pin(async move {
-            let stored = store_block(&*host, group, Command::Put { chunk, index, bytes }).await;
+            let mut storing =
+                pin!(store_block(store.host(), group, Command::Put { chunk, index, bytes }));
+            let soon = store.host().within(WINDOW_HELD, &mut storing).await;
+            drop(room);
+            let stored = if let Some(stored) = soon { stored } else { storing.await };
+            if stored.is_err() {
+                store.avoid(group);
+            }
             // The writer may have ended.
             let _ = answer.send(stored);
-            drop(room);
         }));
         Ok(())
     }

@@ -43,6 +43,7 @@ pub(crate) fn admit_part(
     replaceable_part(work, &bucket, id, number, call.bytes)?;
     upload.longest_part = upload.longest_part.max(call.bytes);
     let stretch = u64::from(number - 1) * upload.longest_part / call.shape.chunk_bytes();
+    upload.stretches.retain(|known| call.groups.contains(&known.group));
     let known = upload.stretches.iter().find(|known| known.number == stretch).copied();
     if known.is_none() {
         if upload.stretches.len() >= STRETCHES_KNOWN {

@@ -21,6 +21,8 @@ const ELECTIONS: u32 = 3;
 /// How long to look for a moment at which all groups agree (`Opening::end`).
 const SEARCH: Duration = Duration::from_secs(2);
 const SEARCH_INTERVAL: Duration = Duration::from_millis(3);
+/// An opening that takes long is the one that garbage collection overtakes.
+const ATTEMPTS_MIN: u32 = 3;
 
 /// Works on another thread, since groups without a copy here are read from other members.
 async fn blocking<T: Send + 'static>(
@@ -43,8 +45,8 @@ impl NodeHandle {
         let known = self.all_groups()?;
         let mut heard = self.catch_up(known.clone(), patience).await;
         // Groups may have been founded while this member was away.
-        let new = self.all_groups()?.difference(&known).copied().collect();
-        heard.append(&mut self.catch_up(new, patience).await);
+        let new: BTreeSet<_> = self.all_groups()?.difference(&known).copied().collect();
+        heard.append(&mut self.catch_up(new.clone(), patience).await);
         let founded = self.cluster()?.groups()?;
         for (rules, groups) in backup_rules(&self.shared.services, &founded) {
             rules.prepare(self.clone(), groups).await?;
@@ -52,14 +54,16 @@ impl NodeHandle {
         if let Some(state) = self.leaderless() {
             state.gather(self.clone(), patience).await?;
         }
-        let begun = Instant::now();
+        let silent = known.union(&new).filter(|group| !heard.contains(group)).copied().collect();
+        let (begun, mut attempts) = (Instant::now(), 0);
         loop {
-            let (writer, agrees) = self.open_backup(&heard).await?;
+            attempts += 1;
+            let (writer, agrees) = self.open_backup(&silent, patience).await?;
             let writer = writer.counted_in(&self.shared.meters);
             if agrees {
                 return Ok(writer);
             }
-            if begun.elapsed() >= SEARCH {
+            if begun.elapsed() >= SEARCH && attempts >= ATTEMPTS_MIN {
                 tracing::warn!(
                     "a backup was taken while groups did not agree: a cluster restored from it may \
                      lack the last transactions or files, or repeat records in topics and keys"
@@ -75,18 +79,22 @@ impl NodeHandle {
         Ok(founded.chain([GroupId::CONSISTENT_CORE, GroupId::KEYSPACE]).collect())
     }
 
-    /// Opens all snapshots, and returns whether they agree.
+    /// Opens all snapshots, and returns whether they agree. They may not if a group that was not
+    /// `silent` before has failed to answer.
     async fn open_backup(
         &self,
-        heard: &BTreeSet<GroupId>,
+        silent: &BTreeSet<GroupId>,
+        patience: Duration,
     ) -> Result<(BackupWriter, bool), StoreFailure> {
         let (engine, services) = (self.engine().clone(), self.shared.services.clone());
         let mut opening = blocking(move || Opening::begin(&engine, &services)).await?;
-        self.catch_up(heard.clone(), PATIENCE).await;
+        let asked: BTreeSet<GroupId> = self.all_groups()?.difference(silent).copied().collect();
+        let heard = self.catch_up(asked.clone(), patience).await;
         let opening = blocking(move || opening.go_on().map(|()| opening)).await?;
-        self.catch_up(heard.clone(), PATIENCE).await;
+        let is_current = self.catch_up(heard, patience).await == asked;
         let (cluster, member) = (self.cluster_id(), self.member_id());
-        blocking(move || opening.end(cluster, member)).await
+        let (writer, agrees) = blocking(move || opening.end(cluster, member)).await?;
+        Ok((writer, agrees && is_current))
     }
 
     /// Waits until this member has applied what the groups had committed before the call. Returns

@@ -60,6 +60,12 @@ impl JobStore<'_> {
         self.storage.buckets.create(to, &mut NamedFile::open(&from)?)
     }
 
+    /// Keeps a late attempt from an output that another job may have by now.
+    fn check_runs(&self) -> io::Result<()> {
+        let runs = self.storage.exists(&self.directory.join(PLAN))?;
+        if runs { Ok(()) } else { Err(io::Error::other("the job has ended")) }
+    }
+
     /// The store may be cleared meanwhile. Its plan goes first, so files that its clearing has not
     /// seen are removed here.
     fn upload(&self, files: &[String], store: &Object) -> io::Result<()> {
@@ -93,7 +99,9 @@ impl Store for JobStore<'_> {
 
     fn begin(&mut self, draft: Draft<'_>) -> Result<(), AttemptError> {
         let begun = match in_bucket(draft) {
-            Some(output) => self.storage.buckets.claim(self.job, &output),
+            Some(output) => {
+                self.check_runs().and_then(|()| self.storage.buckets.claim(self.job, &output))
+            }
             None => create_durably(&self.draft_path(draft)),
         };
         begun.map_err(of_attempt)
@@ -110,9 +118,9 @@ impl Store for JobStore<'_> {
     fn add_success(&mut self, draft: Draft<'_>, manifest: &Manifest) -> Result<(), AttemptError> {
         let text = serde_json::to_string_pretty(manifest).expect("its keys are strings") + "\n";
         let added = match in_bucket(draft) {
-            Some(output) => {
-                self.storage.buckets.create(&output.join(SUCCESS), &mut text.as_bytes())
-            }
+            Some(output) => self
+                .check_runs()
+                .and_then(|()| self.storage.buckets.finish(self.job, &output, &text)),
             None => write_synced(&self.draft_path(draft).join(SUCCESS), text.as_bytes()),
         };
         added.map_err(of_attempt)

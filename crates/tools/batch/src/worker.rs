@@ -15,6 +15,7 @@ use std::time::Duration;
 use jobs::assignment::{self, PRESENCE_QUEUE};
 use jobs::driver::{self, Driver, JOB_TYPE};
 use jobs::location::is_name;
+use rustix::process::DumpableBehavior;
 use temporal_api::workflowservice::v1::{
     PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest,
 };
@@ -121,6 +122,9 @@ impl Worker {
         }
         let guard = (!settings.allows_anyone).then(|| client.anonymous());
         check_guard(guard.as_ref()).await?;
+        // Commands run as this user, and must not read the worker's keys from `/proc`.
+        let hidden = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
+        hidden.map_err(std::io::Error::from)?;
         raise_limit_of_files();
         let me = assignment::Worker { machine, token, slots: settings.slots, member };
         let worker = Worker {

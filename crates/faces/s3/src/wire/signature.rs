@@ -192,6 +192,10 @@ fn claim(head: &Head, fields: &Fields<'_>) -> Result<Claim> {
     {
         return Err(malformed("it must name the day of its date, the host, and no header twice"));
     }
+    // Each spelling of a name would add the whole header to the text again.
+    if fields.signed_headers.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Err(malformed("it must name its headers in lower case"));
+    }
     let pairs = head.query.iter().filter(|(name, _)| *name != "X-Amz-Signature");
     let mut pairs: Vec<_> = pairs.map(|(name, value)| (escape(name), escape(value))).collect();
     pairs.sort();
@@ -222,8 +226,9 @@ fn claim(head: &Head, fields: &Fields<'_>) -> Result<Claim> {
 fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
     let [key_id, expires, signature] =
         V2_PARAMETERS.map(|name| head.parameter(name).unwrap_or_default().to_owned());
-    if !expires.parse::<u64>().is_ok_and(|expires| now_seconds < expires) {
-        return refuse("AccessDenied", "the presigned URL has expired");
+    let allowed = now_seconds + 1..=now_seconds + PRESIGNED_SECONDS_MAX + SKEW_SECONDS;
+    if !expires.parse::<u64>().is_ok_and(|expires| allowed.contains(&expires)) {
+        return refuse("AccessDenied", "the presigned URL has expired, or lasts over seven days");
     }
     head.hoist(&V2_PARAMETERS)?;
     let [md5, kind] =

@@ -23,7 +23,7 @@ impl Buckets {
             let Some(below) = rest_after(&parts, &name) else { return Ok(true) };
             has_match = true;
             // A name that ends in a slash only marks a folder.
-            if !below.iter().any(|part| part.is_empty() || is_hidden(part)) {
+            if !listed.object.name.ends_with('/') && !below.iter().any(|part| is_hidden(part)) {
                 if files.len() == count_max {
                     return Err(permanent(format!(
                         "the input has too many files, at {}",

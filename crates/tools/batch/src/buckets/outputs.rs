@@ -44,6 +44,17 @@ impl Buckets {
         Err(permanent(format!("{output} exists already")))
     }
 
+    /// Writes `_SUCCESS`. Fails unless the output is this job's before and afterwards.
+    pub(crate) fn finish(&self, job: &str, output: &Object, manifest: &str) -> io::Result<()> {
+        if self.is_claimed_by(job, output)? {
+            self.create(&output.join(SUCCESS), &mut manifest.as_bytes())?;
+        }
+        match self.occupant(job, output)? {
+            Occupant::Job(writer) if writer == job => Ok(()),
+            _ => Err(permanent(format!("{output} is no longer this job's"))),
+        }
+    }
+
     fn is_claimed_by(&self, job: &str, output: &Object) -> io::Result<bool> {
         Ok(if_there(self.get(&output.join(CLAIM)))?.is_some_and(|claim| claim == job.as_bytes()))
     }

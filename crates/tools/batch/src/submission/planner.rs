@@ -69,7 +69,9 @@ impl Planner<'_> {
             std::fs::set_permissions(directory, shared).map_err(at(directory))?;
             return self.plan_in(directory, job, tables).await;
         };
-        let staging = tempfile::tempdir()?;
+        // It has the job's variables, and copies of tables.
+        let staging =
+            tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir()?;
         let planned = self.plan_in(staging.path(), job, tables).await?;
         let files = std::fs::read_dir(staging.path())?;
         let names = files.map(|file| Ok(file?.file_name().to_string_lossy().into_owned()));
