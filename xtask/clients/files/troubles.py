@@ -134,7 +134,8 @@ def a_flipped_byte_is_repaired() -> None:
         values = max((node.data / "state/long-values").iterdir(),
                      key=lambda file: file.stat().st_size)
         damaged = bytearray(values.read_bytes())
-        damaged[len(damaged) // 2] ^= 1
+        # The middle itself lies between two blocks.
+        damaged[len(damaged) // 2 + 1000] ^= 1
         values.write_bytes(damaged)
         cluster.start_again(node)
         assert read(at(node), "lake", "a") == body

@@ -97,6 +97,7 @@ mod tests {
     use crate::input_files::list;
     use crate::input_files::path_of;
     use crate::named_file::NamedFile;
+    use std::path::Path;
     use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
     /// The lines of all splits of this size.
