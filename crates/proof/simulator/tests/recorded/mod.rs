@@ -183,7 +183,7 @@ macro_rules! recorded {
             fn a_condition_tested_only_at_the_start_is_caught() =
                 Mutant::Core(Bug::ConditionAtOpen), 0, "operations on files are linearizable";
             fn a_commit_before_the_last_block_is_caught() =
-                Mutant::Core(Bug::CommitBeforeLastBlock), 0, "a file has all its blocks";
+                Mutant::Core(Bug::CommitBeforeLastBlock), 5, "a file has all its blocks";
             fn a_commit_of_an_expired_chunk_is_caught() =
                 Mutant::Core(Bug::ExpiredChunkCommitted), 0, "a file has all its blocks";
             fn a_copy_without_a_reference_is_caught() =
@@ -191,7 +191,7 @@ macro_rules! recorded {
             fn an_abort_that_drops_a_completed_file_is_caught() =
                 Mutant::Core(Bug::LateAbortDrops), 0, "a file has all its blocks";
             fn a_sweep_without_a_barrier_is_caught() =
-                Mutant::Core(Bug::SweepWithoutBarrier), 0, "a file has all its blocks";
+                Mutant::Core(Bug::SweepWithoutBarrier), 1, "a file has all its blocks";
             fn ids_of_chunks_without_the_term_are_caught() =
                 Mutant::Core(Bug::ChunkIdsWithoutTerm), 0,
                 "a restored cluster repeats no id of a chunk";

@@ -97,8 +97,8 @@ mod tests {
     use crate::input_files::list;
     use crate::input_files::path_of;
     use crate::named_file::NamedFile;
-    use std::path::Path;
     use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+    use std::path::Path;
 
     /// The lines of all splits of this size.
     fn read(content: &[u8], split_bytes: u64) -> io::Result<Vec<u8>> {
