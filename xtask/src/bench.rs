@@ -13,6 +13,7 @@ mod comparisons;
 mod contestant;
 mod failover;
 mod figures;
+mod files;
 pub(crate) mod instructions;
 mod kafka;
 mod kept_figures;
@@ -58,6 +59,9 @@ const CLUSTERS: [usize; 2] = [1, 3];
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
     if let ["batch", words @ ..] = words {
         return batch::run(context, words);
+    }
+    if let ["files", words @ ..] = words {
+        return files::run(context, words);
     }
     if let ["instructions", words @ ..] = words {
         return instructions::run(context, words);

@@ -6,6 +6,7 @@
 
 pub(super) mod console;
 pub(super) mod documents;
+pub(crate) mod files;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

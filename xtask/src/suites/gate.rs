@@ -28,6 +28,7 @@ pub(super) const STEPS: &[Step] = &[
     ("slots", redis_clients::slots::python),
     ("temporal", temporal_clients::python),
     ("documents", super::client_suites::documents::quick),
+    ("s3", super::client_suites::files::boto3),
     ("readme", readme),
 ];
 

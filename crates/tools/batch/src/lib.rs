@@ -16,12 +16,14 @@
 #![forbid(unsafe_code)]
 
 mod attempts;
+mod buckets;
 pub mod cluster;
-mod directory_store;
 mod error;
 mod input_files;
+mod job_store;
 pub mod limits;
 mod named_file;
+mod storage;
 mod stored_job;
 pub mod submission;
 pub mod worker;

@@ -15,6 +15,7 @@ use std::time::Duration;
 use jobs::assignment::{self, PRESENCE_QUEUE};
 use jobs::driver::{self, Driver, JOB_TYPE};
 use jobs::location::is_name;
+use rustix::process::DumpableBehavior;
 use temporal_api::workflowservice::v1::{
     PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest,
 };
@@ -109,9 +110,9 @@ impl Worker {
         if !is_name(&machine) {
             return refused(format!("{machine:?} is no name for a machine: say --machine"));
         }
-        if !settings.store.is_dir() {
-            return refused(format!("the store {} is no directory", settings.store.display()));
-        }
+        cluster.storage().prepare_store(&settings.store)?;
+        let reads_buckets = !cluster.given.s3.is_empty() && settings.private.is_none();
+        let member = reads_buckets.then(|| cluster.storage().buckets.member()).transpose()?;
         let (client, token) = match &settings.private {
             Some(private) => (private.node.client()?, private.token.clone()),
             None => (cluster.workflows().await?, random_token()),
@@ -121,8 +122,11 @@ impl Worker {
         }
         let guard = (!settings.allows_anyone).then(|| client.anonymous());
         check_guard(guard.as_ref()).await?;
+        // Commands run as this user, and must not read the worker's keys from `/proc`.
+        let hidden = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
+        hidden.map_err(std::io::Error::from)?;
         raise_limit_of_files();
-        let me = assignment::Worker { machine, token, slots: settings.slots };
+        let me = assignment::Worker { machine, token, slots: settings.slots, member };
         let worker = Worker {
             scratch: ScratchDirectory::create(&settings.scratch)?,
             driver: tokio::sync::Mutex::new(Driver::new(me.clone())),

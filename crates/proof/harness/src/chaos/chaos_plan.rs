@@ -187,10 +187,12 @@ pub enum Workload {
     Tables,
     /// As mixed, and callers and workers of workflows.
     Workflows,
+    /// As mixed, and writers and readers of files.
+    Files,
 }
 
 /// All workloads with their names.
-const WORKLOADS: [(&str, Workload); 10] = [
+const WORKLOADS: [(&str, Workload); 11] = [
     ("mixed", Workload::Mixed),
     ("reads", Workload::Reads),
     ("writes", Workload::Writes),
@@ -201,6 +203,7 @@ const WORKLOADS: [(&str, Workload); 10] = [
     ("available", Workload::Available),
     ("tables", Workload::Tables),
     ("workflows", Workload::Workflows),
+    ("files", Workload::Files),
 ];
 
 impl Workload {
