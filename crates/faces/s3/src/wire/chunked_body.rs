@@ -122,7 +122,9 @@ fn malformed(what: &str) -> Refusal {
 mod tests {
     use super::*;
 
-    fn decode(body: &[u8], piece: usize) -> Result<(Vec<u8>, Vec<(String, String)>)> {
+    type Trailers = Vec<(String, String)>;
+
+    fn decode(body: &[u8], piece: usize) -> Result<(Vec<u8>, Trailers)> {
         let (mut decoder, mut out) = (ChunkedBody::new(None), Vec::new());
         body.chunks(piece).try_for_each(|part| decoder.feed(part.to_vec().into(), &mut out))?;
         Ok((out.concat(), decoder.finish()?))
