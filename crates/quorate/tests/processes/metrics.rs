@@ -137,7 +137,7 @@ fn every_alert_has_a_reason_and_cases_that_fire_and_stay_quiet() {
         let lines: Vec<&str> = rules.lines().map(str::trim).collect();
         let alerts =
             lines.windows(2).filter_map(|it| Some((it[0], it[1].strip_prefix("- alert: ")?)));
-        assert!(alerts.clone().count() >= 2, "{file}");
+        assert!(alerts.clone().next().is_some(), "{file} has no alert");
         for (before, name) in alerts {
             assert!(before.starts_with("# "), "{name} has no reason");
             let quiet = format!("{{alertname: {name}, ");

@@ -143,7 +143,7 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 11] = [
+    const NO_CLIENTS: [&str; 12] = [
         "start",
         "join",
         "dev",
@@ -154,6 +154,7 @@ mod tests {
         "chaos",
         "failover",
         "lab",
+        "document-jobs",
         "completions",
     ];
 
