@@ -327,8 +327,7 @@ impl Binder<'_> {
         {
             let found = found.clone();
             *self.kept.entry(found.id).or_default() += 1;
-            if found.depth > 0 {
-                // It is computed anew for each row around it.
+            if found.varies {
                 self.reach = self.reach.min(found.depth);
             }
             derived(Bound { node: Node::Kept(found.id), columns: found.columns }, Some(table))

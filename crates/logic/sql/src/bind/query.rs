@@ -296,7 +296,8 @@ impl Binder<'_> {
             };
             let columns = renamed(columns, &names);
             let depth = self.scopes.len();
-            self.common_tables.push(CommonTableName { name, id, columns, depth });
+            let varies = depth > 0 || self.common_tables.iter().any(|around| around.varies);
+            self.common_tables.push(CommonTableName { name, id, columns, depth, varies });
             let may_inline = table.materialized != Some(ast::CteAsMaterialized::Materialized);
             tables.push(CommonTable { id, plan, may_inline });
         }
@@ -323,7 +324,8 @@ impl Binder<'_> {
         // Like those of every UNION, they are no columns of a table.
         columns.iter_mut().for_each(|column| (column.table, column.attribute) = (0, 0));
         let depth = self.scopes.len();
-        let entry = CommonTableName { name: name.to_owned(), id, columns: columns.clone(), depth };
+        let name = name.to_owned();
+        let entry = CommonTableName { name, id, columns: columns.clone(), depth, varies: true };
         self.common_tables.push(entry);
         let step = self.set_expression(step);
         self.common_tables.pop();

@@ -87,3 +87,6 @@ rollback to s;
 fetch first from c;
 fetch 1 from e;
 rollback;
+with recursive r(n) as (select 1 union all (with w as (select * from r) select n + 1 from w where n < 4 and n = (select max(n) from w))) select * from r;
+with recursive r(n) as (select 1 union all (with w as (select * from r) select n + 1 from w where n < 4 and n = any(array(select n from w)))) select * from r;
+with recursive r(n) as (select 1 union all (with w as (select * from r) select n + 1 from w where n < 4 and n in (select n from w))) select * from r;
