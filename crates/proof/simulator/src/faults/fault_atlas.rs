@@ -33,6 +33,10 @@ impl World {
             Feature::TABLES,
             Feature::STRUCTURES,
             Feature::WORKFLOWS,
+            Feature::SQL,
+            Feature::JOBS,
+            Feature::SLOTS,
+            Feature::FILES,
         ];
         let founds = founding.iter().any(|feature| self.swarm.features.contains(feature));
         let members = self.nodes.len() - self.swarm.spares;
