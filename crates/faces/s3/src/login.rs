@@ -10,7 +10,7 @@ use node::{Access, NodeHandle};
 /// transfers too.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
-    /// `None` if nobody had to log in.
+    /// The access key that signed the request. `None` if authentication was off.
     key_id: Option<String>,
 }
 

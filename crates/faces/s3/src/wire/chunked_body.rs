@@ -16,7 +16,7 @@ const TRAILER_SIGNATURE: &str = "x-amz-trailer-signature";
 pub(crate) struct ChunkedBody {
     state: State,
     line: Vec<u8>,
-    /// `None` if chunks are not signed, or nobody has to log in.
+    /// Checks the signature of each chunk. `None` if chunks are unsigned or authentication is off.
     signer: Option<ChunkSigner>,
     /// The signature and the hash of the current chunk.
     signature: String,
