@@ -36,6 +36,17 @@ struct Other {
     /// Since when its log lacks what this member needs.
     trimmed_since: Option<Monotonic>,
     comparing: Option<Comparing>,
+    /// Whether it was asked where this member's last origin ends, and whether it agreed.
+    end: End,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum End {
+    #[default]
+    Unasked,
+    Asked,
+    Confirmed,
+    Denied,
 }
 
 /// This member reads the state of the other one.
@@ -86,6 +97,25 @@ impl Exchange {
             return Question::State { log: 0, after: Bytes::new() };
         }
         Question::Changes { read: other.read, has: has.clone() }
+    }
+
+    /// Asks whether an origin ends with this change, if this member has all that the other one has
+    /// told. It asks only once, since a member of an earlier version never answers.
+    pub fn question_of_end(&mut self, member: NodeId, at: Dot, has: &Vector) -> Option<Question> {
+        let other = self.others.get_mut(&member).filter(|other| other.end == End::Unasked)?;
+        other.has.as_ref().filter(|theirs| has.covers(theirs))?;
+        other.end = End::Asked;
+        Some(Question::Ends { at })
+    }
+
+    /// Whether all other members have confirmed the end. `None` while that is open.
+    #[must_use]
+    pub fn is_end_confirmed(&self) -> Option<bool> {
+        let ends = || self.others.values().map(|other| &other.end);
+        match ends().any(|end| *end == End::Denied) {
+            true => Some(false),
+            false => ends().all(|end| *end == End::Confirmed).then_some(true),
+        }
     }
 
     /// A question that is answered at once, for a quorum call.
@@ -142,6 +172,10 @@ impl Exchange {
                     None => other.trimmed_since = None,
                 }
                 Step::Compare { after, has, memory, records, has_more }
+            }
+            Answer::Yes | Answer::No if other.end == End::Asked => {
+                other.end = if answer == Answer::Yes { End::Confirmed } else { End::Denied };
+                Step::Nothing
             }
             Answer::NotReady | Answer::Yes | Answer::No => Step::Nothing,
         }

@@ -1,6 +1,6 @@
 //! What members ask each other, and what they answer. The bytes are in docs/formats.md.
 
-use crate::Vector;
+use crate::{Dot, Origin, Vector};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
@@ -29,6 +29,9 @@ pub enum Question {
     /// The asked member is to be removed: it takes no more changes from clients for a while, and
     /// answers once another member has what it has. Or it is to stay after all.
     Leave { leaves: bool },
+    /// Whether the asked member knows of no later change of this origin, not even by an unfinished
+    /// comparison. Members below feature level 5 do not answer.
+    Ends { at: Dot },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +61,7 @@ pub enum Answer {
     },
     /// The member has just joined and has no copy itself.
     NotReady,
-    /// To a probe or a request to leave.
+    /// To the questions that ask for no data.
     Yes,
     No,
 }
@@ -71,6 +74,7 @@ const PROBE: u8 = 5;
 const LEAVE: u8 = 6;
 const YES: u8 = 7;
 const NO: u8 = 8;
+const ENDS: u8 = 9;
 
 impl ReadUpTo {
     fn encode(self, out: &mut BytesMut) {
@@ -110,6 +114,11 @@ impl Question {
                 out.put_u8(LEAVE);
                 out.put_u8(u8::from(*leaves));
             }
+            Question::Ends { at } => {
+                out.put_u8(ENDS);
+                out.put_u64(at.origin.0);
+                out.put_u64(at.number);
+            }
         }
         out.freeze()
     }
@@ -127,6 +136,10 @@ impl Question {
             STATE => Question::State { log: get_u64(input)?, after: get_bytes(input)? },
             PROBE => Question::Probe { member: NodeId(get_u64(input)?) },
             LEAVE => Question::Leave { leaves: get_flags(input, 1)? == 1 },
+            ENDS => {
+                let origin = Origin(get_u64(input)?);
+                Question::Ends { at: Dot { origin, number: get_u64(input)? } }
+            }
             _ => return Err(DecodeError("a kind of question is unknown")),
         };
         whole(&bytes, question)
@@ -209,7 +222,6 @@ impl Answer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Dot, Origin};
 
     #[test]
     fn messages_are_read_as_written_and_never_when_cut() {
@@ -220,6 +232,7 @@ mod tests {
             Question::State { log: 6, after: "name".into() },
             Question::Probe { member: NodeId(9) },
             Question::Leave { leaves: true },
+            Question::Ends { at: Dot { origin: Origin(4), number: 5 } },
         ];
         for question in questions {
             let bytes = question.encode();

@@ -208,15 +208,18 @@ impl<H: Host> Keeper<H> {
 
     /// Whether writes wait until the member knows if it goes on in its last origin.
     fn waits_for_origin(&self) -> bool {
-        self.merger.may_resume() && self.host.now() < self.resumes_until
+        self.merger.resumable_after().is_some() && self.host.now() < self.resumes_until
     }
 
     fn choose_origin(&mut self) {
-        if self.merger.may_resume()
-            && self.electorate.members.contains(&self.member)
-            && let Some(others) = self.exchange.vectors()
-        {
-            self.merger.try_to_resume(&others);
+        let is_member = self.electorate.members.contains(&self.member);
+        if self.merger.resumable_after().is_none() || !is_member {
+            return;
+        }
+        match (self.exchange.is_end_confirmed(), self.exchange.vectors()) {
+            (Some(true), Some(others)) => self.merger.try_to_resume(&others),
+            (Some(false), _) => self.merger.forgo_resumption(),
+            _ => {}
         }
     }
 
@@ -354,7 +357,9 @@ impl<H: Host> Keeper<H> {
         let (later, ready): (Vec<_>, Vec<_>) =
             self.asking.drain(..).partition(|(member, _)| self.merger.is_comparing(*member));
         for (member, next) in ready {
-            H::reply(next, self.exchange.question(member, seen, now));
+            let end = self.merger.resumable_after();
+            let of_end = end.and_then(|at| self.exchange.question_of_end(member, at, seen));
+            H::reply(next, of_end.unwrap_or_else(|| self.exchange.question(member, seen, now)));
         }
         self.asking = later;
         Ok(())

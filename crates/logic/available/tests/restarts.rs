@@ -74,12 +74,16 @@ struct Member {
 
 impl Member {
     fn start(id: NodeId, start: u64, disk: MemEngine) -> Member {
+        Member::start_within(id, start, disk, Limits::default())
+    }
+
+    fn start_within(id: NodeId, start: u64, disk: MemEngine, limits: Limits) -> Member {
         let members: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
         let electorate = Electorate { voters: members.clone(), members, ..Electorate::default() };
         let first = Start { member: id, origin: Origin(start), is_founder: true };
         let (host, engine, salvage) =
             (QuietHost::default(), Arc::new(disk.clone()), Salvage::default());
-        let keeper = Keeper::open(host, engine, first, salvage, electorate, Limits::default());
+        let keeper = Keeper::open(host, engine, first, salvage, electorate, limits);
         let mut member = Member { id, start, disk, keeper: keeper.expect("memory works") };
         member.take(Input::Tick);
         member
@@ -95,7 +99,11 @@ impl Member {
     }
 
     fn increment(&mut self) -> Receiver<Result<available::Ran, String>> {
-        let call = Call { database: 8, arguments: vec!["incr".into(), "visits".into()] };
+        self.increment_of("visits")
+    }
+
+    fn increment_of(&mut self, key: &'static str) -> Receiver<Result<available::Ran, String>> {
+        let call = Call { database: 8, arguments: vec!["incr".into(), key.into()] };
         let (done, ran) = channel();
         self.take(Input::Run { program: AvailableProgram::new(vec![call]), copies: 1, done });
         ran
@@ -108,11 +116,21 @@ impl Member {
         question.try_recv().expect("no comparison is under way")
     }
 
+    /// Takes an answer of at most so many bytes, and returns the next question.
+    fn ask(&mut self, other: &Member, question: &Question, bytes: usize) -> Question {
+        let engine = Arc::new(other.disk.clone()) as _;
+        let answer = merging::answer_within(&engine, other.start, question, bytes);
+        self.gossip(other.id, Some(answer.expect("memory works").encode()))
+    }
+
     /// Returns the bytes of its next question.
     fn learn(&mut self, other: &Member) -> usize {
-        let (question, engine) = (self.gossip(other.id, None), Arc::new(other.disk.clone()) as _);
-        let answer = merging::answer(&engine, other.start, &question).expect("memory works");
-        self.gossip(other.id, Some(answer.encode())).encode().len()
+        let first = self.gossip(other.id, None);
+        let mut next = self.ask(other, &first, usize::MAX);
+        if matches!(next, Question::Ends { .. }) {
+            next = self.ask(other, &next, usize::MAX);
+        }
+        next.encode().len()
     }
 
     fn counter_bytes(&self) -> usize {
@@ -184,4 +202,30 @@ fn a_member_on_an_older_disk_takes_a_new_origin() {
     let ran = one.increment();
     one.learn(&other);
     assert_eq!((sum(&ran), one.origins()), (Some(3), 2));
+}
+
+/// Trap: the other member's vector leaves out what its comparison has brought.
+#[test]
+fn a_member_on_an_older_disk_takes_a_new_origin_while_another_one_compares() {
+    let short_log = Limits { log_bytes: 0, ..Limits::default() };
+    let mut one = Member::start_within(NodeId(1), 1, MemEngine::new(), short_log);
+    let mut other = Member::start(NodeId(2), 2, MemEngine::new());
+    one.increment_of("a");
+    other.learn(&one);
+    one.disk.flush().expect("memory works");
+    let older = one.disk.crash(0);
+    for key in ["a", "b", "c"] {
+        one.increment_of(key);
+    }
+    one.take(Input::Tick);
+    other.learn(&one);
+    other.keeper.host().0 = Monotonic::default().after(Duration::from_secs(2));
+    let question = other.gossip(one.id, None);
+    let next = other.ask(&one, &question, 1);
+    assert!(matches!(next, Question::State { .. }), "it has compared one page: {next:?}");
+
+    let mut one = Member::start(one.id, 11, older);
+    let ran = one.increment_of("a");
+    one.learn(&other);
+    assert_eq!((sum(&ran), one.origins()), (Some(2), 2));
 }

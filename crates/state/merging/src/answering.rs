@@ -46,6 +46,14 @@ pub fn answer_within(
             let after = if *known == log { after.clone() } else { Bytes::new() };
             state(&*snapshot, (log, &record), after, bytes_max)
         }
+        Question::Ends { at } => {
+            let origins = read_origins(&*snapshot)?;
+            let memory = Memory::read(&*snapshot, &record, &origins)?;
+            let mut known = vector_of(&origins);
+            memory.decided.iter().for_each(|decided| known.join(&decided.has));
+            memory.ahead.iter().for_each(|(dot, _)| known.advance(*dot));
+            Ok(if known.of(at.origin) <= at.number { Answer::Yes } else { Answer::No })
+        }
         // The host answers them.
         Question::Probe { .. } | Question::Leave { .. } => Ok(Answer::No),
     }
