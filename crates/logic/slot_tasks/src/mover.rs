@@ -213,7 +213,8 @@ impl Mover<'_> {
         awaited: Awaited,
     ) -> Result<usize, Unserved> {
         let (range, from, most) = (self.range, self.moving.from, self.sizes.part_bytes);
-        let open = move |engine: &_| Pass::open(Reader::open(engine, from)?, range, attempt, after);
+        let open = if awaited == Awaited::Yes { Pass::open_last } else { Pass::open };
+        let open = move |engine: &_| open(Reader::open(engine, from)?, range, attempt, after);
         let (mut pass, mut bytes) = (self.read(open).await?.ok_or(Unserved::Superseded)?, 0);
         loop {
             let changes;

@@ -4,7 +4,7 @@
 //! since the last pass, with their present values. A pass holds about one part in memory.
 
 use super::journal::{SPACES, entry_name, prefix};
-use super::record::{Attempt, database_name, record};
+use super::record::{Attempt, Phase, database_name, record};
 use crate::limits::{PART_RECORD_BYTES, SENT_NAMES_BYTES};
 use crate::value::DatabaseRecord;
 use bytes::Bytes;
@@ -86,6 +86,23 @@ impl Pass {
             }),
         };
         Ok(Some(Pass { reader, cursor }))
+    }
+
+    /// As [`Pass::open`], for the rest of a fenced range. Also `None` if the snapshot is older than
+    /// the fence, as that of another member may be.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn open_last(
+        reader: Reader,
+        range: u8,
+        attempt: Attempt,
+        after: Option<u64>,
+    ) -> Result<Option<Pass>, StoreFailure> {
+        match record(&reader, range)?.phase {
+            Phase::Fenced { .. } => Pass::open(reader, range, attempt, after),
+            _ => Ok(None),
+        }
     }
 
     /// The last decision of the source whose changes the target has after this pass.

@@ -171,6 +171,20 @@ fn emptying_a_range_or_changing_too_much_of_it_ends_the_attempt() {
 }
 
 #[test]
+fn the_last_pass_needs_a_snapshot_with_the_fence() {
+    let (mut source, mut target) = (Group::with_range(), Group::new());
+    let mut begun = Move::begin(1, &mut source, &mut target);
+    let (attempt, copied) = (begun.attempt, begun.pass(&source, &mut target));
+    let opens = |reader| {
+        let pass = Pass::open_last(reader, ranges::range_of(slot()), attempt, Some(copied.through));
+        pass.expect("it is readable").is_some()
+    };
+    let behind = source.reader();
+    source.take(Step::Fence { attempt, copied });
+    assert_eq!((opens(behind), opens(source.reader())), (false, true));
+}
+
+#[test]
 fn a_part_with_a_foreign_name_is_refused() {
     let (mut source, mut target) = (Group::with_range(), Group::new());
     let attempt = Move::begin(2, &mut source, &mut target).attempt;
