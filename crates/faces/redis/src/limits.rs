@@ -124,6 +124,8 @@ pub(crate) const TRACKING_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) const TRACKED_BYTES_MAX: usize = 64 << 20;
 /// How long a node waits for group 0 before it runs a call itself instead of redirecting it.
 pub(crate) const REDIRECTED_WITHIN: Duration = Duration::from_millis(250);
+/// How long a client may take to repeat a redirected call, before later ones may overtake it.
+pub(crate) const REDIRECT_KEPT: Duration = Duration::from_secs(2);
 /// How long a report on the slots waits for each group.
 pub(crate) const REPORTED_WITHIN: Duration = Duration::from_millis(500);
 /// While clients wait, a node looks this often whether it still has its copy of a group.

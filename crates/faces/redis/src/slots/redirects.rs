@@ -2,28 +2,32 @@
 //!
 //! - Requests that arrive together are all redirected, or none. ioredis repeats a pipeline only as
 //!   a whole, and only if no write in it has run.
-//! - But a range that was redirected on a connection stays so while another node leads it. A later
-//!   write would otherwise run before the client has repeated the earlier one.
-//! - A node redirects only after a read barrier on group 0, and only to a leader that is up. Each
-//!   further redirect thus needs a later map or a later term, and none returns to where it began.
-//! - Once a key is watched or a call is queued, nothing is redirected until EXEC.
+//! - But a range that was redirected on a connection stays so for [`REDIRECT_KEPT`], unless this
+//!   node comes to lead it. A later write would otherwise run before the client has repeated the
+//!   earlier one.
+//! - Such a time begins only after a read barrier on group 0, and only for a leader that is up. So
+//!   no circle of redirects outlasts it.
+//! - Once a key is watched or a call is queued, no further range is redirected until EXEC.
 
 use super::Topology;
 use crate::connection::Connection;
-use crate::limits::REDIRECTED_WITHIN;
+use crate::limits::{REDIRECT_KEPT, REDIRECTED_WITHIN};
 use crate::wire::request_reader::Received;
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::ranges::{CROSS_SLOT, Route, range_of, slot};
 use commands::{Command, named};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
-/// What a connection's client is sent elsewhere for.
+/// The ranges that a connection's client is sent elsewhere for.
 #[derive(Default)]
-pub(crate) struct Redirects {
-    /// While requests are answered that may belong at other nodes.
-    topology: Option<Box<Topology>>,
-    ranges: BTreeSet<u8>,
+pub(crate) struct Redirects(BTreeMap<u8, Moved>);
+
+struct Moved {
+    /// The leader's host and port.
+    to: String,
+    told: Instant,
 }
 
 /// The range of a request's keys.
@@ -42,39 +46,44 @@ fn range_in(arguments: &[Bytes]) -> Option<u8> {
 impl Connection {
     /// Decides which of these requests are sent elsewhere.
     pub(crate) async fn choose_redirects(&mut self, requests: &[Received]) {
-        self.redirects.topology = None;
-        let (node, router) = (&self.node, &self.shared.slots().router);
-        if self.session.transaction.slot().is_some() || self.session.login.is_stranger(node) {
-            return;
-        }
+        let (node, router, told) = (&self.node, &self.shared.slots().router, &mut self.redirects.0);
+        told.retain(|_, moved| moved.told.elapsed() < REDIRECT_KEPT);
+        let mut is_mixed =
+            self.session.transaction.slot().is_some() || self.session.login.is_stranger(node);
         let Ok(Some(map)) = router.known(node) else { return };
-        let (told, mut foreign, mut is_mixed) = (&mut self.redirects.ranges, Vec::new(), false);
+        let mut foreign = BTreeSet::new();
         for range in requests.iter().filter_map(|request| range_in(&request.arguments)) {
-            if node.leader(map.place(range).owner).is_some_and(|id| id != node.member_id()) {
-                foreign.push(range);
-                continue;
+            match node.leader(map.place(range).owner) {
+                Some(leader) if leader != node.member_id() => _ = foreign.insert(range),
+                Some(_) => {
+                    told.remove(&range);
+                    is_mixed = true;
+                }
+                None => is_mixed = true,
             }
-            told.remove(&range);
-            is_mixed = true;
-            if told.is_empty() {
+            if is_mixed && told.is_empty() {
                 return;
             }
         }
-        let has_told = foreign.iter().any(|range| told.contains(range));
-        if foreign.is_empty() || (is_mixed && !has_told) {
+        foreign.retain(|range| !is_mixed || told.contains_key(range));
+        if foreign.is_empty() {
             return;
         }
         let barrier = node.read_barrier(GroupId::CONSISTENT_CORE, REDIRECTED_WITHIN);
-        let is_sure = Box::pin(barrier).await.is_ok();
+        let Ok(()) = Box::pin(barrier).await else { return };
         let Ok(Some(map)) = router.known(node) else { return };
         let Ok(topology) = Topology::new(node, map, self.stream.local()) else { return };
-        if is_sure
-            && !is_mixed
-            && foreign.iter().all(|range| topology.other_leader(*range).is_some())
-        {
-            told.extend(foreign);
+        let are_all_away = foreign.iter().all(|range| topology.other_leader(*range).is_some());
+        for range in foreign {
+            match topology.other_leader(range) {
+                Some(to) if are_all_away || told.contains_key(&range) => {
+                    let to = format!("{}:{}", to.host, to.port);
+                    told.insert(range, Moved { to, told: Instant::now() });
+                }
+                None if topology.leader_of(range).is_some() => _ = told.remove(&range),
+                _ => {}
+            }
         }
-        self.redirects.topology = Some(Box::new(topology));
     }
 
     /// Whether a call can run on this port and at this node.
@@ -95,11 +104,12 @@ impl Connection {
     }
 
     pub(super) fn check_redirect(&self, route: Route) -> Result<(), String> {
-        let Redirects { topology, ranges } = &self.redirects;
-        let (Route::Keys(slot), Some(topology)) = (route, topology) else { return Ok(()) };
-        match topology.other_leader(range_of(slot)).filter(|_| ranges.contains(&range_of(slot))) {
-            Some(to) => Err(format!("MOVED {slot} {}:{}", to.host, to.port)),
-            None => Ok(()),
+        let Route::Keys(slot) = route else { return Ok(()) };
+        match self.redirects.0.get(&range_of(slot)) {
+            Some(Moved { to, .. }) if self.session.transaction.slot() != Some(slot) => {
+                Err(format!("MOVED {slot} {to}"))
+            }
+            _ => Ok(()),
         }
     }
 }

@@ -78,7 +78,7 @@ impl Topology {
     }
 
     /// The leader of the range's group, if it has this port and is up.
-    fn leader_of(&self, range: u8) -> Option<&ClusterNode> {
+    pub(super) fn leader_of(&self, range: u8) -> Option<&ClusterNode> {
         self.leaders.get(&self.map.place(range).owner).map(|place| &self.nodes[*place])
     }
 
