@@ -44,6 +44,8 @@ struct Ticket {
     user: String,
     /// Of the accounts at the user's login.
     revision: u64,
+    /// Of the accounts that had the user's right.
+    granted: u64,
 }
 
 /// Answers `POST /api/tickets`.
@@ -65,7 +67,8 @@ pub(crate) async fn issue(
         return Err(Refusal::Invalid(format!("seconds is {seconds}; it should be 1 to {most}")));
     }
     let expires_ms = wall_now().0 + 1000 * seconds;
-    let ticket = Ticket { database, document, access, expires_ms, user, revision };
+    let granted = node.accounts().revision();
+    let ticket = Ticket { database, document, access, expires_ms, user, revision, granted };
     if !ticket.is_backed(node) {
         let user = ticket.user;
         return Err(Refusal::Forbidden(format!("{user} lacks this right on database:{database}")));
@@ -118,9 +121,9 @@ impl Gate for TicketGate {
         if (ticket.database, &ticket.document) != (document.database, &document.name) {
             return Err(Reason::Forbidden.because("the ticket is for another document"));
         }
-        if accounts.revision() < ticket.revision && !ticket.is_backed(node) {
+        if accounts.revision() < ticket.granted.max(ticket.revision) && !ticket.is_backed(node) {
             return Err(
-                Reason::TryAgain.because("this node has not heard of the ticket's user yet")
+                Reason::TryAgain.because("this node has not heard of the ticket's right yet")
             );
         }
         if !ticket.is_backed(node) {
