@@ -132,7 +132,7 @@ impl Conversation {
                     open.access = access;
                     self.next_tick = self.next_tick.min(now.after(time_left.min(RECHECK)));
                 }
-                Err(closing) => open.seat.close(closing),
+                Err(closing) => open.seat.expel(closing),
             }
         }
         self.open.retain(|_, open| !open.seat.is_closed());

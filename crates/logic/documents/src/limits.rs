@@ -47,6 +47,8 @@ pub(crate) const BATCH_UPDATES_MAX: usize = 1000;
 pub(crate) const LOADS_MAX: usize = 4;
 /// Different state vectors that one job answers.
 pub(crate) const VECTORS_AT_ONCE: usize = 4;
+/// If more state vectors wait, one job answers them all, with what any of their clients lacks.
+pub(crate) const REQUESTS_APART_MAX: usize = 8 * VECTORS_AT_ONCE;
 /// Unreadable updates that a room remembers.
 pub(crate) const UNREADABLE_MAX: usize = 1000;
 /// A room without clients waits so long before it compacts and closes.

@@ -39,6 +39,8 @@ pub(crate) struct Seat {
     route: Option<Arc<str>>,
     outbox: Arc<Outbox>,
     is_closed: AtomicBool,
+    /// It was asked for its whole copy, since the document could not be merged.
+    pub(crate) sends_all: AtomicBool,
 }
 
 /// Counts a message of a client until it is dropped.
@@ -126,6 +128,14 @@ impl Queues {
         Ok(Some((route, message)))
     }
 
+    fn drop_route(&mut self, route: Option<&str>) {
+        self.unsent.retain(|(other, _)| other.as_deref() != route);
+        let weights = self.unsent.iter().map(|(_, one)| MESSAGE_OVERHEAD_BYTES + one.weight());
+        self.unsent_bytes = weights.sum();
+        // Less always fits.
+        let _ = self.count();
+    }
+
     fn count(&mut self) -> Result<(), memory::Shortage> {
         self.share.resize(self.unsent_bytes + self.waiting_bytes)
     }
@@ -133,7 +143,8 @@ impl Queues {
 
 impl Seat {
     pub(crate) fn new(number: u64, route: Option<Arc<str>>, outbox: Arc<Outbox>) -> Arc<Seat> {
-        Arc::new(Seat { number, route, outbox, is_closed: AtomicBool::new(false) })
+        let (is_closed, sends_all) = Default::default();
+        Arc::new(Seat { number, route, outbox, is_closed, sends_all })
     }
 
     pub(crate) fn send(&self, message: Message) {
@@ -157,6 +168,12 @@ impl Seat {
             self.send(Message::Close(closing.sentence));
         }
         self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// Closes it without what is queued, which the client may no longer read.
+    pub(crate) fn expel(&self, closing: Closing) {
+        self.outbox.queues().drop_route(self.route.as_deref());
+        self.close(closing);
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -211,6 +228,16 @@ mod tests {
             let closed = now(seat.outbox.next()).map_err(|closing| closing.reason);
             assert_eq!(closed, Poll::Ready(Err(Reason::TryAgain)));
         }
+    }
+
+    #[test]
+    fn a_client_without_the_right_gets_nothing_of_what_was_queued() {
+        let pool = Arc::new(Pool::new(usize::MAX));
+        let seat = seat(&pool);
+        seat.send(Message::Update("secret".into()));
+        seat.expel(Reason::Forbidden.because("no"));
+        let next = now(seat.outbox.next()).map_err(|closing| closing.reason);
+        assert_eq!((next, pool.taken()), (Poll::Ready(Err(Reason::Forbidden)), 0));
     }
 
     #[test]

@@ -72,7 +72,7 @@ impl Room {
         if fits(&bytes) {
             return Ok(bytes);
         }
-        self.compact(Extent::Whole).await;
+        self.compact(Extent::Whole).await?;
         Ok(self.state().growth.stored_bytes.unwrap_or(bytes))
     }
 
@@ -80,14 +80,14 @@ impl Room {
     pub(super) async fn compact_until_closed(&self) {
         loop {
             if self.has_grown() {
-                self.compact(Extent::AsNeeded).await;
+                drop(self.compact(Extent::AsNeeded).await);
             } else if !self.is_idle() {
                 self.wake.compaction.notified().await;
             } else {
                 // Clients that only reconnect cost no rebuild.
                 self.host().sleep(LINGER).await;
                 if self.is_idle() && self.state().growth.is_untidy {
-                    self.compact(Extent::Whole).await;
+                    drop(self.compact(Extent::Whole).await);
                 } else if self.rooms.close(self) {
                     return;
                 }
@@ -100,8 +100,8 @@ impl Room {
         growth.new_updates >= sizes.compacted_after || growth.new_bytes > sizes.document_bytes / 8
     }
 
-    /// After a failure the updates stay as they are, until the next compaction.
-    async fn compact(&self, extent: Extent) {
+    /// After a failure the updates stay as they are, until the next compaction. It is reported.
+    async fn compact(&self, extent: Extent) -> Result<(), Closing> {
         let began = self.host().now();
         let loaded = self.load().await;
         {
@@ -111,6 +111,7 @@ impl Room {
         }
         let compacted = async { self.replace(loaded?, extent).await }.await;
         self.report_call(Event::COMPACT, began, &compacted);
+        compacted
     }
 
     async fn replace(&self, mut loaded: Loaded<'_>, extent: Extent) -> Result<(), Closing> {

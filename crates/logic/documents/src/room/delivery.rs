@@ -11,7 +11,7 @@ use crate::closing::{Closing, Reason};
 use crate::fields::{Stored, is_merged_or_cut};
 use crate::host::Event;
 use crate::job::{JobFailure, JobKind};
-use crate::limits::{BATCH_UPDATES_MAX, VECTORS_AT_ONCE};
+use crate::limits::{BATCH_UPDATES_MAX, REQUESTS_APART_MAX, VECTORS_AT_ONCE};
 use crate::outbox::{Seat, Waiting};
 use crate::state_vector::StateVector;
 use crate::wire::{EMPTY_UPDATE, Message, place_in_order};
@@ -20,6 +20,7 @@ use merging::ChangedKey;
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[derive(Default)]
 pub(super) struct Delivery {
@@ -65,6 +66,17 @@ impl Delivery {
         self.authors.insert(id, seat.number);
     }
 
+    /// Gives all requests the vector of what all their clients have.
+    fn join_requests(&mut self) {
+        let vectors = self.requests.iter().flat_map(|(one, _)| StateVector::decode(one.clone()));
+        let common = vectors.reduce(|mut common, vector| {
+            common.meet(&vector);
+            common
+        });
+        let common = common.unwrap_or_default().encode();
+        self.requests.iter_mut().for_each(|(vector, _)| vector.clone_from(&common));
+    }
+
     fn next_work(&mut self) -> Option<Work> {
         let written = std::mem::take(&mut self.written);
         let is_behind = std::mem::take(&mut self.is_behind);
@@ -72,6 +84,9 @@ impl Delivery {
         // A request loads the whole document anyway, and must not wait for a pause in the typing.
         if catches_up && !is_behind && self.requests.is_empty() {
             return Some(Work::Pass(written.into_iter().collect()));
+        }
+        if self.requests.len() > REQUESTS_APART_MAX {
+            self.join_requests();
         }
         let vectors = catches_up.then(|| self.vector.encode()).into_iter().collect();
         let mut round = Round { vectors, requests: Vec::new(), catches_up };
@@ -205,6 +220,7 @@ impl Room {
         }
         let vector = vector.encode();
         for (place, Waiting { seat, .. }) in &round.requests {
+            seat.sends_all.store(!unmerged.is_empty(), Ordering::Relaxed);
             // The vector comes first, so a client that counts as synced has sent its own part.
             seat.send(Message::StateVector(vector.clone()));
             send(seat, *place, Message::MissingPart);

@@ -8,6 +8,7 @@ use super::Room;
 use crate::closing::{Closing, Reason};
 use crate::fields::{Form, Stored};
 use crate::host::Event;
+use crate::job::JobFailure;
 use crate::limits::{BATCH_UPDATES_MAX, DELETIONS_FACTOR};
 use crate::outbox::{Seat, Waiting};
 use crate::wire::{EMPTY_UPDATE, only_deletes};
@@ -15,6 +16,7 @@ use bytes::Bytes;
 use mutants::{Bug, planted};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[derive(Default)]
 pub(super) struct Saving {
@@ -135,6 +137,9 @@ impl Room {
                 edits.push(edit);
                 continue;
             };
+            // Its edits alone may be fit, once it learns what the document has.
+            let sends_all = edit.seat().sends_all.load(Ordering::Relaxed);
+            let refusal = if sends_all { JobFailure::Fatal.into() } else { refusal };
             self.report_call(Event::SAVE, began, &Err::<(), _>(&refusal));
             edit.refuse(refusal);
         }

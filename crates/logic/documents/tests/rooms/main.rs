@@ -285,6 +285,37 @@ fn a_full_document_takes_only_deletions_and_stays_readable() {
 }
 
 #[test]
+fn a_writer_may_return_if_only_a_failed_job_keeps_its_edit_from_fitting() {
+    let differences: fn(&documents::Job) -> bool = |job| job.kind == JobKind::Difference;
+    for is_fatal in [differences, |job| matches!(job.kind, JobKind::Rebuild | JobKind::Join)] {
+        let scene = Member::start(Sizes { document_bytes: 1000, ..Sizes::default() });
+        let (mut ann, long) = (writer(&scene, 1), "x".repeat(600));
+        assert_eq!([ann.save(ann.insert(0, "x")), ann.save(ann.insert(0, &long))], [[true]; 2]);
+        scene.0.state().is_fatal = is_fatal;
+        assert_eq!(ann.save(ann.insert(0, "x")), [true]);
+        let mut bob = Client::new(&scene, Doc::with_client_id(2));
+        bob.insert(0, &long);
+        bob.open("write");
+        assert_eq!(bob.closed, Some(Reason::TryAgain));
+    }
+}
+
+#[test]
+fn many_requests_cost_few_jobs() {
+    let scene = scene();
+    let mut ann = writer(&scene, 1);
+    ann.save(ann.insert(0, "text"));
+    let mut clients: Vec<Client> = (2..100).map(|number| writer(&scene, number)).collect();
+    for (client, clock) in clients.iter_mut().zip(1..) {
+        client.send(&Message::StateVector(vec![1, 1, clock].into()));
+    }
+    scene.0.state().is_fatal = |job| job.kind == JobKind::Difference;
+    let is_answer = |one: &Message| matches!(one, Message::MissingPart(_));
+    assert!(clients.iter_mut().all(|client| client.hear().iter().any(is_answer)));
+    assert_eq!(scene.0.state().fatal_jobs, 1);
+}
+
+#[test]
 fn a_connection_has_64_documents_and_15_seconds_for_a_ticket() {
     let scene = scene();
     let mut ann = Client::new(&scene, Doc::new());
