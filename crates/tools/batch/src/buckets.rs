@@ -120,15 +120,15 @@ impl Buckets {
         Ok(if_there(self.send(&object.request("HEAD")))?.is_some())
     }
 
-    /// Writes a file that does not exist yet. One that does stays as it is.
-    pub(crate) fn create(&self, object: &Object, from: &mut dyn Read) -> io::Result<()> {
+    /// Writes a file that does not exist yet. One that does stays as it is; then it returns false.
+    pub(crate) fn create(&self, object: &Object, from: &mut dyn Read) -> io::Result<bool> {
         let mut next = || {
             let mut part = Vec::new();
             (&mut *from).take(UPLOADED_PART_BYTES).read_to_end(&mut part).map(|_| part)
         };
         let mut part = next()?;
         if (part.len() as u64) < UPLOADED_PART_BYTES {
-            return self.send_if_vacant(object.request("PUT").body(part)).map(drop);
+            return self.send_if_vacant(object.request("PUT").body(part));
         }
         let id = self.send(&object.request("POST").parameter("uploads", ""))?.text("UploadId");
         let of_upload = |method| object.request(method).parameter("uploadId", &id);
@@ -154,13 +154,13 @@ impl Buckets {
             // An upload that stays ends by itself.
             drop(self.send(&of_upload("DELETE")));
         }
-        completed.map(drop)
+        completed
     }
 
     /// As [`Buckets::create`], by reference to another file.
-    pub(crate) fn link(&self, from: &Object, to: &Object) -> io::Result<()> {
+    pub(crate) fn link(&self, from: &Object, to: &Object) -> io::Result<bool> {
         let source = clients::s3_connection::escape(&from.request("GET").path);
-        self.send_if_vacant(to.request("PUT").header("x-amz-copy-source", source)).map(drop)
+        self.send_if_vacant(to.request("PUT").header("x-amz-copy-source", source))
     }
 
     pub(crate) fn delete(&self, object: &Object) -> io::Result<()> {

@@ -53,11 +53,20 @@ impl JobStore<'_> {
 
     fn link_or_upload(&self, part: Part, to: &Object) -> io::Result<()> {
         let from = self.directory.join(part.attempt.lines_file());
-        if let Some(from) = Object::of(&from) {
-            return self.storage.buckets.link(&from, to);
+        let was_vacant = match Object::of(&from) {
+            Some(from) => self.storage.buckets.link(&from, to)?,
+            None => {
+                copy_part(self.storage, self.directory, part, &mut io::sink())?;
+                self.storage.buckets.create(to, &mut NamedFile::open(&from)?)?
+            }
+        };
+        // An earlier attempt has put it there, or a late one of a job that had the output before.
+        if was_vacant
+            || copy_if_part(self.storage, Path::new(&to.to_string()), part, &mut io::sink())?
+        {
+            return Ok(());
         }
-        copy_part(self.storage, self.directory, part, &mut io::sink())?;
-        self.storage.buckets.create(to, &mut NamedFile::open(&from)?)
+        Err(permanent(format!("{to} was written by another job")))
     }
 
     /// Keeps a late attempt from an output that another job may have by now.
@@ -109,7 +118,8 @@ impl Store for JobStore<'_> {
 
     fn add_part(&mut self, draft: Draft<'_>, name: &str, part: Part) -> Result<(), AttemptError> {
         let added = match in_bucket(draft) {
-            Some(output) => self.link_or_upload(part, &output.join(name)),
+            Some(output) => (self.storage.buckets.check_claim(self.job, &output))
+                .and_then(|()| self.link_or_upload(part, &output.join(name))),
             None => self.link_or_copy(part, &self.draft_path(draft).join(name)),
         };
         added.map_err(of_attempt)
@@ -185,14 +195,24 @@ pub(crate) fn copy_part(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let path = store.join(part.attempt.lines_file());
-    let (mut file, mut chunk) = (storage.open(&path)?, vec![0; CHUNK_BYTES]);
+    if copy_if_part(storage, &path, part, out)? { Ok(()) } else { Err(damaged(&path)) }
+}
+
+/// Copies a file, and returns whether it had the length and the checksum of the part.
+fn copy_if_part(
+    storage: &Storage,
+    path: &Path,
+    part: Part,
+    out: &mut dyn Write,
+) -> io::Result<bool> {
+    let (mut file, mut chunk) = (storage.open(path)?, vec![0; CHUNK_BYTES]);
     let (mut bytes, mut checksum) = (0, 0);
     while let length @ 1.. = file.read(&mut chunk)? {
         out.write_all(&chunk[..length])?;
         bytes += length as u64;
         checksum = crc32c::crc32c_append(checksum, &chunk[..length]);
     }
-    if (bytes, checksum) == (part.bytes, part.checksum) { Ok(()) } else { Err(damaged(&path)) }
+    Ok((bytes, checksum) == (part.bytes, part.checksum))
 }
 
 /// Removes the drafts that a job has left beside an output. Those that stay are only litter.

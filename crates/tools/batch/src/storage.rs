@@ -87,7 +87,7 @@ impl Storage {
     /// Copies files of a local directory to a prefix, in this order.
     pub(crate) fn upload(&self, from: &Path, names: &[String], to: &Object) -> io::Result<()> {
         let upload = |name: &String| {
-            self.buckets.create(&to.join(name), &mut NamedFile::open(&from.join(name))?)
+            self.buckets.create(&to.join(name), &mut NamedFile::open(&from.join(name))?).map(drop)
         };
         names.iter().try_for_each(upload)
     }
@@ -109,7 +109,7 @@ impl Storage {
         count_max: usize,
     ) -> io::Result<Vec<InputFile>> {
         match Object::of(pattern) {
-            Some(pattern) => self.buckets.inputs(&pattern, count_max),
+            Some(pattern) => self.buckets.inputs(&pattern, Object::of(own), count_max),
             None => input_files::list(pattern, own, count_max),
         }
     }

@@ -14,14 +14,25 @@ use crate::input_files::{compression, matches, path_of};
 
 impl Buckets {
     /// The files of a pattern, in the order of their names.
-    pub(crate) fn inputs(&self, pattern: &Object, count_max: usize) -> io::Result<Vec<InputFile>> {
+    pub(crate) fn inputs(
+        &self,
+        pattern: &Object,
+        own: Option<Object>,
+        count_max: usize,
+    ) -> io::Result<Vec<InputFile>> {
         let parts: Vec<&str> = pattern.name.split('/').filter(|part| !part.is_empty()).collect();
         let fixed = pattern.name.split(['*', '?', '[']).next().unwrap_or_default();
+        // As in a directory, the store is left out unless the input lies within it.
+        let own = own.filter(|own| own.bucket == pattern.bucket).map(|own| own.join("").name);
+        let own = own.filter(|own| !format!("{fixed}/").starts_with(own));
         let (mut files, mut has_match) = (Vec::new(), false);
         let listed = self.list(&pattern.beside(fixed.to_owned()), |listed| {
             let name: Vec<&str> = listed.object.name.split('/').collect();
             let Some(below) = rest_after(&parts, &name) else { return Ok(true) };
             has_match = true;
+            if own.as_ref().is_some_and(|own| listed.object.name.starts_with(own)) {
+                return Ok(true);
+            }
             // A name that ends in a slash only marks a folder.
             if !listed.object.name.ends_with('/') && !below.iter().any(|part| is_hidden(part)) {
                 if files.len() == count_max {

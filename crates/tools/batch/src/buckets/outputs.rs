@@ -51,11 +51,20 @@ impl Buckets {
         }
         match self.occupant(job, output)? {
             Occupant::Job(writer) if writer == job => Ok(()),
-            _ => Err(permanent(format!("{output} is no longer this job's"))),
+            _ => Err(taken(output)),
         }
+    }
+
+    /// Keeps a late attempt from an output that another job has by now.
+    pub(crate) fn check_claim(&self, job: &str, output: &Object) -> io::Result<()> {
+        if self.is_claimed_by(job, output)? { Ok(()) } else { Err(taken(output)) }
     }
 
     fn is_claimed_by(&self, job: &str, output: &Object) -> io::Result<bool> {
         Ok(if_there(self.get(&output.join(CLAIM)))?.is_some_and(|claim| claim == job.as_bytes()))
     }
+}
+
+fn taken(output: &Object) -> io::Error {
+    permanent(format!("{output} is no longer this job's"))
 }
