@@ -34,7 +34,12 @@ impl BackupRules for FileRules {
         let check = Box::new(move |snapshots: &Snapshots| {
             let (saved, now) =
                 (Reader::of(&snapshots[&names].view())?, Reader::open(&engine, names)?);
-            is_whole(&saved, &now).map_err(|error| EngineError(error.to_string()).into())
+            let why = match is_whole(&saved, &now) {
+                Ok(true) => return Ok(true),
+                Ok(false) => "replaced files were dropped while the backup began; try again".into(),
+                Err(error) => error.to_string(),
+            };
+            Err(EngineError(why).into())
         });
         Ok(Agreement { early: early_groups(names, chunks), turn: Turn::Second, check })
     }

@@ -58,9 +58,11 @@ impl NodeHandle {
         let (begun, mut attempts) = (Instant::now(), 0);
         loop {
             attempts += 1;
-            let (writer, agrees) = match self.open_backup(&silent, patience).await {
+            let opened = self.open_backup(&silent, patience).await;
+            let is_last = begun.elapsed() >= SEARCH && attempts >= ATTEMPTS_MIN;
+            let (writer, agrees) = match opened {
                 // A service may refuse these snapshots, and accept later ones.
-                Err(_) if begun.elapsed() < SEARCH => {
+                Err(_) if !is_last => {
                     tokio::time::sleep(SEARCH_INTERVAL).await;
                     continue;
                 }
@@ -70,7 +72,7 @@ impl NodeHandle {
             if agrees {
                 return Ok(writer);
             }
-            if begun.elapsed() >= SEARCH && attempts >= ATTEMPTS_MIN {
+            if is_last {
                 tracing::warn!(
                     "a backup was taken while groups did not agree: a cluster restored from it may \
                      lack the last transactions or files, or repeat records in topics and keys"
