@@ -285,15 +285,19 @@ impl Payload {
                 format!("a body has at most {XML_BYTES_MAX} bytes"),
             );
         }
-        let _memory = call.connection.reserve(self.bytes as usize * XML_GROWTH)?;
-        let mut text = Vec::new();
+        // Only what has arrived counts, so an announcement takes nothing from other clients.
+        let (mut text, mut memory) = (Vec::new(), Vec::new());
         let give_up = Instant::now() + SILENCE;
         while let Some(pieces) =
             timeout_at(give_up, self.next(call.body)).await.map_err(|_| slow())??
         {
             pieces.iter().for_each(|piece| text.extend_from_slice(piece));
+            while text.len() > memory.len() * INLINE_BYTES {
+                memory.push(call.connection.reserve(2 * INLINE_BYTES)?);
+            }
         }
         let digests = self.finish()?;
+        let _parsed = call.connection.reserve(text.len() * XML_GROWTH)?;
         if text.len() < INLINE_BYTES {
             return parse(&text, digests);
         }
