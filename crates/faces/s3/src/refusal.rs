@@ -87,7 +87,7 @@ impl From<Error> for Refusal {
                 let text = "files need feature level 5: upgrade all members of the cluster";
                 return Refusal::new("NotImplemented", text);
             }
-            Error::Cluster(RequestError::Overloaded) => "SlowDown",
+            Error::Cluster(RequestError::Overloaded) | Error::GroupFull => "SlowDown",
             Error::Cluster(RequestError::NoSpace) => "InsufficientStorage",
             Error::Cluster(_) | Error::Unreadable(_) => "ServiceUnavailable",
             Error::Missing => "InternalError",

@@ -11,6 +11,8 @@ pub enum Error {
     Refused(Refusal),
     /// A group has not taken the request, or has not answered.
     Cluster(RequestError),
+    /// The chosen group has no room, but another one may; try again.
+    GroupFull,
     /// No copy could be read; try again, perhaps at another member.
     Unreadable(String),
     /// The bytes of this version are gone: it was replaced long ago, or they were lost.
@@ -49,6 +51,7 @@ impl fmt::Display for Error {
         match self {
             Error::Refused(refusal) => f.write_str(&refusal.text),
             Error::Cluster(error) => error.fmt(f),
+            Error::GroupFull => f.write_str("a member is short of disk space; try again"),
             Error::Unreadable(why) => f.write_str(why),
             Error::Missing => f.write_str("blocks of this version of the file are missing"),
         }

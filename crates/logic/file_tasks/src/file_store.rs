@@ -7,7 +7,7 @@ use clocks::{GroupId, Monotonic};
 use files::exchange::{Answer, Ask, Call};
 use files::{Failure, Reader, Refusal};
 use prost::Message;
-use replica::RequestError;
+use replica::{GROUP_VOTERS, RequestError};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::Engine;
@@ -181,9 +181,18 @@ impl FileStore {
         Ok(groups)
     }
 
-    pub(crate) fn avoid(&self, group: GroupId) {
+    /// Notes that a group has not taken a block. Returns what the client hears: it gives up on a
+    /// lack of space, so that is said only once no group is left to try.
+    pub(crate) fn avoid(&self, group: GroupId, error: Error) -> Error {
         let now = self.host.now();
         self.shared.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(group, now);
+        let all = known_groups(self.host(), CHUNK_GROUPS).unwrap_or_default();
+        // With no more groups than copies, each member has all of them.
+        let has_choice = all.len() > GROUP_VOTERS && !self.willing(all).contains(&group);
+        match error {
+            Error::Cluster(RequestError::NoSpace) if has_choice => Error::GroupFull,
+            other => other,
+        }
     }
 
     /// Leaves out the groups that were full or silent a moment ago, unless all were.

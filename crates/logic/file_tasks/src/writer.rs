@@ -29,8 +29,8 @@ pub struct Writer {
     sent: u64,
     unanswered: usize,
     /// Each block that is sent empties it.
-    answers: UnboundedReceiver<Result<(), RequestError>>,
-    answer: UnboundedSender<Result<(), RequestError>>,
+    answers: UnboundedReceiver<Result<(), Error>>,
+    answer: UnboundedSender<Result<(), Error>>,
     renewed: Monotonic,
     is_committed: bool,
 }
@@ -150,9 +150,7 @@ impl Writer {
             let soon = store.host().within(WINDOW_HELD, &mut storing).await;
             drop(room);
             let stored = if let Some(stored) = soon { stored } else { storing.await };
-            if stored.is_err() {
-                store.avoid(group);
-            }
+            let stored = stored.map_err(|error| store.avoid(group, error.into()));
             // The writer may have ended.
             let _ = answer.send(stored);
         }));
