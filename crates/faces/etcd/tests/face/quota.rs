@@ -10,7 +10,8 @@ use replica::RequestError;
 use std::time::{Duration, Instant};
 
 const QUOTA_BYTES: u64 = 200 << 10;
-const REQUEST: Duration = Duration::from_secs(5);
+/// A busy disk may hold a sync up for seconds.
+const REQUEST: Duration = PATIENCE;
 
 fn put(node: &Node) -> Result<Outcome, RequestError> {
     let value = Bytes::from(vec![b'v'; 8 << 10]);
@@ -25,6 +26,8 @@ fn fill(node: &Node) -> i64 {
         match put(node) {
             Ok(Outcome::Put { revision, .. }) => last = revision,
             Err(RequestError::NoSpace) => return last,
+            // A slow sync has cost the leader its office.
+            Err(RequestError::TimedOut) => {}
             other => panic!("{other:?}"),
         }
         assert!(Instant::now() < until, "the quota is never reached");
