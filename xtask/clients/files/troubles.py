@@ -207,8 +207,9 @@ def five_members_share_a_bucket() -> None:
         assert max(found) <= 0.8, found
 
 
-def word_count(cluster: FileCluster, output: str, has_kills: bool) -> dict[str, int]:
-    """Runs the job with a worker at each member. Returns its counters."""
+def word_count(cluster: FileCluster, output: str, killed: int | None) -> dict[str, int]:
+    """Runs the job with a worker at each member, and kills this worker and the fourth member.
+    Returns its counters."""
     temporal = ["--temporal", cluster.all("temporal")]
     environment = os.environ | {"XDG_STATE_HOME": str(cluster.directory)}
     workers: list[subprocess.Popen[bytes]] = []
@@ -226,10 +227,10 @@ def word_count(cluster: FileCluster, output: str, has_kills: bool) -> dict[str, 
              "--mapper", r"tr ' ' '\n'", "--reducer", "uniq -c", "--output", f"s3://lake/{output}",
              f"--split-bytes={split_bytes}"], env=environment, stdout=subprocess.PIPE)
         workers.append(job)
-        if has_kills:
+        if killed is not None:
             s3 = at(cluster.nodes[0])
             until(lambda: s3.list_objects_v2(Bucket="batch")["KeyCount"] > 10, 600, "no task ends")
-            workers[1].kill()
+            workers[killed].kill()
             cluster.nodes[3].kill()
         said = job.communicate()[0].decode()
         assert job.returncode == 0, said
@@ -257,14 +258,17 @@ def word_count_over_a_bucket_equals_the_shell_and_reads_local_copies() -> None:
         shell = subprocess.run(r"tr ' ' '\n' < text | LC_ALL=C sort -T . | uniq -c", shell=True,
                                cwd=cluster.directory, check=True, capture_output=True).stdout
         expected = hashlib.sha256(b"\n".join(sorted(shell.splitlines()))).hexdigest()
-        for output, has_kills in (("calm", False), ("killed", True)):
-            counters = word_count(cluster, output, has_kills)
+        # A worker that outlives its member has no local copies. It is one of the four that are left.
+        for output, killed, share in (("calm", None, 0.9), ("one", 3, 0.9), ("two", 1, 0.7)):
+            counters = word_count(cluster, output, killed)
             parts = s3.list_objects_v2(Bucket="lake", Prefix=f"{output}/part-")["Contents"]
             counts = b"".join(read(s3, "lake", part["Key"]) for part in parts)
             equal(hashlib.sha256(b"\n".join(sorted(counts.splitlines()))).hexdigest(), expected)
             equal(s3.list_objects_v2(Bucket="batch")["KeyCount"], 0)
             print(f"{output}: {counters}")
-            assert counters["splits from a local copy"] >= 0.9 * counters["splits from buckets"]
+            assert counters["splits from a local copy"] >= share * counters["splits from buckets"]
+            if killed is not None:
+                cluster.start_again(cluster.nodes[3])
 
 
 CHECKS = [
