@@ -206,9 +206,7 @@ def survivor(start: Start) -> None:
     with start(4) as cluster:
         client = cluster.client()
         fill(client, 2000)
-        cluster.settle(lambda all: len({it["leader"] for it in all}) == 4)
-        voters = {int(name.lstrip("g")): names for name, (_, names)
-                  in cluster.groups(cluster.nodes[0], "slots").items()}
+        voters = cluster.placed()
         [missing] = [it for it in cluster.shares() if "n1" not in voters[it["group"]]]
         cluster.__exit__()
         go_on_alone(cluster, "--drop-missing-groups")
@@ -223,21 +221,23 @@ def revival(start: Start) -> None:
     """A group is revived from a copy that has missed the arrival of one range and the departure of
     another. The first is named as lost, and the second stays where it went."""
     with start(5) as cluster:
-        client = cluster.client()
-        cluster.settle(lambda all: len({it["leader"] for it in all}) == 5)
+        cluster.client()
+        placed = cluster.placed()
         keys = {cluster.owner(key)["group"]: key for key in map(str, range(40))}
-        before, group, *_ = sorted(keys)
-        leader, voters = cluster.groups(cluster.nodes[0], "slots")[str(group)]
-        behind = cluster.named(next(name for name in voters if name != leader))
+        # The other groups keep their majorities.
+        group, name = next((group, name) for group, voters in placed.items() for name in voters
+                           if sum(voters - {name} < others for others in placed.values()) == 1)
+        before = sorted(keys)[sorted(keys).index(group) - 1]
+        voters, behind = placed[group], cluster.named(name)
         behind.kill()
         for key in (keys[before], keys[group]):
             cluster.move(key)
-            client.set(key, "new")
-        for name in set(voters) - {behind.name}:
+            cluster.client().set(key, "new")
+        for name in voters - {behind.name}:
             cluster.named(name).kill()
         behind.launch("start")
         until(behind.is_ready, 60, "the last voter is not ready")
-        for name in set(voters) - {behind.name}:
+        for name in voters - {behind.name}:
             cluster.remove(name)
         cluster.admin("revive", str(group))
         until(lambda: cluster.report()["lost"], 120, "no slots are named as lost")

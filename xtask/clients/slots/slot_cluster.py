@@ -90,6 +90,19 @@ class SlotCluster(Cluster):
             return False
         until(is_settled, seconds, "the slots are not at rest")
 
+    def placed(self) -> dict[int, set[str]]:
+        """The voters of each group of slots, once each member votes in three of them."""
+        voters: dict[int, set[str]] = {}
+
+        def is_level() -> bool:
+            groups = self.groups(self.nodes[0], "slots").items()
+            voters.update({int(number): set(names) for number, (_, names) in groups})
+            votes = [sum(node.name in names for names in voters.values()) for node in self.nodes]
+            return set(votes) == {3} and all(len(names) == 3 for names in voters.values())
+        until(is_level, 120, "the groups are not placed")
+        self.settle()
+        return voters
+
     def owner(self, key: str) -> Any:
         slot = key_slot(key.encode())
         for group in self.shares():
