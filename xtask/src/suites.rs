@@ -12,7 +12,7 @@ mod changes;
 mod chaos_steps;
 pub(crate) mod client_cluster;
 pub(crate) mod client_suites;
-mod deep;
+pub(crate) mod deep;
 mod differential;
 mod etcdctl_suite;
 mod failover_steps;
@@ -47,7 +47,7 @@ use changes::Changes;
 use tally::Tally;
 
 /// What the command line names that is not part of the project.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outside {
     /// Run client suites against stock etcd servers instead, to check the suites.
     pub(crate) etcd_binary: Option<PathBuf>,

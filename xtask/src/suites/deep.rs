@@ -2,6 +2,8 @@
 //!
 //! CONTRIBUTING.md lists which changes require them. None takes more than 45 minutes.
 
+pub(crate) mod all;
+
 use super::gate::no_planted_bugs;
 use super::shell::run_to_end;
 use super::tally::Tally;

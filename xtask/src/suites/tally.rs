@@ -13,14 +13,15 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Runs the checks of one step, and notes how long they took.
-    pub(crate) fn step(&mut self, name: &'static str, checks: impl FnOnce(&mut Tally)) {
+    /// Runs the checks of one step, and notes how long they took. Returns whether all held.
+    pub(crate) fn step(&mut self, name: &'static str, checks: impl FnOnce(&mut Tally)) -> bool {
         println!("== {name}");
         let (started, before) = (Instant::now(), self.failures.len());
         checks(self);
         let verdict = if self.failures.len() == before { "ok" } else { "FAILED" };
         println!("== {name}: {verdict} after {} s", started.elapsed().as_secs());
         self.steps.push((name, started.elapsed()));
+        self.failures.len() == before
     }
 
     /// Runs one check and notes how it ended.
