@@ -13,6 +13,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Self
 
+import boto3
 import confluent_kafka
 import psycopg
 import redis
@@ -27,7 +28,7 @@ HOSTILE = '<img id=hostile src=//elsewhere.invalid onerror="alert(1)">'
 SLOW_STATEMENT = "select item, pg_sleep(2) from stock where n < 1 limit 1"
 FAILURE = "card service is down"
 # The user ann may read only the topic `orders`. None of these words is hers to see.
-SECRETS = ["wages", "stock", "pay-2", FAILURE, "session:", "/app/", "hostile"]
+SECRETS = ["wages", "stock", "pay-2", FAILURE, "session:", "/app/", "hostile", "payslips"]
 ANNS_PASSWORD = "ann's own"
 
 
@@ -123,6 +124,16 @@ class Scene:
         keys = self.redis("n1")
         keys.hset("session:17", mapping={"user": "ann", HOSTILE: HOSTILE})
         keys.set(HOSTILE, "x" * (1 << 20))
+        host, port = self.nodes["n1"]["redis-cluster"].split(":")
+        redis.RedisCluster(host, int(port), username="root", password=self.password, ssl=True,
+                           ssl_ca_certs=self.authority).set("visits", 1)
+        key = dict(line.split("=") for line in self.quorate("access-key", "add", "root").split())
+        s3 = boto3.client("s3", "any", endpoint_url=f"https://{self.nodes['n1']['s3']}",
+                          verify=self.authority, aws_access_key_id=key["AWS_ACCESS_KEY_ID"],
+                          aws_secret_access_key=key["AWS_SECRET_ACCESS_KEY"])
+        s3.create_bucket(Bucket="payslips")
+        for name in ["2024/ann.pdf", HOSTILE.replace("/", "")]:
+            s3.put_object(Bucket="payslips", Key=name, Body=b"x" * 5000)
 
     def trouble(self) -> None:
         """Begins a lagging consumer, failing workflows, and a light load with slow statements."""
