@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import socket
 import sys
 import time
 from collections.abc import Callable
@@ -56,6 +57,15 @@ def pipelines(start: Start) -> None:
         equal(answers("n2", "n1"), ["int", "int"])
         equal(answers("n2", "n2"), ["MovedError", "MovedError"])
         equal(answers("n2", "n1", "n3"), ["MovedError", "int", "int"])
+        # The same behind a transaction that began earlier.
+        host, port = cluster.nodes[0].at[FACE].split(":")
+        with socket.create_connection((host, int(port))) as raw, raw.makefile("rb") as lines:
+            def ask(*requests: str) -> bytes:
+                raw.sendall("".join(f"{it}\r\n" for it in requests).encode())
+                return [lines.readline() for _ in requests][-1]
+            assert ask(f"SET {keys['n2']} 1").startswith(b"-MOVED")
+            equal(ask("MULTI", f"SET {keys['n1']} 1"), b"+QUEUED\r\n")
+            equal(ask("DISCARD", f"SET {keys['n2']} 2")[:6], b"-MOVED")
 
 
 def covers_all_slots(cluster: SlotCluster) -> None:

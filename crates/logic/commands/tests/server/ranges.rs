@@ -170,6 +170,58 @@ fn emptying_a_range_or_changing_too_much_of_it_ends_the_attempt() {
     }
 }
 
+/// Both groups after so many steps of a move, and the sum that clients were told by then.
+fn groups_after(steps: usize) -> ([Group; 2], i64) {
+    let (mut source, mut target) = (Group::with_range(), Group::new());
+    source.say("hset {t}old field value");
+    let mut moving = Move { attempt: Attempt::default(), copied: None };
+    let mut sum = 0;
+    for step in 0..=steps {
+        let (attempt, copied) = (moving.attempt, moving.copied.unwrap_or_default());
+        match step {
+            0 => {}
+            1 => moving.attempt = source.take(Step::Leave { number: 2, to: TARGET }).attempt,
+            2 => _ = target.take(Step::Expect { attempt }),
+            3 | 4 | 6 => _ = moving.pass(&source, &mut target),
+            5 => _ = source.take(Step::Fence { attempt, copied }),
+            7 => {
+                let records = ranges::records(&source.reader()).expect("it is readable");
+                let Phase::Fenced { handover, .. } = records[&ranges::range_of(slot())].phase
+                else {
+                    panic!("the fence was taken")
+                };
+                target.take(Step::Own { attempt, parts: copied.parts, handover });
+            }
+            _ => _ = source.take(Step::Drop { number: 2, to: TARGET }),
+        }
+        for group in [&mut source, &mut target] {
+            if let Answer::Integer(told) = group.answer("incr {t}sum") {
+                sum = told;
+            }
+        }
+    }
+    ([source, target], sum)
+}
+
+/// A backup takes the two snapshots at different moments. It begins again if neither is complete.
+#[test]
+fn snapshots_from_any_two_steps_of_a_move_restore_every_key() {
+    for (first, second) in (0..=8).flat_map(|first| (0..=8).map(move |second| (first, second))) {
+        let (([source, _], one), ([_, target], other)) =
+            (groups_after(first), groups_after(second));
+        let sealed = [source, target].map(|mut it| (it.take(Step::Seal { number: 3 }), it));
+        let complete = sealed.into_iter().filter(|(record, _)| record.is_complete());
+        let Some((_, mut best)) = complete.max_by_key(|(record, _)| record.since) else {
+            assert!(first == 8 && second < 7, "none is complete after {first} and {second} steps");
+            continue;
+        };
+        best.take(Step::Reopen { number: 3 });
+        assert_eq!(best.answer("hget {t}old field"), Answer::Text("value".into()));
+        let sum: i64 = best.say("incrby {t}sum 0").parse().expect("it is a number");
+        assert!(sum >= one.min(other), "{sum} after {first} and {second} steps");
+    }
+}
+
 #[test]
 fn the_last_pass_needs_a_snapshot_with_the_fence() {
     let (mut source, mut target) = (Group::with_range(), Group::new());
