@@ -15,6 +15,10 @@ use store::{Engine, Shortage};
 use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Between two looks, uploads could take the room that is kept for tables and keys. So a disk that
+/// these bytes would make short is measured more often.
+const INTERVAL_BYTES_MAX: u64 = 2 << 30;
+const GLANCE_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Where the engine keeps long values (docs/formats.md, Data directory).
 const VALUE_FILES: &str = "state/long-values";
@@ -54,6 +58,26 @@ impl FreeSpace {
         Ok(status.f_bavail.saturating_mul(status.f_frsize))
     }
 
+    /// What waits in memory takes its room soon, and must find it.
+    fn left_beside(&self, engine: &dyn Engine) -> Result<u64, String> {
+        Ok(self.measure()?.saturating_sub(engine.memory().buffer_bytes))
+    }
+
+    /// Returns once a disk that had enough room is short of it. Never, if that is far off.
+    async fn running_short(&self, engine: &dyn Engine, before: Shortage) {
+        let is_short = |free| Shortage::of(free, self.reserve_bytes, before) > Shortage::None;
+        while before == Shortage::None
+            && let Ok(free) = self.left_beside(engine)
+            && is_short(free.saturating_sub(INTERVAL_BYTES_MAX))
+        {
+            if is_short(free) {
+                return;
+            }
+            tokio::time::sleep(GLANCE_INTERVAL).await;
+        }
+        std::future::pending().await
+    }
+
     /// Checks once a second, and on request, until the node stops. Reports every change.
     pub(crate) async fn watch(
         self,
@@ -65,10 +89,8 @@ impl FreeSpace {
         let (mut looks, mut answered) = (state.quota.looks(), 0);
         loop {
             let wanted = looks.borrow_and_update().wanted;
-            match self.measure() {
+            match self.left_beside(&*state.engine) {
                 Ok(free) => {
-                    // What waits in memory takes its room soon, and must find it.
-                    let free = free.saturating_sub(state.engine.memory().buffer_bytes);
                     state.quota.note_room(free.saturating_sub(self.reserve_bytes));
                     let now = Shortage::of(free, self.reserve_bytes, shortage);
                     let mib = free >> 20;
@@ -99,6 +121,7 @@ impl FreeSpace {
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 _ = looks.wait_for(|looks| looks.wanted != answered) => {}
                 () = tokio::time::sleep(INTERVAL) => {}
+                () = self.running_short(&*state.engine, shortage) => {}
             }
         }
     }
