@@ -110,6 +110,7 @@ export class Timeline {
     this.#slider = slider;
     container.classList.add("tl");
     this.#scroller.className = "tl-scroller";
+    this.#scroller.tabIndex = 0;
     this.#scroller.append(this.#svg);
     container.append(this.#names, this.#scroller);
     slider?.addEventListener("input", () => this.onSeek(Number(slider.value)));
