@@ -262,6 +262,9 @@ impl AvailableJudge {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presence {
     All,
+    /// But a former one has left during a comparison. What its last changes have removed or marked
+    /// is remembered for good, since they never arrive.
+    AllAfterLoss,
     /// The others keep what an absent member may need, and cannot end a comparison with it.
     SomeAbsent,
 }
@@ -276,7 +279,8 @@ pub(super) fn check_merged(
         let state = engine.snapshot();
         let found = inspection::inventory(&*state).expect("memory does not fail");
         let may_remember = presence == Presence::SomeAbsent;
-        require(found.leftovers == 0 || may_remember, "the memory of removals ends", || {
+        let has_forgotten = found.leftovers == 0 || presence != Presence::All;
+        require(has_forgotten, "the memory of removals ends", || {
             format!("member {member} keeps {} records", found.leftovers)
         })?;
         let Some(first) = &first else {
