@@ -6,6 +6,7 @@ time. FILES_PROGRAMS is the folder with garage.
 
 import contextlib
 import json
+import multiprocessing
 import os
 import pathlib
 import secrets
@@ -113,16 +114,22 @@ def median_put_ms(cluster: FileCluster, load: Callable[[], object] | None) -> fl
         cluster.nodes[0].call("kv/put", key=b"key", value=b"value")
         return (time.monotonic() - began) * 1000
 
+    def time_puts() -> None:
+        time.sleep(2)
+        median.value = statistics.median(put_ms() for _ in range(PUTS))
+
+    # A thread would wait for the interpreter, which the uploads keep busy.
+    forks = multiprocessing.get_context("fork")
+    median, timer = forks.Value("d"), forks.Process(target=time_puts)
+    timer.start()
     with ThreadPoolExecutor(4) as pool:
         loads = [pool.submit(repeat) for _ in range(4)]
-        try:
-            time.sleep(2)
-            median = statistics.median(put_ms() for _ in range(PUTS))
-        finally:
-            done.set()
+        timer.join()
+        done.set()
     for one in loads:
         one.result()
-    return median
+    assert timer.exitcode == 0, "a put has failed"
+    return float(median.value)
 
 
 def beside_etcd(cluster: FileCluster, s3: Any) -> dict[str, float]:
