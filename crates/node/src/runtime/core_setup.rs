@@ -34,6 +34,8 @@ const CLOCK_BOUND: ClockBound = ClockBound { drift_ppm: 500 };
 /// A connection ends after this many election timeouts without an acknowledgement (TCP user
 /// timeout).
 const USER_TIMEOUT_ELECTIONS: u32 = 2;
+/// Released segments of the log that are kept for reuse.
+const RECYCLED_BYTES_MAX: u64 = 512 << 20;
 
 /// The state of a node, before any thread uses it.
 pub(super) struct OpenState {
@@ -106,6 +108,7 @@ fn core_config(
     services: &[Service],
     buffers: BufferSizes,
 ) -> CoreConfig {
+    let away_log_bytes = free_space::away_log_bytes(&config.data_dir);
     CoreConfig {
         node: identity.node,
         groups: fixed_groups(),
@@ -128,15 +131,20 @@ fn core_config(
         ends_lease_with_connections: true,
         clock_bound: CLOCK_BOUND,
         window: buffers.window(),
-        wal: WalConfig::default(),
+        wal: wal_config(away_log_bytes),
         store: StoreLimits::default(),
-        limits: ReplicaLimits {
-            away_log_bytes: free_space::away_log_bytes(&config.data_dir),
-            ..buffers.replica()
-        },
+        limits: ReplicaLimits { away_log_bytes, ..buffers.replica() },
         feature_level: config.feature_level,
         first_inherited_term: first_inherited_term(wall_now()),
     }
+}
+
+/// A busy log releases several segments at once, and each new one must be filled with zeros. So a
+/// large disk keeps more of them for reuse.
+fn wal_config(away_log_bytes: u64) -> WalConfig {
+    let least = WalConfig::default();
+    let spare = (away_log_bytes / 4).min(RECYCLED_BYTES_MAX) / least.segment_bytes;
+    WalConfig { recycled_segments: least.recycled_segments.max(spare as usize), ..least }
 }
 
 fn founder(id: clocks::NodeId, address: &str) -> Member {
