@@ -24,7 +24,7 @@ from nodes import HOST, until
 
 BINARY, DIRECTORY, *OPTIONS = sys.argv[1:]
 FIRST_PORT = int(os.environ.get("FILES_PORT", "4100"))
-LARGE_FILES, SMALL_FILES, PUTS = (3, 100, 20) if OPTIONS else (64, 4000, 300)
+LARGE_FILES, SMALL_FILES, PUTS = (3, 100, 20) if OPTIONS else (64, 4000, 100)
 LARGE_BYTES, SMALL_BYTES, CLIENTS = 16 * MIB, 4 << 10, 8
 GARAGE = pathlib.Path(os.environ["FILES_PROGRAMS"], "garage")
 
@@ -110,6 +110,8 @@ def median_put_ms(cluster: FileCluster, load: Callable[[], object] | None) -> fl
             load()
 
     def put_ms() -> float:
+        # Without a pause, most puts would fall into the gaps of the load.
+        time.sleep(0.02)
         began = time.monotonic()
         cluster.nodes[0].call("kv/put", key=b"key", value=b"value")
         return (time.monotonic() - began) * 1000
@@ -138,7 +140,8 @@ def beside_etcd(cluster: FileCluster, s3: Any) -> dict[str, float]:
     cluster.admin("topics", "create", "load")
     # Four producers with eight records of 1 MB each.
     produce = ["kcat", "-P", "-b", cluster.nodes[0].at["kafka"], "-t", "load", "-X",
-               "message.max.bytes=1048000", "-X", "max.in.flight=8", *[str(record)] * 32]
+               "message.max.bytes=1048000", "-X", "max.in.flight=8", "-X",
+               "queue.buffering.max.kbytes=16384", *[str(record)] * LARGE_FILES * 4]
     return {
         "alone": median_put_ms(cluster, None),
         "beside uploads":
