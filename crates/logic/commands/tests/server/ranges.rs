@@ -225,7 +225,7 @@ fn snapshots_from_any_two_steps_of_a_move_restore_every_key() {
 #[test]
 fn the_last_pass_needs_a_snapshot_with_the_fence() {
     let (mut source, mut target) = (Group::with_range(), Group::new());
-    let mut begun = Move::begin(1, &mut source, &mut target);
+    let mut begun = Move::begin(2, &mut source, &mut target);
     let (attempt, copied) = (begun.attempt, begun.pass(&source, &mut target));
     let opens = |reader| {
         let pass = Pass::open_last(reader, ranges::range_of(slot()), attempt, Some(copied.through));
