@@ -104,6 +104,13 @@ impl AvailableJudge {
         self.members.get(&member).map(|one| one.acknowledged.clone()).unwrap_or_default()
     }
 
+    /// Whether a comparison has shown changes that none of these members has in full. The member
+    /// that was comparing may have passed on their effects before it left, too.
+    pub(super) fn has_shown_lost_changes(&self, members: &BTreeSet<NodeId>) -> bool {
+        let is_kept = |dot| self.holders(dot).any(|holder| members.contains(&holder));
+        self.has_lost_changes || !self.members.values().all(|one| one.horizon.dots().all(is_kept))
+    }
+
     /// A process opens what the last one left.
     pub(super) fn on_opened(&mut self, member: NodeId, has: &Vector) -> Checked {
         let synced = &self.of(member).has;

@@ -129,7 +129,7 @@ pub(super) fn check_settled(world: &mut World) -> Checked {
     })?;
     let listed = core.members().expect("memory does not fail");
     match listed.iter().all(|member| copies.contains_key(&member.id)) {
-        true if judge(world).has_lost_changes => {
+        true if judge(world).has_shown_lost_changes(&copies.keys().copied().collect()) => {
             judge::check_merged(&copies, Presence::AllAfterLoss)
         }
         true => judge::check_merged(&copies, Presence::All),
