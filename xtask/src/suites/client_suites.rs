@@ -7,6 +7,7 @@
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;
+pub(super) mod upgrade;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

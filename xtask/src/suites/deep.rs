@@ -1,6 +1,6 @@
 //! The deep suites: checks that take too long for the gate. They use the release build.
 //!
-//! CONTRIBUTING.md lists which changes require them. None takes more than 45 minutes.
+//! CONTRIBUTING.md lists which changes require them. None takes more than 30 minutes.
 
 pub(crate) mod all;
 
@@ -20,10 +20,26 @@ pub(super) const CORE: &[Step] = &[
     ("raft-peer", raft_peer),
     ("quiet-worlds", simulation_steps::quiet_worlds),
     ("build", build),
-    ("simulation", simulation_steps::many_seeds),
+    ("same-courses", simulation_steps::same_courses),
     ("failover", failover_steps::run),
     ("chaos", chaos_steps::run),
 ];
+
+/// Simulated clusters with all services.
+pub(super) const SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::many_seeds)];
+
+/// Simulated clusters whose slots move.
+pub(super) const SLOT_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::slots)];
+
+/// Simulated clusters with files.
+pub(super) const FILE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::files)];
+
+/// Simulated clusters with shared documents.
+pub(super) const DOCUMENT_SEEDS: &[Step] =
+    &[("build", build), ("seeds", simulation_steps::documents)];
+
+/// The planner of SQL.
+pub(super) const PLANS: &[Step] = &[("queries", simulation_steps::many_queries)];
 
 /// The etcd face, beside etcd.
 pub(super) const ETCD: &[Step] = &[
@@ -54,7 +70,6 @@ pub(super) const KAFKA: &[Step] = &[
 
 /// The PostgreSQL face.
 pub(super) const POSTGRES: &[Step] = &[
-    ("plans", simulation_steps::many_queries),
     ("build", build),
     ("psql", postgres_steps::psql),
     ("python-clients", postgres_clients::python),
@@ -140,7 +155,6 @@ pub(super) const FILES: &[Step] = &[
     ("clients", client_suites::files::clients),
     ("troubles", client_suites::files::troubles),
     ("chaos", chaos_steps::files),
-    ("seeds", client_suites::files::seeds),
 ];
 
 /// What a cluster heals from by itself.
@@ -156,12 +170,15 @@ pub(super) const HEALING: &[Step] = &[
     ("set-back", healing_steps::set_back),
     ("backup", healing_steps::backup),
     ("short-lived", healing_steps::short_lived),
-    ("upgrade", healing_steps::upgrade),
 ];
 
 /// What one client can cost the others.
 pub(super) const NEIGHBOURS: &[Step] =
     &[("build", build), ("neighbours", healing_steps::neighbours)];
+
+/// The same for each of Redis' commands.
+pub(super) const LARGEST_CALLS: &[Step] =
+    &[("build", build), ("redis", healing_steps::largest_calls)];
 
 /// What common requests cost.
 pub(super) const INSTRUCTIONS: &[Step] = &[("build", build), ("counts", instructions)];

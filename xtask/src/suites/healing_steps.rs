@@ -6,16 +6,11 @@
 
 use super::Context;
 use super::client_suites::{python_program, told};
-use super::shell::{ensure_installed, output, run_to_end};
 use super::tally::Tally;
 use std::ffi::OsStr;
-use std::path::PathBuf;
-use std::process::Command;
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5800";
-/// The releases, as commits.
-const RELEASES: [&str; 3] = ["ddd843f", "853ce32", "15caa472"];
 
 /// Keys, rows and records fill the disks in turn, and are deleted.
 pub(super) fn full_disk(context: &Context, tally: &mut Tally) {
@@ -71,25 +66,16 @@ pub(super) fn size(context: &Context, tally: &mut Tally) {
     }
 }
 
-/// Members of each release are replaced one by one.
-pub(super) fn upgrade(context: &Context, tally: &mut Tally) {
-    for release in RELEASES {
-        let name = format!("upgrade-{release}");
-        let result = ensure_installed("etcdctl", "etcd-client")
-            .and_then(|()| released(context, release))
-            .and_then(|old| run_program(context, tally, "upgrade.py", &name, old.as_os_str()));
-        if let Err(why) = result {
-            tally.fail(&format!("healing: an upgrade from {release} runs to its end"), &why);
-        }
-    }
-}
-
 /// Clients that ask for too much, on a node with little memory. Takes root, for a control group.
 pub(super) fn neighbours(context: &Context, tally: &mut Tally) {
-    /// Redis' commands take longer than one program may.
-    const PARTS: usize = 12;
     neighbour(context, tally, "checks", None);
     neighbour(context, tally, "workflow_calls", None);
+}
+
+/// The largest call of each of Redis' commands, on such a node.
+pub(super) fn largest_calls(context: &Context, tally: &mut Tally) {
+    /// They take longer than one program may.
+    const PARTS: usize = 12;
     for part in 1..=PARTS {
         neighbour(context, tally, "redis_commands", Some(format!("{part}/{PARTS}")));
     }
@@ -124,23 +110,4 @@ fn run_program(
     let directory = context.scratch(&format!("healing-{name}"))?;
     checks.arg(first_word).arg(context.binary()).arg(&directory).arg(FIRST_PORT);
     told(tally, "healing", &mut checks)
-}
-
-/// Builds a release from the history of this repository, unless that was done before.
-fn released(context: &Context, release: &str) -> Result<PathBuf, String> {
-    let place = context.target.join("released").join(release);
-    let binary = place.join("target/release/quorate");
-    if binary.exists() {
-        return Ok(binary);
-    }
-    std::fs::create_dir_all(&place).map_err(|error| format!("{}: {error}", place.display()))?;
-    let archive = place.join("source.tar");
-    let mut export = Command::new("git");
-    export.current_dir(&context.root).args(["archive", "--output"]).arg(&archive);
-    output(export.arg(release))?;
-    output(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&place))?;
-    let mut build = context.cargo(&["build", "--release", "--quiet", "--package", "quorate"]);
-    build.current_dir(&place).arg("--target-dir").arg(place.join("target"));
-    run_to_end(&mut build)?;
-    Ok(binary)
 }

@@ -1,6 +1,7 @@
 //! Runs the simulator: new seeds for every commit, and the worlds of planted bugs without the bugs.
 //! Generated SQL queries take their seeds from the commit in the same way.
 
+use std::ops::Range;
 use std::process::Command;
 
 use super::Context;
@@ -10,11 +11,8 @@ use super::tally::Tally;
 /// Seeds per run of the gate.
 const FRESH_SEEDS: u64 = 15;
 
-/// Seeds per run of the deep suite.
-const MANY_SEEDS: u64 = 200;
-
-/// Seeds that move slots, per run of their deep suite.
-const SLOT_SEEDS: u64 = 500;
+/// Seeds per run of a deep suite.
+const MANY_SEEDS: u64 = 500;
 
 /// Generated queries per run of the deep suite.
 const MANY_QUERIES: u64 = 100_000;
@@ -45,29 +43,40 @@ fn some_pass(tests: &mut Command) -> Result<(), String> {
 
 pub(super) fn fresh_seeds(context: &Context, tally: &mut Tally) {
     if let Some(base) = base_seed(context, tally) {
-        keep_every_promise(context, tally, base, FRESH_SEEDS);
+        keep_every_promise(context, tally, base..base + FRESH_SEEDS, "");
     }
 }
 
+/// Seeds draw their features from all services.
 pub(super) fn many_seeds(context: &Context, tally: &mut Tally) {
-    let Some(base) = base_seed(context, tally) else { return };
-    keep_every_promise(context, tally, base, MANY_SEEDS);
-    same_courses(context, tally);
+    many_with(context, tally, &[("", MANY_SEEDS)]);
 }
 
 /// Slots move while members are drained, movers stall, and all kinds of faults happen.
 pub(super) fn slots(context: &Context, tally: &mut Tally) {
-    let Some(base) = base_seed(context, tally) else { return };
-    let seeds = format!("{base}..{}", base + SLOT_SEEDS);
-    let mut runs = Command::new(context.binary());
-    runs.args([
-        "sim",
-        "--seeds",
-        &seeds,
-        "--features",
-        "Slots,SlotDrains,StalledMovers,SlotRepairs",
-    ]);
-    tally.check(&format!("seeds {seeds} move slots and lose nothing"), || run_to_end(&mut runs));
+    many_with(context, tally, &[("Slots,SlotDrains,StalledMovers,SlotRepairs", MANY_SEEDS)]);
+}
+
+pub(super) fn files(context: &Context, tally: &mut Tally) {
+    many_with(context, tally, &[("Files", MANY_SEEDS)]);
+}
+
+pub(super) fn documents(context: &Context, tally: &mut Tally) {
+    let worlds = [
+        ("Available,Resumption,Documents", 200),
+        ("Available,Resumption,Documents,ShortLogs,Tangles", 200),
+        ("Available,Resumption,Documents,ShortLogs,Membership", 100),
+    ];
+    many_with(context, tally, &worlds);
+}
+
+/// So many seeds with each list of features.
+fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
+    let Some(mut base) = base_seed(context, tally) else { return };
+    for (features, count) in worlds {
+        keep_every_promise(context, tally, base..base + count, features);
+        base += count;
+    }
 }
 
 /// Compares the plans of generated queries. A failure names its seed.
@@ -91,10 +100,16 @@ pub(super) fn same_courses(context: &Context, tally: &mut Tally) {
     }
 }
 
-fn keep_every_promise(context: &Context, tally: &mut Tally, base: u64, count: u64) {
-    let seeds = format!("{base}..{}", base + count);
+/// Without `features`, each seed draws its own.
+fn keep_every_promise(context: &Context, tally: &mut Tally, seeds: Range<u64>, features: &str) {
+    let seeds = format!("{seeds:?}");
+    let mut runs = Command::new(context.binary());
+    runs.args(["sim", "--seeds", &seeds]);
+    if !features.is_empty() {
+        runs.args(["--features", features]);
+    }
     tally.check(&format!("seeds {seeds} keep every promise"), || {
-        let said = listen(Command::new(context.binary()).args(["sim", "--seeds", &seeds]), "")?;
+        let said = listen(&mut runs, "")?;
         print!("{}", said.stdout);
         if said.success { Ok(()) } else { Err(said.stderr) }
     });

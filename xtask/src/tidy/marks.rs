@@ -2,7 +2,7 @@
 //! could not reach it otherwise.
 //!
 //! The compiler checks that every message, role and error of the core has a mark: they are matched
-//! without a wildcard. `cargo xtask deep core simulation` checks that runs reach them.
+//! without a wildcard. `cargo xtask deep seeds` checks that runs reach them.
 
 use super::Violation;
 use super::source_tree::SourceTree;

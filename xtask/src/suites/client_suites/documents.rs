@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{python_program, shared_modules, told};
-use crate::suites::shell::{ensure_installed, output, run_to_end};
+use crate::suites::shell::{ensure_installed, output};
 use crate::suites::tally::Tally;
 use crate::suites::{Context, Step, deep};
 
@@ -22,7 +22,6 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("full", |context, tally| check(context, tally, "full")),
     ("browser", browser),
     ("django", django),
-    ("simulation", simulation),
 ];
 
 const PROGRAMS: &str = "xtask/clients/documents";
@@ -30,13 +29,6 @@ const PROGRAMS: &str = "xtask/clients/documents";
 const FIRST_PORT: &str = "5500";
 /// Of `quorate dev`, away from the other suites' clusters.
 const OFFSET: &str = "3200";
-
-/// Seeds, and the features that they exercise beside documents.
-const WORLDS: [(&str, &str); 3] = [
-    ("0..200", "Available,Resumption"),
-    ("200..400", "Available,ShortLogs,Tangles,Resumption"),
-    ("400..500", "Available,ShortLogs,Membership,Resumption"),
-];
 
 /// pycrdt at one node.
 pub(in crate::suites) fn quick(context: &Context, tally: &mut Tally) {
@@ -74,14 +66,6 @@ fn django(context: &Context, tally: &mut Tally) {
         checks.arg(context.scratch("documents-django")?).arg(FIRST_PORT);
         Ok(checks)
     });
-}
-
-fn simulation(context: &Context, tally: &mut Tally) {
-    for (seeds, features) in WORLDS {
-        let mut sim = Command::new(context.binary());
-        sim.args(["sim", "--seeds", seeds, "--features", &format!("{features},Documents")]);
-        tally.check(&format!("seeds {seeds} keep every saved edit"), || run_to_end(&mut sim));
-    }
 }
 
 fn run(tally: &mut Tally, name: &str, checks: impl FnOnce() -> Result<Command, String>) {

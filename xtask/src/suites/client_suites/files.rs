@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::{python_environment, shared_modules, told};
 use crate::suites::Context;
-use crate::suites::shell::{ensure_installed, output, run_to_end};
+use crate::suites::shell::{ensure_installed, output};
 use crate::suites::tally::Tally;
 
 /// Each node takes ten ports, below those that the system hands out.
@@ -35,14 +35,6 @@ pub(crate) fn clients(context: &Context, tally: &mut Tally) {
         let mut checks = program(context, "clients.py", Clients::All)?;
         checks.env("HADOOP_JARS", hadoop_jars(context)?);
         Ok(checks)
-    });
-}
-
-/// The simulator's workload of files, with each seed's own faults.
-pub(crate) fn seeds(context: &Context, tally: &mut Tally) {
-    tally.check("files: 500 seeds keep every promise", || {
-        let words = ["sim", "--seeds", "0..500", "--features", "Files"];
-        run_to_end(Command::new(context.binary()).args(words))
     });
 }
 

@@ -7,7 +7,7 @@
 use crate::suites::client_suites::{python_program, told};
 use crate::suites::shell::ensure_installed;
 use crate::suites::tally::Tally;
-use crate::suites::{Context, Step, chaos_steps, deep, simulation_steps};
+use crate::suites::{Context, Step, chaos_steps, deep};
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "4700";
@@ -15,7 +15,6 @@ const FIRST_PORT: &str = "4700";
 /// The deep suite.
 pub(in crate::suites) const STEPS: &[Step] = &[
     ("build", deep::build),
-    ("simulation", simulation_steps::slots),
     ("clients", clients),
     ("pipelines", |context, tally| run(context, tally, "pipelines")),
     ("growth", |context, tally| run(context, tally, "growth")),

@@ -1,5 +1,5 @@
 //! Ten seeds on every `cargo test`: whole clusters under faults, at least a simulated minute each.
-//! More run in `cargo xtask ci`, in `cargo xtask deep core` and by `quorate sim`.
+//! More run in `cargo xtask ci`, in `cargo xtask deep seeds` and by `quorate sim`.
 
 use simulator::{Feature, Mark, Options, Plan, Profile, run_seed, run_seeds};
 use std::collections::BTreeSet;

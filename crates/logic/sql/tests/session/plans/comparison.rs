@@ -1,6 +1,6 @@
 //! Comparison: generated queries give the same rows under the plain, the cheapest and seeded plans.
 //!
-//! `cargo xtask deep postgres plans` makes a long run. Each seed makes its own tables, so
+//! `cargo xtask deep plans` makes a long run. Each seed makes its own tables, so
 //! `cargo test -p sql --test session -- generated_queries queries=1 seed=7` repeats a failure.
 
 use std::ops::Range;

@@ -1,6 +1,6 @@
 """Members of an older release are upgraded one by one, while clients of every protocol write.
 
-Usage: upgrade.py OLD NEW DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`. If OLD
+Usage: all_protocols.py OLD NEW DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`. If OLD
 serves fewer protocols, only their clients write.
 """
 
