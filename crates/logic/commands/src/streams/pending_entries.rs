@@ -16,6 +16,7 @@ use crate::streams::groups::{
 use crate::streams::reads::{Room, entry};
 use crate::streams::{Entry, Id, bound, entry_answer, stream};
 use bytes::Bytes;
+use std::ops::RangeInclusive;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("xack", -4, Free, Refused, acknowledge).plain().docs(
@@ -85,21 +86,32 @@ fn list(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let now = now_ms(state);
     let is_idle = |entry: &Pending| now.saturating_sub(entry.delivered_ms) >= least_idle;
     // Idle times are only known once an entry is read.
-    let read = if least_idle > 0 { usize::MAX } else { count };
-    let found = match of {
-        None => pending_in(state, &group, start..=end, read)?,
-        Some(of) => {
-            let ids = ids_of(state, &group, &of, start..=end, read)?.into_iter();
-            let entries = ids.filter_map(|id| pending(state, &group, id).transpose());
-            entries.collect::<Result<Vec<_>>>()?
-        }
-    };
-    let shown = found.into_iter().filter(is_idle).take(count).map(|entry| {
+    let (mut found, mut next, mut wanted) = (Vec::new(), Some(start), count);
+    while let Some(from) = next.filter(|from| *from <= end && found.len() < count) {
+        let read = pending_of(state, &group, of.as_ref(), from..=end, wanted)?;
+        next = read.last().filter(|_| read.len() == wanted).and_then(|last| last.id.next());
+        found.extend(read.into_iter().filter(is_idle));
+        wanted = wanted.saturating_mul(2);
+    }
+    let shown = found.into_iter().take(count).map(|entry| {
         let idle = Answer::Integer(now.saturating_sub(entry.delivered_ms).max(0));
         let deliveries = Answer::count(entry.deliveries as usize);
         Answer::List(vec![entry.id.text(), Answer::Text(entry.consumer), idle, deliveries])
     });
     Ok(Answer::List(shown.collect()))
+}
+
+/// The first pending entries in a range, of a group or of one of its consumers.
+fn pending_of(
+    state: &State<'_>,
+    group: &Group,
+    of: Option<&Consumer>,
+    range: RangeInclusive<Id>,
+    count: usize,
+) -> Result<Vec<Pending>> {
+    let Some(of) = of else { return pending_in(state, group, range, count) };
+    let ids = ids_of(state, group, of, range, count)?.into_iter();
+    ids.filter_map(|id| pending(state, group, id).transpose()).collect()
 }
 
 fn summary(state: &State<'_>, group: &Group) -> Result<Answer> {

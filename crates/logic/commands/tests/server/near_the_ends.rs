@@ -3,17 +3,22 @@
 use super::{Server, call, text};
 use proptest::prelude::*;
 use std::sync::Arc;
+use std::time::Duration;
 use store::CountingEngine;
 
 const LENGTH: usize = 5000;
 
-fn fill(server: &mut Server, start: &str, count: usize, each: impl Fn(usize) -> String) {
+pub(super) fn fill(server: &mut Server, start: &str, count: usize, each: impl Fn(usize) -> String) {
     let elements: Vec<String> = (0..count).map(each).collect();
     server.call(&format!("{start} {}", elements.join(" ")));
 }
 
 /// Each line gets its answer after few looks into the engine.
 fn are_cheap(prepare: impl Fn(&mut Server), said: &[(&str, &str)]) {
+    take_fewer_looks(150, prepare, said);
+}
+
+pub(super) fn take_fewer_looks(most: usize, prepare: impl Fn(&mut Server), said: &[(&str, &str)]) {
     let engine = Arc::new(CountingEngine::new(None));
     let mut server = Server::on(Arc::clone(&engine) as _, commands::decider, 5);
     prepare(&mut server);
@@ -26,7 +31,7 @@ fn are_cheap(prepare: impl Fn(&mut Server), said: &[(&str, &str)]) {
         };
         assert_eq!(found, *answer, "{line}");
         let looks = engine.take_looks().entries;
-        assert!(looks < 150, "{line}: {looks} looks");
+        assert!(looks < most, "{line}: {looks} looks");
     }
 }
 
@@ -64,6 +69,24 @@ fn ranks_are_counted_from_the_nearer_end() {
             ("zrevrange z 0 0", "[m4997]"),
         ],
     );
+}
+
+#[test]
+fn idle_entries_are_read_until_there_are_enough() {
+    let prepare = |server: &mut Server| {
+        (1..=400).for_each(|id| drop(server.call(&format!("xadd s {id} f v"))));
+        server.call("xgroup create s g 0");
+        server.call("xreadgroup group g c streams s >");
+        server.pass(Duration::from_secs(5));
+        server.call("xclaim s g c 0 1 2 3 4 6 justid");
+    };
+    let idle = "[[5-0 c 5000 1] [7-0 c 5000 1]]";
+    let said = [
+        ("xpending s g idle 10 - + 2", idle),
+        ("xpending s g idle 10 - + 2 c", idle),
+        ("xpending s g idle 10 - 6 2 c", "[[5-0 c 5000 1]]"),
+    ];
+    are_cheap(prepare, &said);
 }
 
 #[test]
