@@ -46,6 +46,8 @@ pub(crate) const EXPIRED_BYTES: usize = 1 << 20;
 pub(crate) const CUT_AT_ONCE: u64 = 10_000;
 /// … unless they have more bytes than this.
 pub(crate) const MOVED_BYTES_MAX: usize = 8 << 20;
+/// So many elements of a list are rather deleted than a third as many moved.
+pub(crate) const DELETED_AT_ONCE: u64 = 100_000;
 /// Entries of a stream are cut off as long as so much may still be read: one of them, and more.
 pub(crate) const CUT_RESERVE_BYTES: usize = 40 << 20;
 /// Bytes of the entries that a consumer gets at once, unless the first one is larger.

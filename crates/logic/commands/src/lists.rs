@@ -8,7 +8,7 @@ use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
-use crate::limits::CUT_AT_ONCE;
+use crate::limits::{CUT_AT_ONCE, DELETED_AT_ONCE};
 use crate::notifications::events::End;
 use crate::records::movable;
 use crate::state::State;
@@ -332,11 +332,15 @@ fn replace_end(
     (old, side): (Range<u64>, Side),
     new: Vec<Bytes>,
 ) {
-    for offset in old.clone() {
+    let count = new.len() as u64;
+    let unused = match side {
+        Side::Left => old.start..old.end.saturating_sub(count),
+        Side::Right => old.start + count..old.end,
+    };
+    for offset in unused {
         let name = name(state, list, offset);
         state.records.delete(name);
     }
-    let count = new.len() as u64;
     if side == Side::Left {
         list.first = list.first.wrapping_add_unsigned(old.end).wrapping_sub_unsigned(count);
     }
@@ -415,6 +419,8 @@ fn trim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     }
     let few = match list.length - kept {
         ..=CUT_AT_ONCE => None,
+        // To move an element takes three times as long as to delete it.
+        cut @ ..=DELETED_AT_ONCE if cut < 3 * kept => None,
         _ => {
             let (from, to) = (name(state, &list, start), name(state, &list, end + 1));
             movable(state.records.scan(&from, &to))?
