@@ -138,6 +138,7 @@ fn name_of(record: &KeyRecord) -> &'static str {
             Kind::Set => "set",
             Kind::SortedSet => "zset",
             Kind::Stream => "stream",
+            Kind::Pieces => "string",
         },
     }
 }

@@ -11,8 +11,27 @@ pub const NAME_BYTES_MAX: usize = 60_000;
 /// Longest string or field's value in an available database. Members that write at the same time
 /// leave one each, and all of them fit into one message.
 pub const AVAILABLE_VALUE_BYTES_MAX: usize = 2 << 20;
-/// Longest string. A changed string is logged whole.
+/// Longest string. One that is set is logged whole.
 pub const STRING_BYTES_MAX: usize = 12 << 20;
+/// Longer strings that are changed in place are kept in pieces …
+pub(crate) const WHOLE_BYTES_MAX: usize = 128 << 10;
+/// … of this size, which is part of the format.
+pub(crate) const PIECE_BYTES: usize = 8 << 10;
+/// Sorted sets with more members have counts.
+pub(crate) const COUNTED_MEMBERS_MIN: u64 = 512;
+/// A span of these with more members is divided, and so is a node with more parts.
+pub(crate) const SPAN_MEMBERS_MAX: u64 = 128;
+pub(crate) const NODE_PARTS_MAX: usize = 32;
+/// Each level of nodes takes eleven times the writes of the one before.
+pub(crate) const COUNTS_DEPTH_MAX: usize = 24;
+/// No span begins between members whose names in the order have so much in common.
+pub(crate) const SEPARATOR_BYTES_MAX: usize = 1 << 10;
+/// Bytes of earlier members that a write reads to divide a span, about.
+pub(crate) const DIVIDED_BYTES: usize = 128 << 10;
+/// Bytes of the order of a sorted set that moves to leave deleted records behind.
+pub(crate) const RENEWED_BYTES_MAX: usize = 1 << 20;
+/// Work that can wait is done as long as so much may still be read.
+pub(crate) const UPKEEP_RESERVE_BYTES: usize = 32 << 20;
 /// To compare names with a pattern takes as long as to read a byte for so many steps.
 pub(crate) const STEPS_PER_BYTE: usize = 4;
 /// Pairs of bytes that LCS compares in that time.
@@ -81,6 +100,8 @@ pub(crate) const CHANGED_KEYS_FEATURE_LEVEL: u32 = 4;
 pub(crate) const ABSENT_STAMPS_FEATURE_LEVEL: u32 = 5;
 /// From this feature level on, expired keys are counted.
 pub(crate) const EXPIRED_COUNT_FEATURE_LEVEL: u32 = 5;
+/// From this feature level on, all members know strings in pieces and the counts of sorted sets.
+pub(crate) const LARGE_VALUES_FEATURE_LEVEL: u32 = 5;
 /// How long members are told of changed keys after one of them has asked for it.
 pub const TRACKED_TIME: Duration = Duration::from_secs(60);
 /// Bytes of the names that a program collects for them.

@@ -1,25 +1,27 @@
 //! Commands on sorted sets. A member has two records: its score, and its place in the order.
 
 pub(crate) mod algebra;
+mod counts;
+mod edit;
 pub(crate) mod ranges;
+mod ranks;
 pub(crate) mod scores;
 
 use crate::answer::Answer;
-use crate::arguments::{Arguments, CONDITIONS, check_name, find_word, float, is_word, positive};
+use crate::arguments::{Arguments, CONDITIONS, find_word, float, is_word, positive};
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
-use crate::limits::CUT_AT_ONCE;
 use crate::notifications::events::End;
 use crate::numbers;
-use crate::records::movable;
 use crate::scan;
+use crate::sorted_sets::edit::Edit;
+use crate::sorted_sets::ranks::{before, whole_order};
 use crate::sorted_sets::scores::{order_of, score_of};
 use crate::state::State;
-use crate::value::{Kind, NEXT_STRUCTURE, Structure};
+use crate::value::{Kind, Structure};
 use bytes::{BufMut, Bytes, BytesMut};
-use store::after_prefix;
 use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
@@ -117,90 +119,28 @@ fn order_name(state: &State<'_>, set: &Structure, member: &[u8], score: f64) -> 
     name.freeze()
 }
 
-/// Gives a member a score, without the record of the key.
-pub(crate) fn put_score(
-    state: &mut State<'_>,
-    set: &mut Structure,
-    member: &Bytes,
-    score: f64,
-) -> Result<()> {
-    check_name(member)?;
-    match score_in(state, set, member)? {
-        Some(old) => {
-            let name = order_name(state, set, member, old);
-            state.records.delete(name);
-        }
-        None => set.length += 1,
-    }
-    put_new(state, set, member, score);
-    Ok(())
-}
-
 /// Removes members, and the key with the last one. Returns how many were there.
 fn remove_members(state: &mut State<'_>, key: &[u8], members: &[Bytes]) -> Result<usize> {
-    let Some(mut set) = sorted_set(state, key)? else { return Ok(0) };
-    let before = set.length;
+    let Some(set) = sorted_set(state, key)? else { return Ok(0) };
+    let mut edit = Edit::of(set);
     for member in members {
         if let Some(score) = score_in(state, &set, member)? {
-            let names = (state.element(&set, member), order_name(state, &set, member, score));
-            state.records.delete(names.0);
-            state.records.delete(names.1);
-            set.length -= 1;
+            edit.remove(state, member, score);
         }
     }
-    let removed = before - set.length;
+    let removed = set.length - edit.set.length;
     if removed > 0 {
-        state.put_structure(key, set)?;
+        edit.finish(state, key)?;
     }
     Ok(removed as usize)
 }
 
-/// Removes members whose scores are known, in ascending order, and the key with the last one. If
-/// little is left of much, that moves to a new set, and the old one is deleted in the background.
-pub(crate) fn remove_scored(state: &mut State<'_>, key: &[u8], found: &[Scored]) -> Result<()> {
-    let Some(mut set) = sorted_set(state, key)?.filter(|_| !found.is_empty()) else {
-        return Ok(());
-    };
-    set.length = set.length.saturating_sub(found.len() as u64);
-    if set.length == 0 {
-        return state.put_structure(key, set);
-    }
-    if let Some(others) = few_others(state, &set, found)? {
-        set.number = state.new_number(NEXT_STRUCTURE)?;
-        for (member, score) in &others {
-            put_new(state, &set, member, *score);
-        }
-    } else {
-        for (member, score) in found {
-            let names = (state.element(&set, member), order_name(state, &set, member, *score));
-            state.records.delete(names.0);
-            state.records.delete(names.1);
-        }
-    }
-    state.put_structure(key, set)
-}
-
-/// The members around many that follow one another, if they are few. The set has their number.
-fn few_others(state: &State<'_>, set: &Structure, found: &[Scored]) -> Result<Option<Vec<Scored>>> {
-    let [first, .., last] = found else { return Ok(None) };
-    if found.len() as u64 <= CUT_AT_ONCE || state.is_available {
-        return Ok(None);
-    }
-    let name = |(member, score): &Scored| order_name(state, set, member, *score);
-    let (first, behind) = (name(first), [&name(last)[..], &[0]].concat());
-    let from = state.within(Space::Order, set);
-    let to = after_prefix(&from);
-    let others = state.records.scan(&from, &first).chain(state.records.scan(&behind, &to));
-    let others = movable(others)?.filter(|others| others.len() as u64 == set.length);
-    let scored = |others: Vec<_>| others.iter().map(|(name, _)| scored(state, name)).collect();
-    others.map(scored).transpose()
-}
-
-/// Writes the records of a member that has none.
-fn put_new(state: &mut State<'_>, set: &Structure, member: &[u8], score: f64) {
-    let (element, order) = (state.element(set, member), order_name(state, set, member, score));
-    state.records.put(element, Bytes::copy_from_slice(&score.to_be_bytes()));
-    state.records.put(order, Bytes::new());
+/// Removes members whose scores are known, in ascending order, and the key with the last one.
+fn remove_scored(state: &mut State<'_>, key: &[u8], found: &[Scored]) -> Result<()> {
+    let Some(set) = sorted_set(state, key)?.filter(|_| !found.is_empty()) else { return Ok(()) };
+    let mut edit = Edit::of(set);
+    edit.remove_run(state, found)?;
+    edit.finish(state, key)
 }
 
 #[derive(Default)]
@@ -272,8 +212,8 @@ pub(crate) fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         return refuse("ERR INCR option supports a single increment-element pair");
     }
     let scores = pairs.chunks_exact(2).map(|pair| float(&pair[0])).collect::<Result<Vec<_>>>()?;
-    let mut set = state.structure_or_new(key, Kind::SortedSet)?;
-    let (before, mut changed, mut last) = (set.length, 0, None);
+    let set = state.structure_or_new(key, Kind::SortedSet)?;
+    let (mut edit, mut changed, mut last) = (Edit::of(set), 0, None);
     for (pair, score) in pairs.chunks_exact(2).zip(scores) {
         let old = score_in(state, &set, &pair[1])?;
         let new = if options.increments { old.unwrap_or(0.0) + score } else { score };
@@ -289,17 +229,17 @@ pub(crate) fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         }
         let is_changed = old != Some(new);
         if is_changed || state.is_available {
-            put_score(state, &mut set, &pair[1], new)?;
+            edit.replace(state, &pair[1], old, new)?;
         }
         changed += usize::from(is_changed);
     }
+    let added = (edit.set.length - set.length) as usize;
     if changed > 0 {
-        state.put_structure(key, set)?;
+        edit.finish(state, key)?;
     }
     if options.increments {
         return Ok(last.map_or(Answer::Null, Answer::Double));
     }
-    let added = (set.length - before) as usize;
     Ok(Answer::count(if options.counts_changed { changed } else { added }))
 }
 
@@ -337,35 +277,6 @@ pub(crate) fn scores(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     Ok(Answer::List(scores.collect::<Result<_>>()?))
 }
 
-/// How many members have names of the order from one up to another. It counts those or the others,
-/// whichever are fewer.
-pub(crate) fn count_between(
-    state: &State<'_>,
-    set: &Structure,
-    from: &[u8],
-    to: &[u8],
-) -> Result<usize> {
-    /// To open the scans of the others takes as long as to read so many records.
-    const HEAD_START: usize = 32;
-    if from >= to {
-        return Ok(0);
-    }
-    let whole = state.within(Space::Order, set);
-    let end = after_prefix(&whole);
-    let mut outside = None;
-    let mut inside: usize = 0;
-    for pair in state.records.scan(from, to) {
-        pair?;
-        inside += 1;
-        let Some(others) = inside.checked_sub(HEAD_START) else { continue };
-        let open = || state.records.scan(&whole, from).chain(state.records.scan(to, &end));
-        if outside.get_or_insert_with(open).next().transpose()?.is_none() {
-            return Ok((set.length as usize).saturating_sub(others));
-        }
-    }
-    Ok(inside)
-}
-
 fn rank_from(state: &State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let (key, member) = (arguments.next()?, arguments.next()?);
@@ -379,8 +290,7 @@ fn rank_from(state: &State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer>
     let Some((set, score)) = set.zip(score) else {
         return Ok(if has_score { Answer::NullList } else { Answer::Null });
     };
-    let (from, to) = (place(state, &set, 0), order_name(state, &set, member, score));
-    let before = count_between(state, &set, &from, &to)?;
+    let before = before(state, &set, &order_name(state, &set, member, score))? as usize;
     let rank = Answer::count(if is_back { set.length as usize - 1 - before } else { before });
     Ok(if has_score { Answer::List(vec![rank, Answer::Double(score)]) } else { rank })
 }
@@ -411,8 +321,7 @@ fn pop(state: &mut State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer> {
 
 /// All members in the order of their scores.
 pub(crate) fn in_order(state: &State<'_>, set: &Structure) -> Result<Vec<Scored>> {
-    let from = state.within(Space::Order, set);
-    let to = after_prefix(&from);
+    let (from, to) = whole_order(state, set);
     state.records.scan(&from, &to).map(|pair| scored(state, &pair?.0)).collect()
 }
 
@@ -424,8 +333,7 @@ pub(crate) fn take_ends(
     is_back: bool,
 ) -> Result<Vec<Scored>> {
     let Some(set) = sorted_set(state, key)? else { return Ok(Vec::new()) };
-    let from = state.within(Space::Order, &set);
-    let to = after_prefix(&from);
+    let (from, to) = whole_order(state, &set);
     let take = |pair: std::result::Result<(Bytes, Bytes), _>| scored(state, &pair?.0);
     let found: Result<Vec<Scored>> = match is_back {
         true => state.records.scan_back(&from, &to).take(wanted).map(take).collect(),

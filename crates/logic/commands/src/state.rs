@@ -13,6 +13,7 @@ use crate::ranges::Scope;
 use crate::records::Records;
 use crate::scripts::ScriptRunner;
 use crate::streams::groups::forget_groups;
+use crate::strings::pieces::text_in;
 use crate::surroundings::Surroundings;
 use crate::value::{
     DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
@@ -190,11 +191,8 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        match self.find(key)?.map(|record| record.value) {
-            None => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text)),
-            Some(Value::Structure(_)) => refuse(WRONG_TYPE),
-        }
+        let Some(record) = self.find(key)? else { return Ok(None) };
+        text_in(self, record.value)?.map_or_else(|| refuse(WRONG_TYPE), |text| Ok(Some(text)))
     }
 
     /// The structure of a key, which must be of this kind.

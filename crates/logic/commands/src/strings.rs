@@ -4,6 +4,7 @@ pub(crate) mod bit_fields;
 pub(crate) mod bitmaps;
 pub(crate) mod common_text;
 pub(crate) mod hyperloglog;
+pub(crate) mod pieces;
 pub(crate) mod throttle;
 
 use crate::answer::Answer;
@@ -11,13 +12,14 @@ use crate::arguments::{Arguments, check_name, find_word, float, has_word, intege
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Touches, Writes, WritesIf};
 use crate::command::{Command, command};
-use crate::failure::{NO_INTEGER, Result, SYNTAX, refuse};
+use crate::failure::{NO_INTEGER, Result, SYNTAX, WRONG_TYPE, refuse};
 use crate::key_places::Keys;
 use crate::keys::expiry::{Moment, deadline};
 use crate::limits::STRING_BYTES_MAX;
 use crate::notifications::events::End;
 use crate::numbers;
 use crate::state::State;
+use crate::strings::pieces::{Patched, Text, for_new_deadline, text_in};
 use crate::value::Value;
 use bytes::Bytes;
 
@@ -142,26 +144,26 @@ fn get(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn get_several(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    let text = |key: &Bytes| match state.find(key)?.map(|record| record.value) {
-        Some(Value::String(text)) => Ok(Answer::Text(text)),
-        _ => Ok(Answer::Null),
+    let text = |key: &Bytes| match state.find(key)? {
+        Some(record) => Ok(Answer::optional(text_in(state, record.value)?)),
+        None => Ok(Answer::Null),
     };
     Ok(Answer::List(call[1..].iter().map(text).collect::<Result<_>>()?))
 }
 
 fn length(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    Ok(Answer::count(state.string(&call[1])?.map_or(0, |text| text.len())))
+    Ok(Answer::count(Text::or_empty(state, &call[1])?.length()))
 }
 
 fn get_range(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let (start, end) = (integer(&call[2])?, integer(&call[3])?);
-    let text = state.string(&call[1])?.unwrap_or_default();
-    let length = i64::try_from(text.len()).expect("strings are shorter");
+    let text = Text::or_empty(state, &call[1])?;
+    let length = i64::try_from(text.length()).expect("strings are shorter");
     // An end before the first byte stands for that, unless the start lies behind it.
     let end = if start < 0 && end < 0 && start > end { end } else { end.max(-length) };
-    let part = slice(start, end, text.len() as u64);
-    let part = part.map(|(start, end)| text.slice(start as usize..=end as usize));
-    Ok(Answer::Text(part.unwrap_or_default()))
+    let part = slice(start, end, text.length() as u64);
+    let part = part.map_or(0..0, |(start, end)| start as usize..end as usize + 1);
+    Ok(Answer::Text(text.part(state, part)?))
 }
 
 /// The options of SET.
@@ -225,18 +227,27 @@ pub(crate) fn change_text(state: &mut State<'_>, key: &[u8], text: Bytes) -> Res
     put_text(state, key, text, deadline_ms)
 }
 
+/// `None` if the date has passed.
+fn positive_deadline(
+    state: &State<'_>,
+    (moment, number): (Moment, i64),
+    command: &str,
+) -> Result<Option<u64>> {
+    if number <= 0 {
+        return refuse(format!("ERR invalid expire time in '{command}' command"));
+    }
+    deadline(state, moment, number, command)
+}
+
 /// A date that has passed deletes the key.
 fn put_until(
     state: &mut State<'_>,
     key: &[u8],
     value: &Bytes,
-    (moment, number): (Moment, i64),
+    moment: (Moment, i64),
     command: &str,
 ) -> Result<()> {
-    if number <= 0 {
-        return refuse(format!("ERR invalid expire time in '{command}' command"));
-    }
-    let until = deadline(state, moment, number, command)?;
+    let until = positive_deadline(state, moment, command)?;
     put_text(state, key, value.clone(), until)?;
     if until.is_none() {
         state.remove(key)?;
@@ -288,10 +299,16 @@ fn get_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         },
     };
     arguments.end()?;
-    let Some(text) = state.string(key)? else { return Ok(Answer::Null) };
-    match moment {
-        Some(until) => put_until(state, key, &text, until, "getex")?,
-        None => put_text(state, key, text.clone(), None)?,
+    let Some(record) = state.find(key)? else { return Ok(Answer::Null) };
+    let Some(text) = text_in(state, record.value.clone())? else { return refuse(WRONG_TYPE) };
+    let until = moment.map(|moment| positive_deadline(state, moment, "getex")).transpose()?;
+    let value = match until {
+        Some(Some(_)) => for_new_deadline(state, record)?,
+        _ => record.value,
+    };
+    state.put(key, value, until.flatten())?;
+    if until == Some(None) {
+        state.remove(key)?;
     }
     Ok(Answer::Text(text))
 }
@@ -324,9 +341,10 @@ fn set_several_new(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn append(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    let old = state.string(&call[1])?.unwrap_or_default();
-    let length = old.len() + call[2].len();
-    change_text(state, &call[1], [&old[..], &call[2]].concat().into())?;
+    let mut text = Patched::open(state, &call[1])?;
+    text.put(state, text.length(), &call[2])?;
+    let length = text.length();
+    text.store(state, &call[1])?;
     Ok(Answer::count(length))
 }
 
@@ -335,19 +353,13 @@ fn set_range(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let Ok(offset) = usize::try_from(offset) else {
         return refuse("ERR offset is out of range");
     };
-    let old = state.string(&call[1])?.unwrap_or_default();
+    let mut text = Patched::open(state, &call[1])?;
     if part.is_empty() {
-        return Ok(Answer::count(old.len()));
+        return Ok(Answer::count(text.length()));
     }
-    let end = offset.saturating_add(part.len());
-    if end > STRING_BYTES_MAX {
-        return refuse(TOO_LONG);
-    }
-    let mut text = old.to_vec();
-    text.resize(text.len().max(end), 0);
-    text[offset..end].copy_from_slice(part);
-    let length = text.len();
-    change_text(state, &call[1], text.into())?;
+    text.put(state, offset, part)?;
+    let length = text.length();
+    text.store(state, &call[1])?;
     Ok(Answer::count(length))
 }
 

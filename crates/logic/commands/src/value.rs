@@ -18,6 +18,8 @@ pub(crate) enum Kind {
     SortedSet = 5,
     /// From a feature level on.
     Stream = 6,
+    /// A long string, from a feature level on. Its length counts bytes.
+    Pieces = 7,
 }
 
 /// Where the elements of a key are.
@@ -29,7 +31,8 @@ pub(crate) struct Structure {
     /// Not zero except in streams: other keys without elements do not exist.
     pub(crate) length: u64,
     /// The place of a list's first element, the first part of a stream's first id, how many fields
-    /// of a hash have deadlines, or about how many members were removed from a set.
+    /// of a hash have deadlines, or about how many members were removed from a set. Sorted sets
+    /// use it as `sorted_sets::edit` says.
     pub(crate) first: i64,
 }
 
@@ -83,6 +86,7 @@ impl KeyRecord {
             4 => Kind::Set,
             5 => Kind::SortedSet,
             6 => Kind::Stream,
+            7 => Kind::Pieces,
             _ => return Err(DecodeError("a kind of key is unknown")),
         };
         let (number, length, first) = (get_u64(input)?, get_u64(input)?, get_i64(input)?);

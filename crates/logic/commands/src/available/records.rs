@@ -63,7 +63,7 @@ pub(crate) fn kind_of(structure: &Structure) -> Option<Kind> {
         Of::Hash => Some(Kind::Field),
         Of::Set => Some(Kind::Member),
         Of::SortedSet => Some(Kind::Scored),
-        Of::List | Of::Stream => None,
+        Of::List | Of::Stream | Of::Pieces => None,
     }
 }
 

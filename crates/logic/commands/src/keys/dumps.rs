@@ -14,6 +14,7 @@ use crate::lists;
 use crate::sorted_sets::algebra;
 use crate::sorted_sets::in_order;
 use crate::state::State;
+use crate::strings::pieces::Text;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
 
@@ -43,6 +44,7 @@ fn load(state: &State<'_>, value: Value) -> Result<Loaded> {
             all(&structure)?.into_iter().flat_map(|(field, value)| [field, value]).collect(),
         ),
         Kind::SortedSet => Loaded::SortedSet(in_order(state, &structure)?),
+        Kind::Pieces => Loaded::String(Text::Pieces(structure).read(state)?),
         Kind::Stream => return refuse("ERR streams cannot be dumped"),
     })
 }

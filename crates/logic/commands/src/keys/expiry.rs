@@ -14,6 +14,7 @@ use crate::limits::{
 };
 use crate::notifications::events;
 use crate::state::{State, deadline_name};
+use crate::strings::pieces::for_new_deadline;
 use crate::value::EXPIRED;
 use bytes::Bytes;
 use store::StoreFailure;
@@ -195,7 +196,10 @@ fn expire_at_moment(
         return Ok(Answer::Integer(0));
     }
     match until {
-        Some(_) => state.put(key, record.value, until)?,
+        Some(_) => {
+            let value = for_new_deadline(state, record)?;
+            state.put(key, value, until)?;
+        }
         None => drop(state.remove(key)?),
     }
     Ok(Answer::Integer(1))

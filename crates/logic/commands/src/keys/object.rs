@@ -72,6 +72,7 @@ fn of_structure(state: &State<'_>, structure: &Structure) -> Result<&'static str
     const ELEMENT_BYTES: usize = 64;
     let (small, most) = match structure.kind {
         Kind::Stream => return Ok("stream"),
+        Kind::Pieces => return Ok("raw"),
         Kind::List => (LIST_BYTES, LIST_BYTES as u64),
         Kind::Set | Kind::Hash | Kind::SortedSet => {
             let most = if structure.kind == Kind::Hash { 512 } else { 128 };
@@ -126,6 +127,9 @@ fn memory(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let Some(record) = state.find(key)? else { return Ok(Answer::Null) };
     let structure = match record.value {
         Value::String(text) => return Ok(Answer::count(RECORD_BYTES + key.len() + text.len())),
+        Value::Structure(Structure { kind: Kind::Pieces, length, .. }) => {
+            return Ok(Answer::count(RECORD_BYTES + key.len() + length as usize));
+        }
         Value::Structure(structure) => structure,
     };
     let prefix = state.within(Space::Elements, &structure);

@@ -12,6 +12,7 @@ use crate::lists;
 use crate::numbers;
 use crate::sorted_sets::in_order;
 use crate::state::State;
+use crate::strings::pieces::text_in;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -89,7 +90,7 @@ fn look_up(state: &State<'_>, pattern: &Bytes, element: &Bytes) -> Result<Option
     };
     let key = [&pattern[..place], element, rest].concat();
     match (state.find(&key)?.map(|record| record.value), field) {
-        (Some(Value::String(text)), None) => Ok(Some(text)),
+        (Some(value), None) => text_in(state, value),
         (Some(Value::Structure(hash)), Some(field)) if hash.kind == Kind::Hash => {
             state.records.get(&state.element(&hash, field))
         }

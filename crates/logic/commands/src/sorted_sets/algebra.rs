@@ -10,8 +10,9 @@ use crate::hashes::elements;
 use crate::key_places::Keys;
 use crate::limits::LOOKUP_RECORDS;
 use crate::numbers;
+use crate::sorted_sets::edit::Edit;
 use crate::sorted_sets::scores::order_of;
-use crate::sorted_sets::{Scored, put_score, with_scores};
+use crate::sorted_sets::{Scored, with_scores};
 use crate::state::State;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
@@ -273,11 +274,11 @@ pub(crate) fn put_all(state: &mut State<'_>, key: &Bytes, found: &[Scored]) -> R
     if found.is_empty() {
         return Ok(Answer::Integer(0));
     }
-    let mut set = state.structure_or_new(key, Kind::SortedSet)?;
+    let mut edit = Edit::of(state.structure_or_new(key, Kind::SortedSet)?);
     for (member, score) in found {
-        put_score(state, &mut set, member, *score)?;
+        edit.put(state, member, *score)?;
     }
-    state.put_structure(key, set)?;
+    edit.finish(state, key)?;
     Ok(Answer::count(found.len()))
 }
 

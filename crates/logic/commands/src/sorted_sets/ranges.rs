@@ -7,16 +7,16 @@ use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
+use crate::limits::SPAN_MEMBERS_MAX;
+use crate::sorted_sets::algebra::put_all;
+use crate::sorted_sets::edit::has_counts;
+use crate::sorted_sets::ranks::{before, count_between, name_at, whole_order};
 use crate::sorted_sets::scores::{NameBound, name_bound, order_of, score_bound};
-use crate::sorted_sets::{
-    Scored, count_between, place, put_score, remove_scored, scored, sorted_set, with_scores,
-};
+use crate::sorted_sets::{Scored, place, remove_scored, scored, sorted_set, with_scores};
 use crate::state::State;
-use crate::value::{Kind, Structure};
+use crate::value::Structure;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Bound;
-use store::after_prefix;
-use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("zcount", 4, Read, Reads, count).docs(
@@ -154,14 +154,13 @@ fn range_of(by: By, least: &Bytes, greatest: &Bytes) -> Result<Range> {
 
 /// The names of the order from where the range begins up to where it has ended.
 fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Bytes)> {
-    let whole = state.within(Space::Order, set);
-    let end = after_prefix(&whole);
+    let (whole, end) = whole_order(state, set);
     Ok(match range {
-        Range::Rank(..) => (whole.freeze(), end),
+        Range::Rank(..) => (whole, end),
         Range::Score(least, greatest) => {
             let from = match least {
-                Bound::Included(score) => place(state, set, order_of(*score)),
-                Bound::Excluded(score) => place(state, set, order_of(*score) + 1),
+                Bound::Included(score) => place(state, set, order_of(*score)).freeze(),
+                Bound::Excluded(score) => place(state, set, order_of(*score) + 1).freeze(),
                 Bound::Unbounded => whole,
             };
             let to = match greatest {
@@ -169,7 +168,7 @@ fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Byt
                 Bound::Excluded(score) => place(state, set, order_of(*score)).freeze(),
                 Bound::Unbounded => end,
             };
-            (from.freeze(), to)
+            (from, to)
         }
         Range::Name(least, greatest) => {
             let Some(first) = state.records.scan(&whole, &end).next().transpose()? else {
@@ -184,7 +183,7 @@ fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Byt
                 name.freeze()
             };
             let from = match least {
-                NameBound::First => whole.freeze(),
+                NameBound::First => whole,
                 NameBound::At(Bound::Included(member)) => at(member, false),
                 NameBound::At(Bound::Excluded(member)) => at(member, true),
                 NameBound::Last | NameBound::At(Bound::Unbounded) => end.clone(),
@@ -201,8 +200,7 @@ fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Byt
 }
 
 fn has_one_score(state: &State<'_>, set: &Structure) -> Result<bool> {
-    let whole = state.within(Space::Order, set);
-    let end = after_prefix(&whole);
+    let (whole, end) = whole_order(state, set);
     let first = state.records.scan(&whole, &end).next().transpose()?;
     let last = state.records.scan_back(&whole, &end).next().transpose()?;
     let Some((first, last)) = first.zip(last) else { return Ok(true) };
@@ -229,9 +227,9 @@ fn find_by_name(
         NameBound::At(Bound::Excluded(bound)) => member < bound,
         NameBound::First | NameBound::At(Bound::Unbounded) => false,
     };
-    let whole = state.within(Space::Order, set);
+    let (whole, end) = whole_order(state, set);
     let mut found = Vec::new();
-    for pair in state.records.scan(&whole, &after_prefix(&whole)) {
+    for pair in state.records.scan(&whole, &end) {
         let (member, score) = scored(state, &pair?.0)?;
         if is_above(&member) && is_below(&member) {
             found.push((member, score));
@@ -241,6 +239,23 @@ fn find_by_name(
         found.reverse();
     }
     Ok(found.into_iter().skip(query.skipped).take(query.count).collect())
+}
+
+/// Names of the order without so many members at one end, in a set with counts.
+fn without_first(
+    state: &State<'_>,
+    set: &Structure,
+    (from, to): (Bytes, Bytes),
+    skipped: u64,
+    is_back: bool,
+) -> Result<Option<(Bytes, Bytes)>> {
+    let rank = match is_back {
+        true => before(state, set, &to)?.checked_sub(skipped),
+        false => before(state, set, &from)?.checked_add(skipped),
+    };
+    let name = rank.map(|rank| name_at(state, set, rank)).transpose()?.flatten();
+    let narrower = name.map(|name| if is_back { (from, name) } else { (name, to) });
+    Ok(narrower.filter(|(from, to)| from < to))
 }
 
 fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
@@ -258,9 +273,15 @@ fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
     {
         return find_by_name(state, &set, query, least, greatest);
     }
-    let (from, to) = span(state, &set, &query.range)?;
+    let (mut from, mut to) = span(state, &set, &query.range)?;
+    let is_back = query.is_back != is_turned;
+    if has_counts(&set) && skipped as u64 > SPAN_MEMBERS_MAX {
+        let narrower = without_first(state, &set, (from, to), skipped as u64, is_back)?;
+        let Some(narrower) = narrower else { return Ok(Vec::new()) };
+        ((from, to), skipped) = (narrower, 0);
+    }
     let take = |pair: std::result::Result<(Bytes, Bytes), _>| scored(state, &pair?.0);
-    let found: Result<Vec<Scored>> = match query.is_back != is_turned {
+    let found: Result<Vec<Scored>> = match is_back {
         true => state.records.scan_back(&from, &to).skip(skipped).take(count).map(take).collect(),
         false => state.records.scan(&from, &to).skip(skipped).take(count).map(take).collect(),
     };
@@ -318,7 +339,7 @@ fn count_by(state: &State<'_>, call: &[Bytes], by: By) -> Result<Answer> {
         return Ok(Answer::count(between(state, call, by)?.len()));
     }
     let (from, to) = span(state, &set, &range)?;
-    Ok(Answer::count(count_between(state, &set, &from, &to)?))
+    Ok(Answer::count(count_between(state, &set, &from, &to)? as usize))
 }
 
 fn count(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
@@ -355,11 +376,5 @@ fn store_range(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         return refuse(SYNTAX);
     }
     let found = find(state, source, &query)?;
-    state.remove(target)?;
-    let mut set = state.structure_or_new(target, Kind::SortedSet)?;
-    for (member, score) in &found {
-        put_score(state, &mut set, member, *score)?;
-    }
-    state.put_structure(target, set)?;
-    Ok(Answer::count(found.len()))
+    put_all(state, target, &found)
 }

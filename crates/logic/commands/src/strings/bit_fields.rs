@@ -1,7 +1,7 @@
 //! BITFIELD: integers of any width within a string.
 
 use crate::answer::Answer;
-use crate::arguments::{Arguments, check_name};
+use crate::arguments::Arguments;
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
@@ -10,7 +10,7 @@ use crate::limits::STRING_BYTES_MAX;
 use crate::numbers;
 use crate::state::State;
 use crate::strings::bitmaps::bit_at;
-use crate::strings::change_text;
+use crate::strings::pieces::Patched;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[
@@ -158,10 +158,11 @@ fn put(text: &mut [u8], width: Width, offset: usize, value: i64) {
 
 fn run(state: &mut State<'_>, call: &[Bytes], only_reads: bool) -> Result<Answer> {
     let steps = read_steps(Arguments::all(&call[2..]), only_reads)?;
-    let mut text = state.string(&call[1])?.unwrap_or_default().to_vec();
+    let mut text = Patched::open(state, &call[1])?;
     let (mut answers, mut writes) = (Vec::new(), false);
     for Step { width, offset, action, overflow } in steps {
-        let old = get(&text, width, offset);
+        let mut bytes = text.get(state, offset / 8..(offset + width.bits as usize).div_ceil(8))?;
+        let old = get(&bytes, width, offset % 8);
         let (new, told) = match action {
             Action::Get => (None, Some(old)),
             Action::Set(value) => {
@@ -178,19 +179,18 @@ fn run(state: &mut State<'_>, call: &[Bytes], only_reads: bool) -> Result<Answer
                 (new, new)
             }
         };
+        if let Some(new) = new {
+            put(&mut bytes, width, offset % 8, new);
+        }
+        // A step that fails makes the string longer too.
         if !matches!(action, Action::Get) {
             writes = true;
-            let end = (offset + width.bits as usize).div_ceil(8);
-            text.resize(text.len().max(end), 0);
-        }
-        if let Some(new) = new {
-            put(&mut text, width, offset, new);
+            text.put(state, offset / 8, &bytes)?;
         }
         answers.push(told.map_or(Answer::Null, Answer::Integer));
     }
     if writes {
-        check_name(&call[1])?;
-        change_text(state, &call[1], text.into())?;
+        text.store(state, &call[1])?;
     }
     Ok(Answer::List(answers))
 }

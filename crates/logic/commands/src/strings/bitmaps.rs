@@ -1,7 +1,7 @@
 //! Commands on the bits of strings. The first bit is the highest one of the first byte.
 
 use crate::answer::Answer;
-use crate::arguments::{check_name, integer, is_word, slice};
+use crate::arguments::{integer, is_word, slice};
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
@@ -10,7 +10,7 @@ use crate::key_places::Keys;
 use crate::limits::STRING_BYTES_MAX;
 use crate::numbers;
 use crate::state::State;
-use crate::strings::change_text;
+use crate::strings::pieces::{Patched, Text};
 use crate::value::Value;
 use bytes::Bytes;
 use std::ops::RangeInclusive;
@@ -66,19 +66,19 @@ fn set(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         b"1" => 1,
         _ => return refuse(WRONG_BIT),
     };
-    let mut text = state.string(&call[1])?.unwrap_or_default().to_vec();
-    let old = bit_at(&text, offset);
-    text.resize(text.len().max(offset / 8 + 1), 0);
-    put_bit(&mut text, offset, bit);
-    check_name(&call[1])?;
-    change_text(state, &call[1], text.into())?;
+    let mut text = Patched::open(state, &call[1])?;
+    let mut byte = text.get(state, offset / 8..offset / 8 + 1)?;
+    let old = bit_at(&byte, offset % 8);
+    put_bit(&mut byte, offset % 8, bit);
+    text.put(state, offset / 8, &byte)?;
+    text.store(state, &call[1])?;
     Ok(Answer::Integer(old.into()))
 }
 
 fn get(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let offset = offset(&call[2])?;
-    let text = state.string(&call[1])?.unwrap_or_default();
-    Ok(Answer::Integer(bit_at(&text, offset).into()))
+    let byte = Text::or_empty(state, &call[1])?.part(state, offset / 8..offset / 8 + 1)?;
+    Ok(Answer::Integer(bit_at(&byte, offset % 8).into()))
 }
 
 /// A range of bits, named in bytes or bits. `None` if it is empty.

@@ -9,7 +9,7 @@ use crate::failure::{Result, refuse};
 use crate::key_places::Keys;
 use crate::limits::{CELLS_PER_BYTE, COMPARED_CELLS_MAX};
 use crate::state::State;
-use crate::value::Value;
+use crate::strings::pieces::Text;
 use bytes::Bytes;
 use structures::frame;
 
@@ -108,10 +108,10 @@ fn trace(one: &[u8], other: &[u8], lengths: &Lengths) -> (Vec<u8>, Vec<Part>) {
 
 fn longest_common(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let options = Options::read(Arguments::all(&call[3..]))?;
-    let text = |key: &Bytes| match state.find(key)?.map(|record| record.value) {
+    let text = |key: &Bytes| match state.find(key)?.map(|record| Text::of(record.value)) {
         None => Ok(Bytes::new()),
-        Some(Value::String(text)) => Ok(text),
-        Some(_) => refuse("ERR The specified keys must contain string values"),
+        Some(Some(text)) => text.read(state),
+        Some(None) => refuse("ERR The specified keys must contain string values"),
     };
     let (one, other) = (text(&call[1])?, text(&call[2])?);
     let cells = (one.len() + 1).saturating_mul(other.len() + 1);

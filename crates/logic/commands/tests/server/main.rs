@@ -4,8 +4,10 @@ mod available;
 mod deleted_records;
 mod large_structures;
 mod near_the_ends;
+mod pieces;
 mod programs;
 mod ranges;
+mod ranks;
 mod scripting;
 mod scripts;
 mod sets;
@@ -52,13 +54,17 @@ impl Server {
         let (machine, logged) = (opened.expect("it is empty"), VecDeque::new());
         let (now, applied_at) = (Monotonic(0), Monotonic(0));
         let mut server = Server { engine, machine, term: Term(1), now, applied_at, logged };
+        server.raise_level(level);
+        server
+    }
+
+    fn raise_level(&mut self, level: u32) {
         let rules = store::FrameCommand::RaiseRules { level }.encode();
         let leaders =
             Envelope { session: SessionId::LEADER, command: rules, ..Envelope::default() };
         let content = Content::Command(leaders.encode());
-        let entry = ToApply { position: LogPosition::new(server.term, 1), content };
-        server.machine.apply(vec![entry]).expect("the engine works");
-        server
+        let position = LogPosition::new(self.term, self.machine.applied().index + 1);
+        self.machine.apply(vec![ToApply { position, content }]).expect("the engine works");
     }
 
     fn pass(&mut self, time: Duration) {
@@ -498,6 +504,8 @@ fn clients_hear_of_all_keys_that_expire_together() {
     server.call(&format!("publish c {}", "x".repeat(1_000_000)));
     for key in 0..8 {
         server.expect(&[(&format!("setbit k{key} 100000000 1"), "0")]);
+        // Its record then has all of it.
+        server.expect(&[(&format!("bitop not k{key} k{key}"), "12500001")]);
         server.expect(&[(&format!("pexpire k{key} 5"), "1")]);
     }
     server.pass(Duration::from_secs(1));
@@ -517,7 +525,7 @@ fn clients_hear_of_all_keys_that_expire_together() {
 fn a_leader_logs_decisions_before_they_are_too_many() {
     let mut server = Server::new();
     server.expect(&[("setbit map 100000000 1", "0")]);
-    let call = call("setbit map 0 1");
+    let call = call("bitop not other map");
     let body = Program::encode(0, &[], std::slice::from_ref(&call));
     let command = Request { takes_space: true, body }.to_bytes();
     let request = Envelope { session: SessionId::LEADER, command, ..Envelope::default() }.encode();

@@ -1,0 +1,165 @@
+//! Edit: changes of a sorted set's members, and the upkeep that follows them.
+//!
+//! Each new score leaves a deleted record in the order, which scans pass until the engine merges it
+//! away. So a small set that has left many moves to a new structure. A large one gets counts.
+
+use crate::arguments::check_name;
+use crate::failure::Result;
+use crate::limits::{
+    COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, RENEWED_BYTES_MAX,
+    UPKEEP_RESERVE_BYTES,
+};
+use crate::records::movable;
+use crate::sorted_sets::counts::{Counts, Step};
+use crate::sorted_sets::ranks::whole_order;
+use crate::sorted_sets::{Scored, order_name, score_in, scored};
+use crate::state::State;
+use crate::value::{NEXT_STRUCTURE, Structure};
+use bytes::Bytes;
+
+/// A set moves only after it has left so many deleted records …
+const LEFT_MIN: u64 = 500;
+/// … and so many for each of its members.
+const LEFT_FOR_EACH: u64 = 8;
+
+/// The lowest bit of a sorted set's `first` says so. The others count the records that it has left.
+pub(super) fn has_counts(set: &Structure) -> bool {
+    set.first & 1 == 1
+}
+
+pub(super) struct Edit {
+    pub(super) set: Structure,
+    /// Kept only if the set has counts.
+    steps: Vec<Step>,
+    added: usize,
+    removed: u64,
+}
+
+impl Edit {
+    pub(super) fn of(set: Structure) -> Edit {
+        Edit { set, steps: Vec::new(), added: 0, removed: 0 }
+    }
+
+    /// Gives a member a score. `old` is the one that it has.
+    pub(super) fn replace(
+        &mut self,
+        state: &mut State<'_>,
+        member: &Bytes,
+        old: Option<f64>,
+        score: f64,
+    ) -> Result<()> {
+        check_name(member)?;
+        if let Some(old) = old {
+            self.leave_order(state, member, old);
+        }
+        let name = order_name(state, &self.set, member, score);
+        let element = state.element(&self.set, member);
+        state.records.put(element, Bytes::copy_from_slice(&score.to_be_bytes()));
+        state.records.put(name.clone(), Bytes::new());
+        self.steps.extend(has_counts(&self.set).then_some((name, 1)));
+        (self.set.length, self.added) = (self.set.length + 1, self.added + 1);
+        Ok(())
+    }
+
+    /// Gives a member a score, whether it has one or not.
+    pub(super) fn put(&mut self, state: &mut State<'_>, member: &Bytes, score: f64) -> Result<()> {
+        let old = score_in(state, &self.set, member)?;
+        self.replace(state, member, old, score)
+    }
+
+    /// Removes a member that has this score.
+    pub(super) fn remove(&mut self, state: &mut State<'_>, member: &[u8], score: f64) {
+        state.records.delete(state.element(&self.set, member));
+        self.leave_order(state, member, score);
+    }
+
+    fn leave_order(&mut self, state: &mut State<'_>, member: &[u8], score: f64) {
+        let name = order_name(state, &self.set, member, score);
+        state.records.delete(name.clone());
+        self.steps.extend(has_counts(&self.set).then_some((name, -1)));
+        (self.set.length, self.removed) = (self.set.length.saturating_sub(1), self.removed + 1);
+    }
+
+    /// Removes members with these scores, which follow one another in ascending order. If little is
+    /// left of much, that moves to a new set, and the old one is deleted in the background.
+    pub(super) fn remove_run(&mut self, state: &mut State<'_>, found: &[Scored]) -> Result<()> {
+        let left = self.set.length.saturating_sub(found.len() as u64);
+        if left == 0 {
+            self.set.length = 0;
+        } else if let Some(others) = self.few_others(state, found, left)? {
+            self.begin_anew(state, &others)?;
+        } else {
+            found.iter().for_each(|(member, score)| self.remove(state, member, *score));
+        }
+        Ok(())
+    }
+
+    /// The members around many that follow one another, if they are few.
+    fn few_others(
+        &self,
+        state: &State<'_>,
+        found: &[Scored],
+        left: u64,
+    ) -> Result<Option<Vec<Scored>>> {
+        let [first, .., last] = found else { return Ok(None) };
+        if found.len() as u64 <= CUT_AT_ONCE || state.is_available {
+            return Ok(None);
+        }
+        let name = |(member, score): &Scored| order_name(state, &self.set, member, *score);
+        let (first, behind) = (name(first), [&name(last)[..], &[0]].concat());
+        let (from, to) = whole_order(state, &self.set);
+        let others = state.records.scan(&from, &first).chain(state.records.scan(&behind, &to));
+        let others = movable(others)?.filter(|others| others.len() as u64 == left);
+        let scored = |others: Vec<_>| others.iter().map(|(name, _)| scored(state, name)).collect();
+        others.map(scored).transpose()
+    }
+
+    /// Goes on in a new structure with these members.
+    fn begin_anew(&mut self, state: &mut State<'_>, members: &[Scored]) -> Result<()> {
+        let number = state.new_number(NEXT_STRUCTURE)?;
+        *self = Edit::of(Structure { number, length: 0, first: 0, ..self.set });
+        members.iter().try_for_each(|(member, score)| self.replace(state, member, None, *score))
+    }
+
+    /// Gives the key the changed set, or deletes it with the last member.
+    pub(super) fn finish(mut self, state: &mut State<'_>, key: &[u8]) -> Result<()> {
+        let level = state.records.reader.feature_level();
+        if self.set.length > 0 && !state.is_available && level >= LARGE_VALUES_FEATURE_LEVEL {
+            self.leave_deleted_records(state)?;
+            if has_counts(&self.set) {
+                Counts::of(state, &self.set).follow(state, self.steps)?;
+            } else if self.set.length > COUNTED_MEMBERS_MIN {
+                Counts::of(state, &self.set).begin(state, self.set.length, self.added)?;
+                self.set.first |= 1;
+            }
+        }
+        state.put_structure(key, self.set)
+    }
+
+    fn leave_deleted_records(&mut self, state: &mut State<'_>) -> Result<()> {
+        if self.set.length > CUT_AT_ONCE {
+            return Ok(());
+        }
+        self.set.first = self.set.first.wrapping_add_unsigned(self.removed << 1);
+        let is_due =
+            self.set.first.unsigned_abs() >> 1 > LEFT_MIN.max(LEFT_FOR_EACH * self.set.length);
+        let has_room = state.records.changed_bytes() <= RENEWED_BYTES_MAX
+            && state.records.may_read(UPKEEP_RESERVE_BYTES);
+        if !is_due || !has_room {
+            return Ok(());
+        }
+        // What is too large to move is not read again soon.
+        self.set.first &= 1;
+        let (from, to) = whole_order(state, &self.set);
+        let (mut members, mut bytes) = (Vec::new(), 0);
+        for pair in state.records.scan(&from, &to) {
+            let name = pair?.0;
+            bytes += name.len();
+            if bytes > RENEWED_BYTES_MAX {
+                return Ok(());
+            }
+            members.push(scored(state, &name)?);
+        }
+        self.begin_anew(state, &members)
+    }
+}

@@ -1,0 +1,90 @@
+//! Ranks in the order of a sorted set: by its counts if it has them, and then by a walk from the
+//! nearer end of what is left.
+
+use crate::failure::Result;
+use crate::sorted_sets::counts::{Counts, Span};
+use crate::sorted_sets::edit::has_counts;
+use crate::state::State;
+use crate::value::Structure;
+use bytes::Bytes;
+use store::after_prefix;
+use structures::Space;
+
+/// The names of the order, from where it begins up to where it has ended.
+pub(super) fn whole_order(state: &State<'_>, set: &Structure) -> (Bytes, Bytes) {
+    let from = state.within(Space::Order, set).freeze();
+    let to = if has_counts(set) { Counts::of(state, set).end() } else { after_prefix(&from) };
+    (from, to)
+}
+
+/// How many members have names of the order from one up to another.
+pub(super) fn count_between(
+    state: &State<'_>,
+    set: &Structure,
+    from: &[u8],
+    to: &[u8],
+) -> Result<u64> {
+    if from >= to {
+        return Ok(0);
+    }
+    if has_counts(set) {
+        return Ok(before(state, set, to)?.saturating_sub(before(state, set, from)?));
+    }
+    let (first, end) = whole_order(state, set);
+    count_within(state, &Span { from: first, to: end, count: set.length }, from, to)
+}
+
+/// How many members come before a name of the order.
+pub(super) fn before(state: &State<'_>, set: &Structure, name: &[u8]) -> Result<u64> {
+    let (from, to) = whole_order(state, set);
+    if *name <= from || *name >= to {
+        return Ok(if *name <= from { 0 } else { set.length });
+    }
+    let (span, before) = match has_counts(set) {
+        true => Counts::of(state, set).around_name(state, name)?,
+        false => (Span { from, to, count: set.length }, 0),
+    };
+    Ok(before + count_within(state, &span, &span.from, name)?)
+}
+
+/// Counts the members between two names or the span's others, whichever are fewer.
+fn count_within(state: &State<'_>, span: &Span, from: &[u8], to: &[u8]) -> Result<u64> {
+    /// To open the scans of the others takes as long as to read so many records.
+    const HEAD_START: u64 = 32;
+    let (mut outside, mut inside) = (None, 0_u64);
+    if from >= to {
+        return Ok(0);
+    }
+    for pair in state.records.scan(from, to) {
+        pair?;
+        inside += 1;
+        let Some(others) = inside.checked_sub(HEAD_START) else { continue };
+        let open = || state.records.scan(&span.from, from).chain(state.records.scan(to, &span.to));
+        if outside.get_or_insert_with(open).next().transpose()?.is_none() {
+            return Ok(span.count.saturating_sub(others));
+        }
+    }
+    Ok(inside)
+}
+
+/// The name of the member with this rank, in a set with counts. `None` if it has no such rank.
+pub(super) fn name_at(state: &State<'_>, set: &Structure, rank: u64) -> Result<Option<Bytes>> {
+    if rank >= set.length {
+        return Ok(None);
+    }
+    let (span, before) = Counts::of(state, set).around_rank(state, rank)?;
+    let ahead = rank - before;
+    let behind = span.count.saturating_sub(ahead + 1);
+    // A step that is skipped must not hide an error.
+    let last = |_, pair: Result<_>| pair.map(|(name, _)| Some(name));
+    match ahead <= behind {
+        true => {
+            state.records.scan(&span.from, &span.to).take(ahead as usize + 1).try_fold(None, last)
+        }
+        false => state
+            .records
+            .scan_back(&span.from, &span.to)
+            .take(behind as usize + 1)
+            .try_fold(None, last),
+    }
+}
