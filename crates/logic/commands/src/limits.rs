@@ -31,7 +31,7 @@ pub(crate) const DIVIDED_BYTES: usize = 128 << 10;
 /// Bytes of the order of a sorted set that moves to leave deleted records behind.
 pub(crate) const RENEWED_BYTES_MAX: usize = 1 << 20;
 /// Work that can wait is done as long as so much may still be read.
-pub(crate) const UPKEEP_RESERVE_BYTES: usize = 32 << 20;
+pub(crate) const UPKEEP_RESERVE_BYTES: usize = 40 << 20;
 /// To compare names with a pattern takes as long as to read a byte for so many steps.
 pub(crate) const STEPS_PER_BYTE: usize = 4;
 /// Pairs of bytes that LCS compares in that time.

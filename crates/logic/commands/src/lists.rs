@@ -419,8 +419,8 @@ fn trim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     }
     let few = match list.length - kept {
         ..=CUT_AT_ONCE => None,
-        // To move an element takes three times as long as to delete it.
-        cut @ ..=DELETED_AT_ONCE if cut < 3 * kept => None,
+        // To move an element takes three times as long as to delete it, but may log less.
+        cut @ ..=DELETED_AT_ONCE if cut < 3 * kept && !state.records.has_changes() => None,
         _ => {
             let (from, to) = (name(state, &list, start), name(state, &list, end + 1));
             movable(state.records.scan(&from, &to))?

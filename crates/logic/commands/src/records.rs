@@ -151,13 +151,25 @@ impl<'a> Records<'a> {
             frame::burn_record(name.len())?;
             return Ok(None);
         }
-        let changed = self.changes.get(name).or_else(|| self.pending.get(name));
-        let found = match changed {
-            Some(changed) => changed.clone(),
-            None => self.reader.get(name)?,
-        };
+        let found = self.get_upkept(name)?;
         frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
         Ok(found)
+    }
+
+    /// Without fuel: for the few records that come with one that the client has asked for.
+    pub(crate) fn get_upkept(&self, name: &[u8]) -> Result<Option<Bytes>> {
+        match self.changes.get(name).or_else(|| self.pending.get(name)) {
+            Some(changed) => Ok(changed.clone()),
+            None => Ok(self.reader.get(name)?),
+        }
+    }
+
+    /// Such a record counts once among the changes, however many calls write it.
+    pub(crate) fn put_upkept(&mut self, name: Bytes, value: Bytes) {
+        let old = self.changes.get(&name).and_then(Option::as_ref);
+        let counted = old.map_or(0, |old| name.len() + old.len().min(value.len()));
+        self.put(name, value);
+        self.changed_bytes -= counted;
     }
 
     /// The record of a key in the database with this number.

@@ -236,20 +236,20 @@ impl Counts {
                 record.put_u64(node);
                 put_bytes(&mut record, from);
             }
-            state.records.put(self.record_name(SHAPE, node), record.freeze());
+            state.records.put_upkept(self.record_name(SHAPE, node), record.freeze());
         }
         let counts = || parts.iter().map(|part| part.count);
         if !counts().eq(old.iter().map(|part| part.count)) {
             let record: Vec<u8> = counts().flat_map(u64::to_be_bytes).collect();
-            state.records.put(self.record_name(COUNTS, node), record.into());
+            state.records.put_upkept(self.record_name(COUNTS, node), record.into());
         }
         counts().sum()
     }
 
     /// There is at least one part.
     fn read(&self, state: &State<'_>, node: u64) -> Result<Vec<Part>> {
-        let shape = state.records.get(&self.record_name(SHAPE, node))?;
-        let counts = state.records.get(&self.record_name(COUNTS, node))?;
+        let shape = state.records.get_upkept(&self.record_name(SHAPE, node))?;
+        let counts = state.records.get_upkept(&self.record_name(COUNTS, node))?;
         let parts = decode(shape.unwrap_or_default(), counts.unwrap_or_default());
         parts.map_err(|_| state.broken("the counts of a sorted set"))
     }

@@ -1,7 +1,7 @@
 //! Ranks in large sorted sets agree with a sorted list, and take few looks.
 
 use super::near_the_ends::{fill, take_fewer_looks};
-use super::{Server, text};
+use super::{Ending, Program, Server, call, text};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,6 +58,18 @@ fn a_small_set_leaves_its_old_scores_behind() {
     };
     let said = [("zrevrank z m5", "14"), ("zcard z", "20"), ("ttl z", "100")];
     take_fewer_looks(600, prepare, &said);
+}
+
+#[test]
+fn counts_take_little_of_what_a_transaction_may_change() {
+    let mut server = Server::new();
+    fill(&mut server, "zadd z", 3000, |at| format!("{at} m{at}"));
+    let add = |at| call(&format!("zadd z {at} m{}", at % 3000));
+    let calls = (3000..63_000).map(add).collect();
+    let ending = server.run(&Program { wall_ms: 1_000_000, watched: vec![], calls });
+    let Ending::Done(answers) = ending else { panic!("{ending:?}") };
+    assert_eq!(answers.last().map(text).as_deref(), Some("0"));
+    server.expect(&[("zrank z m1500", "1500")]);
 }
 
 #[test]
