@@ -45,6 +45,9 @@ pub(crate) struct Relation {
     /// not conflict with changes of other columns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) witness: Option<u32>,
+    /// Rows that are older than that storage may have no witness: see `write::keys`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_witnesses: bool,
     /// Dropped columns keep their places, so that positions never change.
     pub(crate) columns: Vec<Column>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -340,6 +343,7 @@ impl Relation {
             kind,
             storage: if has_rows { oid } else { 0 },
             witness: None,
+            lacks_witnesses: false,
             columns: Vec::new(),
             indexes: Vec::new(),
             constraints: Vec::new(),

@@ -20,6 +20,9 @@ use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::write::named_columns;
 
+/// The feature level from which members know that a row may have no witness.
+const LACKING_WITNESSES_LEVEL: u32 = 5;
+
 /// A table whose descriptor is being changed.
 pub(super) struct Table {
     pub(super) relation: Relation,
@@ -361,18 +364,29 @@ pub(super) fn comparable(name: &str, own: &Column, referred: &Column) -> Result<
         .into())
 }
 
-/// The first reference to a primary key has the keys copied, for itself and those to come.
-fn add_witness(catalog: &mut Catalog, table: &mut Table, referred: &Relation) {
+/// The first reference to a primary key gives the table witnesses, for itself and those to come.
+/// The rows that are there get none, unless members of an earlier release would miss them.
+fn add_witness(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Table,
+    referred: &Relation,
+) -> Result<()> {
     if referred.witness.is_some() {
-        return;
+        return Ok(());
     }
-    table.work.witnesses.push(referred.oid);
+    let lacks_witnesses = context.transaction()?.feature_level() >= LACKING_WITNESSES_LEVEL
+        && rebuild::has_any_row(context, referred)?;
+    if !lacks_witnesses {
+        table.work.witnesses.push(referred.oid);
+    }
     let witness = Some(catalog.take_oid_in(referred.schema));
     if referred.oid == table.relation.oid {
-        table.relation.witness = witness;
+        (table.relation.witness, table.relation.lacks_witnesses) = (witness, lacks_witnesses);
     } else {
-        catalog.put_relation(Relation { witness, ..referred.clone() });
+        catalog.put_relation(Relation { witness, lacks_witnesses, ..referred.clone() });
     }
+    Ok(())
 }
 
 /// Writes the referred table's descriptor again, so that open transactions fail that have deleted
@@ -425,7 +439,7 @@ fn add_foreign_key(
     };
     let index = proving_index(&referred_table, &referred, own.len())?;
     if referred_table.primary_key().is_some_and(|primary| primary.oid == index) {
-        add_witness(catalog, table, &referred_table);
+        add_witness(context, catalog, table, &referred_table)?;
     }
     let relation = &table.relation;
     let base = own.iter().map(|&column| relation.columns[column].name.as_str()).collect::<Vec<_>>();

@@ -153,6 +153,7 @@ fn has_same_rows(old: &Relation, new: &Relation) -> bool {
     let form = |table: &Relation| {
         let mut table = table.clone();
         (table.indexes, table.triggers, table.witness) = (Vec::new(), Vec::new(), None);
+        table.lacks_witnesses = false;
         table.constraints.retain(|constraint| referred(constraint).is_none());
         serde_json::to_vec(&table).ok()
     };

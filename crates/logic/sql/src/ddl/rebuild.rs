@@ -31,7 +31,7 @@ pub(super) struct Work {
     pub(super) new_indexes: Vec<u32>,
     /// Foreign keys that all rows have to meet.
     pub(super) new_references: Vec<u32>,
-    /// Tables whose primary keys are referred to for the first time.
+    /// Tables whose primary keys are referred to for the first time, and have to be copied.
     pub(super) witnesses: Vec<u32>,
     /// Checks and NOT NULL have to be proved for all rows.
     pub(super) validate: bool,
@@ -57,6 +57,7 @@ pub(super) fn new_storages(
     let mut old = vec![relation.storage];
     let schema = relation.schema;
     relation.storage = catalog.take_oid_in(schema);
+    relation.lacks_witnesses = false;
     if let Some(witness) = &mut relation.witness {
         old.push(std::mem::replace(witness, catalog.take_oid_in(schema)));
     }
@@ -87,6 +88,12 @@ pub(super) fn abandon_all(context: &mut Context, table: &Relation) -> Result<()>
     let indexes = table.indexes.iter().filter(|index| !index.primary).map(|index| index.storage);
     let mut storages = std::iter::once(table.storage).chain(table.witness).chain(indexes);
     storages.try_for_each(|storage| abandon(context, storage))
+}
+
+/// The answer is not checked at commit, so it may only choose between two correct ways.
+pub(super) fn has_any_row(context: &mut Context, table: &Relation) -> Result<bool> {
+    let span = Span::prefix(&storage_prefix(table.storage));
+    Ok(!context.scan(&span, Direction::Ascending, 1, Check::Never)?.is_empty())
 }
 
 /// Copies the primary keys of tables that a new foreign key refers to.

@@ -125,7 +125,7 @@ impl LockedRows {
             false => stored_row(&self.table, key, &stored, context)?,
         };
         let entries = self.referred.iter().filter_map(|entries| entries.prefix(&row));
-        let keys = witness.into_iter().chain(entries.map(Bytes::from));
+        let keys = witness.iter().cloned().chain(entries.map(Bytes::from));
         match self.mode {
             RowLock::KeyShare => {
                 for key in keys {
@@ -137,6 +137,10 @@ impl LockedRows {
             }
             RowLock::Update if !context.transaction.read_only => {
                 keys.chain([key.clone()]).try_for_each(|key| rewrite(key, context))?;
+                // A row that is older than the first reference has none so far.
+                if let Some(witness) = witness.filter(|_| self.table.lacks_witnesses) {
+                    context.transaction()?.put(witness, Bytes::new());
+                }
                 for (table, entries) in &self.referring {
                     let Some(prefix) = entries.prefix(&row) else { continue };
                     context.note_references(*table, Span::prefix(&prefix))?;

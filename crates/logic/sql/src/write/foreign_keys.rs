@@ -13,6 +13,7 @@ use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
 use transactions::Check;
 
+use super::keys::is_witnessed;
 use super::{Change, Referring, TableWriter};
 use crate::catalog::{
     Constraint, ConstraintKind, ForeignKey, ReferentialAction, Relation, TriggerEvent,
@@ -300,7 +301,10 @@ fn is_there(
             context.lock_key(referred, &row_key(referred, &place), Strength::Shared, true)?;
         }
     }
-    Ok(context.get(&entry, Check::AtCommit)?.is_some())
+    match index.primary {
+        true => is_witnessed(referred, &entry, context),
+        false => Ok(context.get(&entry, Check::AtCommit)?.is_some()),
+    }
 }
 
 /// As [`is_there`], where no single entry tells it.

@@ -22,3 +22,4 @@ mod storages;
 mod stored_expressions;
 mod temporary;
 mod transactions;
+mod witnesses;

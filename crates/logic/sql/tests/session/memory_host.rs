@@ -25,6 +25,8 @@ struct Store {
     rows: Versions,
     clock: u64,
     reads: Reads,
+    /// Members of an earlier release are left.
+    is_at_level_4: bool,
 }
 
 /// What the host was asked for, in tables and indexes.
@@ -114,7 +116,7 @@ impl RowView for View {
     }
 
     fn feature_level(&self) -> u32 {
-        5
+        if self.store.lock().unwrap().is_at_level_4 { 4 } else { 5 }
     }
 
     fn shared_since(&self) -> Option<Timestamp> {
@@ -337,6 +339,18 @@ impl MemoryHost {
     pub(crate) fn needs_level_4(&self) -> bool {
         let mark = rows::limits::LEVEL_4_STORAGE.to_be_bytes();
         self.locks.store.lock().unwrap().rows.contains_key(&mark[..])
+    }
+
+    /// Sets the feature level of the cluster, to 4 or 5.
+    pub(crate) fn set_feature_level(&self, level: u32) {
+        self.locks.store.lock().unwrap().is_at_level_4 = level == 4;
+    }
+
+    /// The number of keys that tables, indexes and witnesses have.
+    pub(crate) fn keys(&self) -> usize {
+        let store = self.locks.store.lock().unwrap();
+        let rows = store.rows.iter().filter(|(key, _)| is_of_table(key));
+        rows.filter(|(_, versions)| versions.last().unwrap().1.is_some()).count()
     }
 
     /// The number of pieces in which long rows are stored.
