@@ -23,6 +23,7 @@ mod objects;
 mod overloads;
 mod partition_rules;
 mod partitions;
+mod proofs;
 mod rebuild;
 mod renames;
 mod retyped_keys;

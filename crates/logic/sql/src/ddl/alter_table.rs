@@ -15,8 +15,8 @@ use super::constraints::{self, Table};
 use super::expression_text::{Writer, mentions};
 use super::rebuild::{self, Work};
 use super::{
-    create_table, drops, inheritance, partition_rules, partitions, renames, retyped_keys, skipping,
-    triggers, widening,
+    create_table, drops, inheritance, partition_rules, partitions, proofs, renames, retyped_keys,
+    skipping, triggers, widening,
 };
 use crate::bind::{Binder, Typed, column_of, views_of_column};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
@@ -201,7 +201,9 @@ fn validate(table: &mut Table, name: &str) -> Result<()> {
     let Some(found) = constraints.iter_mut().find(|constraint| constraint.name == name) else {
         return Err(missing_constraint(name, &table.relation.name).into());
     };
-    found.not_valid = false;
+    if !std::mem::take(&mut found.not_valid) {
+        return Ok(());
+    }
     match found.kind {
         ConstraintKind::Check(_) => table.work.validate = true,
         ConstraintKind::ForeignKey(_) => table.work.new_references.push(found.oid),
@@ -268,6 +270,7 @@ pub(super) fn fill_column(
             table.work.values.push((position, value));
         } else {
             let value = evaluate(&value, &[], context)?;
+            table.work.validate |= column.not_null && value.is_null();
             let mut stored = Vec::new();
             encode(&value, &mut stored);
             table.relation.columns[position].missing = Some(stored);
@@ -460,8 +463,9 @@ pub(super) fn alter_column(
     let relation = &mut table.relation;
     match operation {
         AlterColumnOperation::SetNotNull => {
+            // Whatever else the statement adds or writes anew is proved by itself.
+            table.work.validate |= !proofs::has_no_nulls(context, relation, position)?;
             relation.columns[position].not_null = true;
-            table.work.validate = true;
         }
         AlterColumnOperation::DropNotNull => {
             let in_key = |index: &crate::catalog::Index| {

@@ -112,7 +112,7 @@ pub(super) fn alter(context: &mut Context, name: &ObjectName, change: &DomainCha
             DomainChange::SetDefault(_) => domain.default = default,
             DomainChange::SetNotNull(not_null) => {
                 domain.not_null = *not_null;
-                validates = *not_null;
+                validates = *not_null && !before.not_null;
             }
             DomainChange::Add { check, not_valid } => {
                 add_check(context, catalog, &mut domain, check)?;

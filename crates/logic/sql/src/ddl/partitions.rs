@@ -12,7 +12,7 @@ use sqlparser::ast::{self, ForValues, Function, FunctionArg, FunctionArgExpr, Fu
 use super::constraints::Table;
 use super::inheritance::{Checks, follow, settle};
 use super::rebuild::{self, Work};
-use super::{find_in, immutable, retyped_keys};
+use super::{find_in, immutable, proofs, retyped_keys};
 use crate::bind::{Typed, bind_over, typed_over};
 use crate::catalog::definition::shown_edge;
 use crate::catalog::{
@@ -260,7 +260,6 @@ pub(super) fn attach(
         }
         refuse_other_columns(&parent, &before)?;
         join(context, catalog, &parent, &mut table, values, Checks::AreThere)?;
-        table.work.validate = true;
         if table.work.rewrite {
             rebuild::new_storages(context, catalog, &mut table.relation)?;
         }
@@ -271,15 +270,23 @@ pub(super) fn attach(
     if before.partitioning.is_some() {
         follow(context, &before, &[])?;
     }
-    prove(context, &before, &table.work)?;
+    prove(context, &before, &table.work, |context, leaf| {
+        proofs::is_within(context, leaf, &table.relation)
+    })?;
     match above {
         Some(parent) => check_default(context, &parent, before.oid),
         None => Ok(()),
     }
 }
 
-/// Has all rows checked that a new partition brings.
-fn prove(context: &mut Context, before: &Arc<Relation>, work: &Work) -> Result<()> {
+/// Has all rows checked that a partition holds, but in tables where `is_proved` knows that they
+/// are in their place.
+fn prove(
+    context: &mut Context,
+    before: &Arc<Relation>,
+    work: &Work,
+    is_proved: impl Fn(&mut Context, &Relation) -> Result<bool>,
+) -> Result<()> {
     let explained = |fail: Fail, name: &str| match fail {
         Fail::Error(error) if error.message.contains("violates partition constraint") => {
             let message =
@@ -290,12 +297,9 @@ fn prove(context: &mut Context, before: &Arc<Relation>, work: &Work) -> Result<(
         }
         fail => fail,
     };
-    if before.partitioning.is_none() {
-        return rebuild::finish(context, before, work)
-            .map_err(|fail| explained(fail, &before.name));
-    }
     for leaf in leaves(&*context.catalog()?, before) {
-        let work = Work { validate: true, ..Work::default() };
+        let mut work = if leaf.oid == before.oid { work.clone() } else { Work::default() };
+        work.validate |= !is_proved(context, &leaf)?;
         rebuild::finish(context, &leaf, &work).map_err(|fail| explained(fail, &leaf.name))?;
     }
     Ok(())
@@ -309,8 +313,11 @@ pub(super) fn check_default(context: &mut Context, parent: &Relation, new: u32) 
     };
     let default = catalog.partitions_of(parent.oid).find(is_default);
     let Some(default) = default.filter(|default| default.oid != new) else { return Ok(()) };
-    let work = Work { validate: true, ..Work::default() };
-    prove(context, &default, &work).map_err(|fail| match fail {
+    let is_proved = |context: &mut Context, leaf: &Relation| match catalog.relation(new) {
+        Some(new) => proofs::is_apart(context, leaf, parent, new),
+        None => Ok(false),
+    };
+    prove(context, &default, &Work::default(), is_proved).map_err(|fail| match fail {
         Fail::Error(error) if error.message.starts_with("partition constraint") => {
             let message = format!(
                 "updated partition constraint for default partition \"{}\" would be violated by \

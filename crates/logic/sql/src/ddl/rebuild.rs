@@ -9,10 +9,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rows::Span;
 use sql_types::error::state;
-use sql_types::value::datum::Row;
+use sql_types::value::datum::{Datum, Row};
 use transactions::{Check, Direction};
 
-use crate::catalog::{ABANDONED_STORAGE, Catalog, Relation, storage_prefix};
+use crate::catalog::{
+    ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Relation, storage_prefix,
+};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::execute::stored_row;
@@ -24,7 +26,7 @@ use crate::write::TableWriter;
 /// Rows that one read fetches.
 const CHUNK: usize = 200;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Work {
     /// All rows get another place or form.
     pub(super) rewrite: bool,
@@ -45,6 +47,22 @@ impl Work {
             && !self.validate
             && self.new_indexes.is_empty()
             && self.new_references.is_empty()
+    }
+
+    /// Whether a foreign key has new columns that hold only nulls, so that no row refers to any.
+    fn refers_to_nothing(&self, before: &Relation, constraint: &Constraint) -> bool {
+        let ConstraintKind::ForeignKey(key) = &constraint.kind else { return false };
+        let is_null = |column: &usize| {
+            let mut values = self.values.iter().filter(|(own, _)| own == column);
+            *column >= before.columns.len()
+                && values.all(|(_, value)| matches!(value, Expr::Constant(Datum::Null)))
+        };
+        // Generated columns get their values in a rewrite.
+        !self.rewrite
+            && match key.match_full {
+                true => key.columns.iter().all(is_null),
+                false => key.columns.iter().any(is_null),
+            }
     }
 }
 
@@ -109,15 +127,21 @@ pub(super) fn finish_witnesses(context: &mut Context, work: &Work) -> Result<()>
 /// Does the work for a table that looked like `before`.
 pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> Result<()> {
     finish_witnesses(context, work)?;
+    let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
+    let mut work = work.clone();
+    for constraint in &table.constraints {
+        if work.refers_to_nothing(before, constraint) {
+            work.new_references.retain(|oid| *oid != constraint.oid);
+        }
+    }
     if work.is_empty() {
         return Ok(());
     }
-    let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);
     each_row(context, before, |context, key, value| {
         let row = stored_row(before, key, value, context)?;
-        move_row(context, &writer, &table, work, key, row)
+        move_row(context, &writer, &table, &work, key, row)
     })?;
     crate::write::end_statement(context)
 }
@@ -167,7 +191,7 @@ fn move_row(
     old: Row,
 ) -> Result<()> {
     let mut row = old.clone();
-    row.resize(table.columns.len(), sql_types::value::datum::Datum::Null);
+    row.resize(table.columns.len(), Datum::Null);
     for (column, value) in &work.values {
         row[*column] = evaluate(value, &old, context)?;
     }

@@ -8,6 +8,7 @@ mod extended;
 mod inverted_indexes;
 mod long_rows;
 mod memory_host;
+mod migration_reads;
 mod migrations;
 mod notifications;
 mod other_changes;
