@@ -487,8 +487,10 @@ pub(super) fn alter_column(
             create_table::refuse_unstorable(&relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
-            // The rules of a domain have to be proved for all rows.
-            table.work.validate |= domain.is_some();
+            // The rules of a new domain have to be proved for all rows.
+            let new = domain.filter(|_| domain != before.columns[position].domain);
+            let mut chain = new.into_iter().flat_map(|new| catalog.domain_chain(new));
+            table.work.validate |= chain.any(|one| one.not_null || !one.checks.is_empty());
             super::immutable::keep_indexes(context, &before, &table.relation)?;
             table.relation.columns[position].domain = domain;
         }
@@ -559,7 +561,9 @@ fn set_type(
         column.default = Some(Writer::new(context, &[]).default(&plain, to));
     }
     let is_changed = table.work.values.iter().any(|(column, _)| *column == position);
-    if is_changed || !widening::is_wider(old, to) || !widening::is_column(&value, position) {
+    let is_kept = widening::is_wider(old, to) && widening::is_column(&value, position)
+        || widening::is_same_in_utc(context, &table.relation, &value, position);
+    if is_changed || !is_kept {
         table.work.rewrite = true;
         table.work.values.push((position, value));
     }

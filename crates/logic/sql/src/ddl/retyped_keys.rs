@@ -28,7 +28,8 @@ pub(super) fn prove(
         let name = folded(column_name);
         let kind = |table: &Relation| Some(table.columns[table.column_named(&name)?].data_type);
         let is_kept = kind(before).zip(kind(after)).is_some_and(|(from, to)| {
-            using.as_ref().is_none_or(|using| is_cast_of(using, &name)) && keeps_values(from, to)
+            using.as_ref().is_none_or(|using| is_cast_of(using, &name, from))
+                && keeps_values(from, to)
         });
         for (table, constraint) in keys_with(&catalog, after, &name) {
             check_types(&catalog, &table, &constraint)?;
@@ -41,13 +42,17 @@ pub(super) fn prove(
 }
 
 /// The column itself, or its cast to a type that takes every value as it is.
-fn is_cast_of(using: &ast::Expr, column: &str) -> bool {
+fn is_cast_of(using: &ast::Expr, column: &str, from: DataType) -> bool {
     use ast::DataType::{BigInt, Int, Int4, Int8, Integer, Text};
     match using {
         ast::Expr::Identifier(name) => folded(name) == column,
         ast::Expr::Cast { expr, data_type, .. } => {
-            matches!(data_type, BigInt(_) | Int(_) | Int4(_) | Int8(_) | Integer(_) | Text)
-                && matches!(&**expr, ast::Expr::Identifier(name) if folded(name) == column)
+            let takes_all = match data_type {
+                BigInt(_) | Int(_) | Int4(_) | Int8(_) | Integer(_) => is_integer(from.oid),
+                Text => is_integer(from.oid) || is_wider(from, DataType::TEXT),
+                _ => false,
+            };
+            takes_all && matches!(&**expr, ast::Expr::Identifier(name) if folded(name) == column)
         }
         _ => false,
     }

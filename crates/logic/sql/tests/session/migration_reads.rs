@@ -1,5 +1,6 @@
 //! Schema changes read no rows where the definitions prove enough, and find bad rows elsewhere.
 
+use crate::concurrency::run;
 use crate::memory_host::{Client, MemoryHost};
 use crate::migrations::works;
 
@@ -80,6 +81,44 @@ fn a_new_column_of_nulls_refers_to_nothing() {
             ("", "alter table t add y int, add foreign key (a, y) references p (id, n) match full"),
         ],
     );
+}
+
+#[test]
+fn a_type_that_keeps_all_values_leaves_the_rows_alone() {
+    let changes = [
+        "a type int",
+        "a type plain",
+        "d type positive",
+        "s type varchar(20)",
+        "s type text",
+        "f type float8 using f::float8",
+        "at type timestamp(6)",
+        "at type timestamptz",
+        "zoned type timestamp",
+        "tod type time",
+        "bits type varbit(8)",
+    ];
+    for change in changes {
+        read_no_rows(&[("", &format!("alter table t alter {change}"))]);
+    }
+    are_refused("23514", &[("update t set a = 0", "alter table t alter a type positive")]);
+    let referred = "create table q (f float8 primary key); insert into q select f from t;
+                    alter table t add foreign key (f) references q";
+    are_refused("23503", &[(referred, "alter table t alter f type float8 using f::int")]);
+}
+
+#[test]
+fn times_are_converted_unless_the_zone_is_utc() {
+    for (zone, to, time) in [
+        ("UTC", "timestamptz", "12:00:00.75"),
+        ("UTC", "timestamptz(0)", "12:00:01"),
+        ("Europe/Berlin", "timestamptz", "11:00:00.75"),
+    ] {
+        let mut client = client(&format!("create index on t (at); set timezone = '{zone}'"));
+        works(&mut client, &format!("alter table t alter at type {to}"));
+        let count = format!("select count(*) from t where at = '2026-03-01 {time}+00'");
+        run(&mut client, &count, "count\n40");
+    }
 }
 
 const BY_RANGE: &str = "create table whole (like t) partition by range (a)";
