@@ -201,12 +201,8 @@ fn validate(table: &mut Table, name: &str) -> Result<()> {
     let Some(found) = constraints.iter_mut().find(|constraint| constraint.name == name) else {
         return Err(missing_constraint(name, &table.relation.name).into());
     };
-    if !std::mem::take(&mut found.not_valid) {
-        return Ok(());
-    }
-    match found.kind {
-        ConstraintKind::Check(_) => table.work.validate = true,
-        ConstraintKind::ForeignKey(_) => table.work.new_references.push(found.oid),
+    if std::mem::take(&mut found.not_valid) {
+        table.work.enforced.push(found.oid);
     }
     Ok(())
 }

@@ -96,10 +96,7 @@ fn settle_constraint(
         // The table above promises it for all rows.
         if own.not_valid && !constraint.not_valid {
             own.not_valid = false;
-            match own.kind {
-                ConstraintKind::Check(_) => table.work.validate = true,
-                ConstraintKind::ForeignKey(_) => table.work.new_references.push(own.oid),
-            }
+            table.work.enforced.push(own.oid);
         }
         own.is_inherited = true;
         return Ok(());

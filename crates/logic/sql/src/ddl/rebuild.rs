@@ -3,6 +3,10 @@
 //! A table is locked before its rows are read. For changes that take no locks, the reads count as
 //! checked: if another transaction writes to the table meanwhile, the change fails at COMMIT and
 //! runs again.
+//!
+//! VALIDATE CONSTRAINT needs neither. All commits since the constraint was added obey it, so if it
+//! holds in one view, it holds in all later ones. The commit relies on the catalog alone, and is
+//! refused if the constraint or one of its tables has changed (`context::other_changes`).
 
 use std::sync::Arc;
 
@@ -33,6 +37,8 @@ pub(super) struct Work {
     pub(super) new_indexes: Vec<u32>,
     /// Foreign keys that all rows have to meet.
     pub(super) new_references: Vec<u32>,
+    /// Constraints that were NOT VALID: writers obey them already, and older rows have to.
+    pub(super) enforced: Vec<u32>,
     /// Tables whose primary keys are referred to for the first time, and have to be copied.
     pub(super) witnesses: Vec<u32>,
     /// Checks and NOT NULL have to be proved for all rows.
@@ -42,7 +48,8 @@ pub(super) struct Work {
 }
 
 impl Work {
-    fn is_empty(&self) -> bool {
+    /// Whether nothing is asked for, apart from `enforced`.
+    fn adds_nothing(&self) -> bool {
         !self.rewrite
             && !self.validate
             && self.new_indexes.is_empty()
@@ -119,7 +126,9 @@ pub(super) fn finish_witnesses(context: &mut Context, work: &Work) -> Result<()>
     for oid in &work.witnesses {
         let Some(table) = context.catalog()?.relation(*oid).cloned() else { continue };
         let writer = TableWriter::new(context, &table)?;
-        each_row(context, &table, |context, key, _| writer.write_witness(key, context))?;
+        each_row(context, &table, Check::AtCommit, |context, key, _| {
+            writer.write_witness(key, context)
+        })?;
     }
     Ok(())
 }
@@ -134,14 +143,27 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
             work.new_references.retain(|oid| *oid != constraint.oid);
         }
     }
-    if work.is_empty() {
+    if work.adds_nothing() && work.enforced.is_empty() {
         return Ok(());
+    }
+    let check = if work.adds_nothing() { Check::Never } else { Check::AtCommit };
+    for constraint in table.constraints.iter().filter(|one| work.enforced.contains(&one.oid)) {
+        match constraint.kind {
+            ConstraintKind::Check(_) => work.validate = true,
+            ConstraintKind::ForeignKey(_) => work.new_references.push(constraint.oid),
+        }
     }
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);
-    each_row(context, before, |context, key, value| {
+    each_row(context, before, check, |context, key, value| {
         let row = stored_row(before, key, value, context)?;
-        move_row(context, &writer, &table, &work, key, row)
+        let mark = context.transaction()?.read_mark();
+        move_row(context, &writer, &table, &work, key, row)?;
+        if check == Check::Never {
+            // The referred rows stay for the same reason.
+            context.transaction()?.forget_reads_since(mark);
+        }
+        Ok(())
     })?;
     crate::write::end_statement(context)
 }
@@ -166,12 +188,13 @@ pub(super) fn check_domains(context: &mut Context, table: &Relation) -> Result<(
 fn each_row(
     context: &mut Context,
     table: &Relation,
+    check: Check,
     mut visit: impl FnMut(&mut Context, &Bytes, &Bytes) -> Result<()>,
 ) -> Result<()> {
     super::locked_tables::lock_rows(context, table.oid)?;
     let mut span = Span::prefix(&storage_prefix(table.storage));
     loop {
-        let rows = context.scan(&span, Direction::Ascending, CHUNK, Check::AtCommit)?;
+        let rows = context.scan(&span, Direction::Ascending, CHUNK, check)?;
         for (key, value) in &rows {
             visit(context, key, value)?;
         }

@@ -23,4 +23,5 @@ mod storages;
 mod stored_expressions;
 mod temporary;
 mod transactions;
+mod validation;
 mod witnesses;
