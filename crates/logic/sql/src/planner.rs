@@ -17,6 +17,7 @@
 //! | `probes`, `samples`       | how many rows that are                                   |
 //! | `costs`                   | what reading them costs                                  |
 //! | `scans`                   | the access to a table or to its partitions               |
+//! | `late_bounds`             | which indexes a run counts before it chooses the access  |
 //! | `system_scans`            | which objects a system relation is computed for          |
 //! | `aggregates`, `windows`   | which groups, extremes and windows an index serves       |
 //! | `join_graph`, `joins`     | the order of joins                                       |
@@ -36,6 +37,7 @@ mod implied;
 mod join_graph;
 mod joins;
 mod kept_plan;
+mod late_bounds;
 mod lookups;
 mod orders;
 mod probes;

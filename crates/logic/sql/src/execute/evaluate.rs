@@ -244,7 +244,9 @@ fn subquery_rows(
     let cost = context.statement.run.meter.cost;
     let rows = with_outer(&mut row.to_vec(), context, |context| match subquery.kind {
         SubqueryKind::Exists => {
-            let first = open_for(&subquery.plan, Demand::About(1), context)?.next(context)?;
+            let is_plain = !subquery.correlated && subquery.plan.is_repeatable();
+            let demand = if is_plain { Demand::AtMost(1) } else { Demand::About(1) };
+            let first = open_for(&subquery.plan, demand, context)?.next(context)?;
             Ok(Vec::from_iter(first))
         }
         _ => collect(open(&subquery.plan, context)?.as_mut(), context),

@@ -137,7 +137,11 @@ impl Finder {
                 self.matches = Matches::InMap { map, next };
                 Ok(())
             }
-            (None, Some(by_index)) => self.run(by_index, values, demand, context),
+            (None, Some(by_index)) => {
+                let progress = self.progress(context);
+                progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
+                self.run(by_index, values, demand, context)
+            }
             (None, None) => unreachable!("a lookup without an index has a map"),
         }
     }

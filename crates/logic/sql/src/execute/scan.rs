@@ -105,10 +105,18 @@ fn table_scan(
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
     let scan = scan_of(node);
+    let access = match &scan.access {
+        Access::Counted { access, entries_max, is_exact: true, .. }
+            if demand.most().is_some_and(|rows| rows <= *entries_max) =>
+        {
+            access
+        }
+        access => access,
+    };
     let Spans { mut spans, keeps_order, repeats } =
         match compares_with_null(scan.condition.as_ref(), context)? {
             true => Spans::none(),
-            false => Spans::of(&scan.table, &scan.access, context)?,
+            false => Spans::of(&scan.table, access, context)?,
         };
     if scan.direction == Direction::Descending && !planted(Bug::RangesNotReversed) {
         spans.reverse();
@@ -213,6 +221,32 @@ impl TableScan {
         }
         Ok(None)
     }
+}
+
+/// Whether spans have more than `entries_max` entries. That decides a plan only, so no commit
+/// relies on it.
+pub(super) fn has_more_entries(
+    spans: &[Span],
+    entries_max: usize,
+    context: &mut Context,
+) -> Result<bool> {
+    let (mut entries, mut chunk) = (0, FIRST_CHUNK);
+    for span in spans {
+        let mut rest = span.clone();
+        loop {
+            let limit = chunk.min(entries_max - entries + 1);
+            let found = context.scan(&rest, Direction::Ascending, limit, Check::Never)?;
+            context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
+            entries += found.len();
+            if entries > entries_max {
+                return Ok(true);
+            }
+            let Some((last, _)) = found.get(limit - 1) else { break };
+            rest.start = Span::key(last).end;
+            chunk = next_chunk(chunk, &found);
+        }
+    }
+    Ok(false)
 }
 
 /// How many rows to read after these: fewer if they are large.

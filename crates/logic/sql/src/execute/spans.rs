@@ -11,6 +11,7 @@ use sql_types::value::key_encoding;
 use transactions::{Check, Direction};
 
 use super::evaluate;
+use super::scan::has_more_entries;
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
@@ -90,6 +91,13 @@ impl Spans {
                     return Self::of(table, access, context);
                 }
                 Ok(Self { keeps_order: false, ..Self::of(table, otherwise, context)? })
+            }
+            Access::Counted { access, entries_max, otherwise, .. } => {
+                let counted = Self::of(table, access, context)?;
+                match has_more_entries(&counted.spans, *entries_max, context)? {
+                    true => Self::of(table, otherwise, context),
+                    false => Ok(Self { keeps_order: false, ..counted }),
+                }
             }
         }
     }

@@ -135,7 +135,9 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
     let index = match access {
         Access::All => return Step::on("Seq Scan", table, Vec::new()),
         Access::Keys(_) => return Step::on("Tid Scan", table, Vec::new()),
-        Access::Guarded { access, .. } => return of_scan(scan, access),
+        Access::Guarded { access, .. } | Access::Counted { access, .. } => {
+            return of_scan(scan, access);
+        }
         Access::Union(accesses) => {
             let below = accesses.iter().map(|access| of_scan(scan, access)).collect();
             return Step::on("Bitmap Heap Scan", table, vec![Step::new("BitmapOr", below)]);

@@ -35,6 +35,9 @@ impl Covering {
                 Some(&table.indexes[*index]).filter(|one| !one.primary)?
             }
             Access::Guarded { access, .. } => return Self::of(scan, access),
+            Access::Counted { access, otherwise, .. } => {
+                return Self::of(scan, otherwise).or_else(|| Self::of(scan, access));
+            }
             Access::All | Access::Keys(_) | Access::Inverted { .. } | Access::Union(_) => {
                 return None;
             }

@@ -143,6 +143,8 @@ pub(crate) struct Lookup {
     pub(crate) by_index: Option<Arc<Node>>,
     /// What `by_index` may cost in all before the map is built.
     pub(crate) budget: u64,
+    /// What one search in a map without keys costs. Only what `by_index` costs beyond it counts.
+    pub(crate) map_search_cost: u64,
     /// The input has the same rows throughout the statement, which keeps the map under this number.
     pub(crate) shared_as: Option<usize>,
     /// The estimates say that the map will be built.

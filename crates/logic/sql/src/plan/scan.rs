@@ -57,6 +57,17 @@ pub(crate) enum Access {
         /// If a parameter has another value.
         otherwise: Box<Access>,
     },
+    /// Depends on how many entries an index has for values that only the run knows.
+    Counted {
+        access: Box<Access>,
+        /// The scan counts so many when it begins.
+        entries_max: usize,
+        /// All rows that `access` finds meet the condition, and any order will do. So a LIMIT
+        /// bounds its cost without a count.
+        is_exact: bool,
+        /// If there are more. Only this one gives the scan's order.
+        otherwise: Box<Access>,
+    },
 }
 
 /// Keys whose first columns have certain values, and whose next one meets the bounds.
@@ -150,7 +161,8 @@ macro_rules! expressions {
             Access::Union(accesses) => {
                 all.extend(IntoIterator::into_iter(accesses).flat_map(Access::$method));
             }
-            Access::Guarded { access, otherwise, .. } => {
+            Access::Guarded { access, otherwise, .. }
+            | Access::Counted { access, otherwise, .. } => {
                 all.extend(access.$method());
                 all.extend(otherwise.$method());
             }

@@ -320,7 +320,9 @@ impl Planner<'_> {
         ) {
             (edge.lookup.values, edge.lookup.by_index) = (values, Some(found.node));
             edge.index_cost = Some(found.estimate.total);
-            edge.map_cost = edge.map_cost.filter(|_| !edge.lookup.keys.is_empty());
+            if edge.lookup.keys.is_empty() {
+                edge.lookup.map_search_cost = edge.probe_cost as u64;
+            }
         }
         Ok(())
     }
@@ -423,6 +425,7 @@ impl Planner<'_> {
         let mut lookup =
             Lookup { values: placed(&edge.lookup.values, places), ..edge.lookup.clone() };
         let by_index = edge.index_cost.map_or(f64::INFINITY, |each| each * rows * share);
+        let by_index = by_index - lookup.map_search_cost as f64 * rows * share;
         lookup.expects_map = edge.map_cost.is_some_and(|map| by_index > map);
         lookup.budget = match edge.map_cost {
             // A map that is all but certain is built sooner.

@@ -107,7 +107,12 @@ impl Planner<'_> {
         keys: &[Expr],
     ) -> bool {
         // Without keys, each search goes through the whole map.
-        let other = if keys.is_empty() { all.rows * ROW_WORK } else { all.total / 2.0 };
+        let is_small = all.total <= INDEX_PREFERENCE;
+        let other = match keys.is_empty() {
+            true if is_small => all.rows * ROW_WORK,
+            true => (all.rows * ROW_WORK).max(all.total / 2.0),
+            false => all.total / 2.0,
+        };
         self.judged(found.total) < self.judged(other)
     }
 

@@ -62,7 +62,7 @@ fn factor(any: &[Expr], out: &mut Vec<Expr>) {
 }
 
 /// Equal expressions may still differ in constants such as 1.0 and 1.00, which have other texts.
-fn is_identical(one: &Expr, other: &Expr) -> bool {
+pub(super) fn is_identical(one: &Expr, other: &Expr) -> bool {
     one == other && format!("{:?}", constants(one)) == format!("{:?}", constants(other))
 }
 

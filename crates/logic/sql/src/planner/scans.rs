@@ -11,6 +11,7 @@ use super::costs::{
     EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
     UNKNOWN_VALUES,
 };
+use super::late_bounds::Choice;
 use super::orders::Order;
 use super::probes::unless_refused;
 use super::rewrites::conjunction;
@@ -26,7 +27,7 @@ use crate::plan::{
 /// Entries that a probe counts for each row that a LIMIT wants of an index in its order.
 const PROBED_PER_WANTED: f64 = 4.0;
 /// The share of the rows between two bounds that are not known yet, or with a certain element.
-const NARROW_SHARE: f64 = 0.01;
+pub(super) const NARROW_SHARE: f64 = 0.01;
 /// What an entry costs if its row is not read, and if that row is long and has twice its size.
 const ENTRY_COST: f64 = 1.1;
 const SHORT_ENTRY_COST: f64 = 0.7;
@@ -34,15 +35,15 @@ const LONG_ROW_BYTES: f64 = 128.0;
 
 /// What an access reads.
 #[derive(Clone, Copy, Default)]
-struct Reading {
+pub(super) struct Reading {
     entries: f64,
-    cost: f64,
+    pub(super) cost: f64,
 }
 
-struct Candidate {
-    path: Path,
+pub(super) struct Candidate {
+    pub(super) path: Path,
     order: Order,
-    reading: Reading,
+    pub(super) reading: Reading,
     /// What it costs before its first row.
     startup: f64,
 }
@@ -90,6 +91,10 @@ impl Planner<'_> {
             None => access,
         };
         let Order { sorted, direction, .. } = best.order;
+        let wanted = goal.rows.filter(|_| goal.streams(sorted));
+        let choice = Choice { access, estimate, wanted, is_ordered: sorted > 0 };
+        let Choice { access, estimate, .. } =
+            self.with_late_bounds(choice, candidates, conditions.len());
         let (condition, order) = (conjunction(conditions), goal.order[..sorted].to_vec());
         let scan = Scan { access, condition, direction, order, columns: None, ..scan.clone() };
         Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
@@ -214,7 +219,7 @@ impl Planner<'_> {
                 let entries = self.values_in_part(keys)?;
                 return Ok(Reading { entries, cost: entries * get });
             }
-            Access::All | Access::Guarded { .. } => {
+            Access::All | Access::Guarded { .. } | Access::Counted { .. } => {
                 let entries = self.rows_in(table.storage)?;
                 return Ok(Reading { entries, cost: seek + entries.max(UNKNOWN_ROWS) });
             }

@@ -23,6 +23,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let node = Arc::make_mut(node);
+        self.compute_bounds_once(node);
         for expr in node.expressions_mut() {
             self.complete_expression(expr, runs)?;
         }
@@ -41,14 +42,18 @@ impl Planner<'_> {
         } else if let Expr::Quantified { array, .. } = expr
             && is_computed_list(array)
         {
-            // A run keeps the value of a subquery.
-            let plan = Arc::new(Node::Values(vec![vec![(**array).clone()]]));
-            let (id, kind) = (self.take_id(), SubqueryKind::Scalar);
-            **array = Expr::Subquery(Box::new(Subquery { id, plan, correlated: false, kind }));
+            **array = self.computed_once((**array).clone());
         } else if let Some(value) = self.folded(expr)? {
             *expr = Expr::Constant(value);
         }
         Ok(())
+    }
+
+    /// A run keeps the value of a subquery.
+    pub(super) fn computed_once(&mut self, value: Expr) -> Expr {
+        let plan = Arc::new(Node::Values(vec![vec![value]]));
+        let (id, kind) = (self.take_id(), SubqueryKind::Scalar);
+        Expr::Subquery(Box::new(Subquery { id, plan, correlated: false, kind }))
     }
 
     /// The complete plan of a subquery as it is bound.

@@ -4,5 +4,6 @@ mod comparison;
 mod corrections;
 mod explain;
 mod generator;
+mod late_bounds;
 mod reports;
 mod web;
