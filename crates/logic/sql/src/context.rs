@@ -8,6 +8,7 @@ mod numbers;
 mod other_changes;
 mod postponed_advisory_locks;
 mod postponed_claims;
+mod query_snapshot;
 mod reliance;
 mod savepoint;
 mod session_locks;
@@ -35,6 +36,7 @@ use transactions::{Check, Direction, RowView, Transaction};
 
 pub(crate) use self::key_locks::second_lock;
 use self::numbers::Numbers;
+pub(crate) use self::query_snapshot::QuerySnapshot;
 pub(crate) use self::savepoint::Savepoint;
 use self::session_locks::SessionLocks;
 pub(crate) use self::shared_locks::Claim;
@@ -96,6 +98,8 @@ pub(crate) struct Run {
     pub(crate) meter: Meter,
     /// Parts of the statement write: no part sees that.
     pub(crate) sees_earlier: bool,
+    /// It reads in a snapshot of its own, which the transaction's later writes do not change.
+    pub(crate) is_detached: bool,
     /// Functions of users write, perhaps to tables that the statement reads. So it reads them
     /// before it calls the functions.
     pub(crate) collects_first: bool,
@@ -249,6 +253,14 @@ impl Context {
         self.statement.run = outer;
         (self.statement.pending, self.statement.after) = queued;
         self.statement.written = written;
+        result
+    }
+
+    /// Goes on with a query that an earlier statement has opened.
+    pub(crate) fn in_run<T>(&mut self, run: &mut Run, inside: impl FnOnce(&mut Self) -> T) -> T {
+        std::mem::swap(&mut self.statement.run, run);
+        let result = inside(self);
+        std::mem::swap(&mut self.statement.run, run);
         result
     }
 

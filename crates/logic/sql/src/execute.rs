@@ -39,7 +39,7 @@ use crate::plan::{
 pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use lookup::Lookups;
 pub(crate) use meter::{Measure, Meter};
-pub(crate) use restart::Restartable;
+pub(crate) use restart::{DetachedQuery, Restartable};
 pub(crate) use scan::{read_rows, row_key, stored_row};
 
 pub(crate) trait Cursor: Send {

@@ -59,6 +59,7 @@ use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
 use self::fixed_conditions::{Assumption, is_gate};
 pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan, PlanChoice};
 use self::probes::Statistics;
+pub(crate) use self::probes::unless_refused;
 use self::rewrites::{conjunction, conjuncts_of, passing};
 use crate::context::Context;
 use crate::limits::PLANNING_STEPS;

@@ -30,5 +30,5 @@ pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_view::{Direction, Row, RowView, Unready};
 pub use shard_mover::{Errand, ShardMover};
-pub use transaction::{Check, Savepoint, Transaction};
+pub use transaction::{Check, Savepoint, Snapshot, Transaction};
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};

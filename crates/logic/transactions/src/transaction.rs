@@ -1,5 +1,7 @@
 //! Transaction: reads from a snapshot, and keeps its writes until they are committed.
 
+mod snapshot;
+
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +10,7 @@ use bytes::Bytes;
 use mutants::{Bug, planted};
 use rows::{Commit, Read, RowCount, Span, Timestamp, Write};
 
+pub use self::snapshot::Snapshot;
 use crate::long_row::{LONG_ROWS_LEVEL, Pieces, RowName, without_pieces};
 use crate::read_set::{ReadMark, ReadSet};
 use crate::{Direction, Row, RowView, Unready};

@@ -198,7 +198,8 @@ impl Finder {
     ) -> Result<Option<Arc<RowMap>>> {
         let written = context.written_so_far();
         // A statement that does not look behind its writes sees those of its triggers.
-        let may_change = lookup.shared_as.is_some() && !context.statement.run.sees_earlier;
+        let run = &context.statement.run;
+        let may_change = lookup.shared_as.is_some() && !run.sees_earlier && !run.is_detached;
         let progress = self.progress(context);
         if may_change && progress.map.is_some() && progress.written != written {
             *progress = Progress::default();

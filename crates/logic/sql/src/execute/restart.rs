@@ -3,44 +3,165 @@
 //! A read may have to wait, for a transaction that is being committed in several groups. By then
 //! some cursors have used up rows of others. So all of them are dropped, and the query begins again
 //! with the same snapshot, behind the rows that were taken already.
+//!
+//! A query that stays open while other statements run is detached first. It then reads on in a
+//! snapshot of its own. One that needs more than tables, the catalog and settings reads all its
+//! rows instead.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use sql_types::error::state;
+use rows::Span;
+use sql_types::error::{Error, state};
 use sql_types::value::datum::Row;
 
 use super::{Cursor, open};
-use crate::context::Context;
+use crate::catalog::storage_prefix;
+use crate::context::{Context, QuerySnapshot, Run};
+use crate::functions::{self, Body};
 use crate::outcome::{Fail, Result, refuse};
-use crate::plan::Node;
+use crate::plan::{Expr, Node};
+use crate::planner::unless_refused;
+
+/// Own writes that a snapshot copies for each row that its query has given. Copying them costs
+/// about as much as reading the row.
+const COPIED_PER_ROW: usize = 16;
+/// A query counts as having given so many rows at least.
+const LEAST_ROWS: usize = 16;
 
 pub(crate) struct Restartable {
     root: Arc<Node>,
-    /// `None` while the query waits.
+    /// `None` while the query waits, and after its end.
     cursor: Option<Box<dyn Cursor>>,
     /// Rows that were taken.
-    taken: u64,
-    /// Rows that were taken and not used yet, because a later one had to wait.
-    kept: Vec<Row>,
+    taken: usize,
+    /// Rows that were taken and not used yet.
+    kept: VecDeque<Row>,
     /// So that random numbers are the same again.
     random_state: u64,
+    snapshot: Option<Box<QuerySnapshot>>,
+    has_ended: bool,
+    /// Later reads repeat it: they would leave out the row that has failed.
+    error: Option<Box<Error>>,
+}
+
+/// A query of a program, which other statements do not affect.
+pub(crate) struct DetachedQuery {
+    query: Restartable,
+    run: Run,
 }
 
 impl Restartable {
     pub(crate) fn open(root: &Arc<Node>, context: &mut Context) -> Result<Self> {
         let random_state = context.random_state();
-        let cursor = Some(open(root, context)?);
-        Ok(Self { root: root.clone(), cursor, taken: 0, kept: Vec::new(), random_state })
+        Ok(Self {
+            root: root.clone(),
+            cursor: Some(open(root, context)?),
+            taken: 0,
+            kept: VecDeque::new(),
+            random_state,
+            snapshot: None,
+            has_ended: false,
+            error: None,
+        })
     }
 
     /// Reads so many rows, or all that are left. If it has to wait, it goes on with the next call.
     pub(crate) fn up_to(&mut self, rows: usize, context: &mut Context) -> Result<Vec<Row>> {
-        while self.kept.len() < rows
-            && let Some(row) = self.next(context)?
-        {
-            self.kept.push(row);
+        self.fill(rows, context)?;
+        Ok(self.kept.drain(..rows.min(self.kept.len())).collect())
+    }
+
+    /// Whether later statements leave its rows as they are.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.snapshot.is_some() || self.has_ended
+    }
+
+    /// Must come before the transaction writes, or changes its view or settings.
+    pub(crate) fn detach(&mut self, context: &mut Context) -> Result<()> {
+        if self.is_detached() || self.error.is_some() {
+            return Ok(());
         }
-        Ok(std::mem::take(&mut self.kept))
+        let mut storages = BTreeSet::new();
+        if !collect_storages(&self.root, &mut storages) {
+            return self.fill(usize::MAX, context);
+        }
+        let spans = storages.into_iter().map(|storage| Span::prefix(&storage_prefix(storage)));
+        let spans: Vec<Span> = spans.collect();
+        while !self.is_detached() {
+            let rows = self.taken.max(LEAST_ROWS);
+            match context.query_snapshot(&spans, COPIED_PER_ROW * rows)? {
+                Some(snapshot) => self.snapshot = Some(Box::new(snapshot)),
+                None => self.fill(self.kept.len() + rows, context)?,
+            }
+        }
+        context.statement.run.is_detached = true;
+        Ok(())
+    }
+
+    /// Whether the rest has to be read, before the versions of rows in its snapshot are gone.
+    pub(crate) fn is_due(&self, now: i64) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_due(now))
+    }
+
+    /// Keeps all rows that are left. An error of the query waits for the next read.
+    pub(crate) fn finish(&mut self, context: &mut Context) -> Result<()> {
+        unless_refused(self.fill(usize::MAX, context)).map(drop)
+    }
+
+    /// Reads until it keeps so many rows, or to the end.
+    fn fill(&mut self, rows: usize, context: &mut Context) -> Result<()> {
+        if let Some(error) = &self.error {
+            return Err(Fail::Error(error.clone()));
+        }
+        if self.kept.len() >= rows || self.has_ended {
+            return Ok(());
+        }
+        let result = match self.snapshot.take() {
+            Some(mut snapshot) => {
+                let result = self.read_as_of(&mut snapshot, rows, context);
+                let has_failed = matches!(result, Err(Fail::Error(_)));
+                self.has_ended |= has_failed;
+                self.snapshot = Some(snapshot).filter(|_| !self.has_ended);
+                result
+            }
+            None => self.read(rows, context),
+        };
+        if let Err(Fail::Error(error)) = &result {
+            (self.error, self.kept) = (Some(error.clone()), VecDeque::new());
+        }
+        result
+    }
+
+    fn read_as_of(
+        &mut self,
+        snapshot: &mut QuerySnapshot,
+        mut rows: usize,
+        context: &mut Context,
+    ) -> Result<()> {
+        if self.cursor.is_none() {
+            context.refuse_failed_view()?;
+            // It passes the taken rows again. With as many new ones, that happens seldom.
+            rows = rows.max(self.taken);
+        }
+        context.as_of(snapshot, |context| self.read(rows, context))
+    }
+
+    fn read(&mut self, rows: usize, context: &mut Context) -> Result<()> {
+        let mut cursor = match self.cursor.take() {
+            Some(cursor) => cursor,
+            None => self.reopened(context)?,
+        };
+        while self.kept.len() < rows {
+            let Some(row) = cursor.next(context)? else {
+                self.has_ended = true;
+                return Ok(());
+            };
+            self.taken += 1;
+            self.kept.push_back(row);
+        }
+        self.cursor = Some(cursor);
+        Ok(())
     }
 
     fn reopened(&self, context: &mut Context) -> Result<Box<dyn Cursor>> {
@@ -62,15 +183,56 @@ impl Restartable {
 
 impl Cursor for Restartable {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        let mut cursor = match self.cursor.take() {
-            Some(cursor) => cursor,
-            None => self.reopened(context)?,
-        };
-        let next = cursor.next(context);
-        if !matches!(next, Err(Fail::Pause(_))) {
-            self.cursor = Some(cursor);
-        }
-        self.taken += u64::from(matches!(next, Ok(Some(_))));
-        next
+        self.fill(1, context)?;
+        Ok(self.kept.pop_front())
     }
+}
+
+impl DetachedQuery {
+    /// Takes the run of the statement that has opened the query.
+    pub(crate) fn new(mut query: Restartable, context: &mut Context) -> Result<Self> {
+        query.detach(context)?;
+        Ok(Self { query, run: std::mem::take(&mut context.statement.run) })
+    }
+
+    /// See [`Restartable::up_to`].
+    pub(crate) fn up_to(&mut self, rows: usize, context: &mut Context) -> Result<Vec<Row>> {
+        context.in_run(&mut self.run, |context| self.query.up_to(rows, context))
+    }
+
+    /// See [`Restartable::is_due`].
+    pub(crate) fn finish_if_due(&mut self, context: &mut Context) -> Result<()> {
+        match self.query.is_due(context.now) {
+            true => context.in_run(&mut self.run, |context| self.query.finish(context)),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Adds the storages that a query reads. Returns whether a snapshot has all else that it needs.
+fn collect_storages(node: &Node, storages: &mut BTreeSet<u32>) -> bool {
+    if let Node::Scan(scan) = node {
+        storages.insert(scan.table.storage);
+        storages.extend(scan.table.indexes.iter().map(|index| index.storage));
+    }
+    !matches!(node, Node::SystemScan { .. } | Node::Lock { .. })
+        && node.expressions().into_iter().all(|expr| collect_in_expression(expr, storages))
+        && node.inputs().into_iter().all(|(input, _)| collect_storages(input, storages))
+}
+
+fn collect_in_expression(expr: &Expr, storages: &mut BTreeSet<u32>) -> bool {
+    let is_covered = match expr {
+        // Even a stable one may call another that writes.
+        Expr::Program(_) => false,
+        Expr::Call(call) => match call.function.body {
+            Body::OfValues(_) => !call.function.is_volatile(),
+            Body::OfSession(_) if call.function.is_immutable() => {
+                !functions::needs_catalog(call.function)
+            }
+            Body::OfSession(_) => functions::reads_search_language(call.function),
+        },
+        Expr::Subquery(subquery) => collect_storages(&subquery.plan, storages),
+        _ => true,
+    };
+    is_covered && expr.children().into_iter().all(|child| collect_in_expression(child, storages))
 }

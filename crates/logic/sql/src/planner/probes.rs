@@ -256,7 +256,7 @@ impl Planner<'_> {
 }
 
 /// `None` for an error that the run may never come to. What stops the statement passes.
-pub(super) fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+pub(crate) fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
     let stops = |error: &Error| {
         [state::QUERY_CANCELED, state::ADMIN_SHUTDOWN, state::LOCK_NOT_AVAILABLE]
             .contains(&error.code)

@@ -1,18 +1,20 @@
-//! Cursors that programs have opened: all rows of their queries, and how far they were read.
+//! Cursors that programs have opened: the rows that their queries have given, and where they stand.
 //!
 //! They belong to the transaction, so that one function can open what another one, or the client,
 //! reads.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
 use super::code::{Destination, Source, Step};
+use super::embedded::Wanted;
 use super::frame::{Frame, convert};
 use crate::context::Context;
+use crate::execute::DetachedQuery;
 use crate::outcome::{Result, refuse};
 use crate::parser::Motion;
 use crate::plan::OutputColumn;
@@ -25,11 +27,24 @@ pub(crate) struct OpenCursor {
     rows: Arc<Vec<Row>>,
     /// The row that it stands on, from 1 on; 0 before the first one.
     at: usize,
+    /// The query of a program, while it may have more rows. A portal keeps its own.
+    rest: Option<Arc<Mutex<Rest>>>,
+}
+
+/// A statement that begins again goes back to an earlier copy of a cursor, and the query cannot.
+/// So all copies share it, with the rows that it has given.
+struct Rest {
+    query: DetachedQuery,
+    rows: Arc<Vec<Row>>,
+}
+
+fn lock(rest: &Mutex<Rest>) -> MutexGuard<'_, Rest> {
+    rest.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl OpenCursor {
     pub(crate) fn new(columns: Arc<[OutputColumn]>, rows: Vec<Row>) -> Self {
-        Self { columns, rows: Arc::new(rows), at: 0 }
+        Self { columns, rows: Arc::new(rows), at: 0, rest: None }
     }
 
     pub(crate) fn rows(&self) -> &[Row] {
@@ -55,6 +70,20 @@ impl OpenCursor {
             }
         };
         place.saturating_sub(self.rows.len())
+    }
+
+    /// Reads so many more rows, and at least as many as it has.
+    fn read_ahead(&mut self, lacking: usize, context: &mut Context) -> Result<()> {
+        let Some(shared) = self.rest.clone() else { return Ok(()) };
+        let (mut rest, known) = (lock(&shared), self.rows.len());
+        let count = known.saturating_add(lacking.max(known)).saturating_sub(rest.rows.len());
+        let read = rest.query.up_to(count, context)?;
+        if read.len() < count {
+            self.rest = None;
+        }
+        Arc::make_mut(&mut rest.rows).extend(read);
+        self.rows = rest.rows.clone();
+        Ok(())
     }
 
     /// Where it stands after a move. Behind the last row and before the first one, it is on none.
@@ -104,6 +133,31 @@ impl OpenCursor {
     }
 }
 
+impl Context {
+    /// A cursor that a program has opened, with the rows that a move needs.
+    pub(crate) fn cursor_for(
+        &mut self,
+        name: &str,
+        motion: Motion,
+    ) -> Result<Option<&mut OpenCursor>> {
+        let Some(known) = self.transaction.cursors.get(name) else { return Ok(None) };
+        let lacking = known.lacks(motion);
+        if lacking > 0 && known.rest.is_some() {
+            let mut cursor = known.clone();
+            cursor.read_ahead(lacking, self)?;
+            Arc::make_mut(&mut self.transaction.cursors).insert(name.to_owned(), cursor);
+        }
+        Ok(Arc::make_mut(&mut self.transaction.cursors).get_mut(name))
+    }
+
+    /// Reads the rest of the cursors of programs whose snapshots get old.
+    pub(crate) fn finish_due_cursors(&mut self) -> Result<()> {
+        let cursors = self.transaction.cursors.clone();
+        let mut rests = cursors.values().filter_map(|cursor| cursor.rest.as_deref());
+        rests.try_for_each(|rest| lock(rest).query.finish_if_due(self))
+    }
+}
+
 impl Frame {
     pub(super) fn open(
         &mut self,
@@ -111,7 +165,7 @@ impl Frame {
         source: &Source,
         context: &mut Context,
     ) -> Result<()> {
-        let answer = self.answer_of(source, usize::MAX, context)?;
+        let answer = self.answer_of(source, Wanted::OnDemand, context)?;
         let Some(columns) = answer.columns else {
             return refuse(state::SYNTAX_ERROR, "cannot open a query that returns no rows");
         };
@@ -122,7 +176,9 @@ impl Frame {
         if context.transaction.cursors.contains_key(&name) {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use"));
         }
-        let cursor = OpenCursor::new(columns, answer.rows);
+        let mut cursor = OpenCursor::new(columns, answer.rows);
+        let rows = cursor.rows.clone();
+        cursor.rest = answer.rest.map(|query| Arc::new(Mutex::new(Rest { query: *query, rows })));
         Arc::make_mut(&mut context.transaction.cursors).insert(name.clone(), cursor);
         self.put(slot, Datum::text(name));
         Ok(())
@@ -165,8 +221,8 @@ impl Frame {
             Step::Relative(None, sign) => (*sign, false),
             Step::Relative(Some(sql), sign) => (count(sql)? * sign, false),
         };
-        let cursors = Arc::make_mut(&mut context.transaction.cursors);
-        let cursor = cursors.get_mut(&name).ok_or_else(|| unknown(&name))?;
+        let motion = if is_absolute { Motion::Absolute(moved) } else { Motion::Relative(moved) };
+        let cursor = context.cursor_for(&name, motion)?.ok_or_else(|| unknown(&name))?;
         let [at, length] = [cursor.at, cursor.rows.len()].map(|place| place as i64);
         let place = match is_absolute {
             true if moved < 0 => length + 1 + moved,

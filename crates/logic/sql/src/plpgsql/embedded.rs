@@ -13,13 +13,16 @@ use crate::bind::{self, Fields, Typed, Variables};
 use crate::context::{Context, Run};
 use crate::ddl;
 use crate::execute::evaluate::evaluate;
-use crate::execute::{self, Cursor, Rows, Running};
+use crate::execute::{self, Cursor, DetachedQuery, Restartable, Rows, Running};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, Command};
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
 use crate::prepared::Prepared;
 use crate::session::setting_value;
+
+/// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.
+const FIRST_ROWS: usize = 10;
 
 /// A plan, and the fields that records had when it was made.
 pub(super) struct Planned {
@@ -35,6 +38,15 @@ enum Bound {
     Plan(Arc<Plan>),
 }
 
+/// How many rows of a query are read.
+#[derive(Clone, Copy)]
+pub(super) enum Wanted {
+    All,
+    AtMost(usize),
+    /// The first ones. [`Answer::rest`] gives the others.
+    OnDemand,
+}
+
 /// What a statement has returned.
 #[derive(Default)]
 pub(super) struct Answer {
@@ -43,6 +55,7 @@ pub(super) struct Answer {
     pub(super) rows: Vec<Row>,
     /// Rows that it has returned or written.
     pub(super) count: usize,
+    pub(super) rest: Option<Box<DetachedQuery>>,
 }
 
 impl Frame {
@@ -125,7 +138,7 @@ impl Frame {
             }
             Bound::Plan(plan) => plan,
         };
-        let mut answer = run_plan(&plan, self.run_with_values(), 2, context)?;
+        let mut answer = run_plan(&plan, self.run_with_values(), Wanted::AtMost(2), context)?;
         let columns = answer.columns.as_deref().unwrap_or_default();
         if columns.len() != 1 {
             let message = format!("query returned {} columns", columns.len());
@@ -144,17 +157,23 @@ impl Frame {
         Ok(value.is_true())
     }
 
-    /// Runs a statement, and reads up to `most` rows.
-    pub(super) fn answer(&self, sql: &Sql, most: usize, context: &mut Context) -> Result<Answer> {
+    /// Runs a statement, and reads the wanted rows.
+    pub(super) fn answer(
+        &self,
+        sql: &Sql,
+        wanted: Wanted,
+        context: &mut Context,
+    ) -> Result<Answer> {
         if !sql.prepared.command.is_planned() {
             return run_command(&sql.prepared, context);
         }
         match self.bound(sql, context)? {
-            Bound::Plan(plan) => run_plan(&plan, self.run_with_values(), most, context),
+            Bound::Plan(plan) => run_plan(&plan, self.run_with_values(), wanted, context),
             Bound::Value(_) => {
                 let (value, data_type) = self.value(sql, context)?;
                 let column = OutputColumn::computed("?column?", data_type);
-                Ok(Answer { columns: Some(Arc::new([column])), rows: vec![vec![value]], count: 1 })
+                let rows = vec![vec![value]];
+                Ok(Answer { columns: Some(Arc::new([column])), rows, count: 1, rest: None })
             }
         }
     }
@@ -162,11 +181,11 @@ impl Frame {
     pub(super) fn answer_of(
         &self,
         source: &Source,
-        most: usize,
+        wanted: Wanted,
         context: &mut Context,
     ) -> Result<Answer> {
         let (text, using) = match source {
-            Source::Fixed(sql) => return self.answer(sql, most, context),
+            Source::Fixed(sql) => return self.answer(sql, wanted, context),
             Source::Computed { text, using } => (text, using),
         };
         let (text, from) = self.value(text, context)?;
@@ -191,7 +210,7 @@ impl Frame {
                 true => {
                     let run = Run { parameters: parameters.clone(), ..Run::default() };
                     let plan = bind::plan(context, &statement)?;
-                    run_plan(&plan, run, most, context)?
+                    run_plan(&plan, run, wanted, context)?
                 }
                 false => run_command(&statement, context)?,
             };
@@ -224,7 +243,7 @@ fn needs_query(error: &Error) -> bool {
         .contains(&error.code)
 }
 
-fn run_plan(plan: &Plan, run: Run, most: usize, context: &mut Context) -> Result<Answer> {
+fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Result<Answer> {
     let command = match &plan.kind {
         PlanKind::Insert(_) => Some("INSERT"),
         PlanKind::Update(_) => Some("UPDATE"),
@@ -241,25 +260,34 @@ fn run_plan(plan: &Plan, run: Run, most: usize, context: &mut Context) -> Result
     context.look_again(std::ptr::from_ref(plan).addr(), &run.parameters)?;
     context.nested(run, |context| match execute::start(plan, context)? {
         Running::Rows { columns, rows, .. } => {
-            let rows = match rows {
-                Rows::Ready(rows) => rows.into(),
-                Rows::Cursor(mut cursor) => {
-                    let mut rows = Vec::new();
-                    while rows.len() < most
-                        && let Some(row) = cursor.next(context)?
-                    {
-                        context.burn(1)?;
-                        rows.push(row);
-                    }
-                    rows
-                }
+            let answer = match rows {
+                Rows::Ready(rows) => Answer { rows: rows.into(), ..Answer::default() },
+                Rows::Cursor(query) => read(query, wanted, context)?,
             };
-            let (columns, count) = (Some(columns), rows.len());
-            Ok(Answer { columns, rows, count })
+            Ok(Answer { columns: Some(columns), count: answer.rows.len(), ..answer })
         }
         Running::Complete(tag) => Ok(Answer { count: counted(&tag), ..Answer::default() }),
         _ => Err(Error::unsupported("COPY in a function").into()),
     })
+}
+
+fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result<Answer> {
+    let most = match wanted {
+        Wanted::All => usize::MAX,
+        Wanted::AtMost(rows) => rows,
+        Wanted::OnDemand => FIRST_ROWS,
+    };
+    let mut answer = Answer::default();
+    while answer.rows.len() < most
+        && let Some(row) = query.next(context)?
+    {
+        context.burn(1)?;
+        answer.rows.push(row);
+    }
+    if matches!(wanted, Wanted::OnDemand) && answer.rows.len() == most {
+        answer.rest = Some(Box::new(DetachedQuery::new(query, context)?));
+    }
+    Ok(answer)
 }
 
 /// The number at the end of a command tag.

@@ -8,11 +8,16 @@ use sql_types::value::data_type::{DataType, element_of, oid};
 use sql_types::value::datum::{Datum, Row};
 
 use super::code::{Destination, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
+use super::embedded::Wanted;
 use super::exceptions;
 use super::frame::{Frame, convert};
 use crate::context::{Context, Savepoint};
+use crate::execute::DetachedQuery;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
+
+/// Rows that a loop reads at once after its first ones, as in PostgreSQL.
+const LOOP_ROWS: usize = 50;
 
 /// A loop that is running. Plain loops and WHILE need none.
 pub(super) struct Loop {
@@ -23,8 +28,23 @@ pub(super) struct Loop {
 
 enum Values {
     Range { next: Option<i64>, end: i64, step: i64 },
-    Rows { columns: Arc<[OutputColumn]>, rows: IntoIter<Row> },
+    Rows { columns: Arc<[OutputColumn]>, rows: LoopRows },
     Elements { element: DataType, values: IntoIter<Datum> },
+}
+
+/// The rows of a loop's query: those that are read, and the others.
+struct LoopRows {
+    read: IntoIter<Row>,
+    rest: Option<Box<DetachedQuery>>,
+}
+
+impl LoopRows {
+    fn next_row(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        if let Some(rest) = self.rest.as_mut().filter(|_| self.read.as_slice().is_empty()) {
+            self.read = rest.up_to(LOOP_ROWS, context)?.into_iter();
+        }
+        Ok(self.read.next())
+    }
 }
 
 /// A block that is running.
@@ -140,7 +160,7 @@ impl Frame {
         match step {
             Instruction::Run { source, into } => self.run_statement(source, into.as_ref(), context),
             Instruction::Perform(sql) => {
-                let answer = self.answer(sql, usize::MAX, context)?;
+                let answer = self.answer(sql, Wanted::All, context)?;
                 self.note_count(answer.count);
                 Ok(())
             }
@@ -148,9 +168,10 @@ impl Frame {
                 self.begin_range(from, to, step.as_ref(), *reverse, context)
             }
             Instruction::Rows(source) => {
-                let answer = self.answer_of(source, usize::MAX, context)?;
+                let answer = self.answer_of(source, Wanted::OnDemand, context)?;
                 let columns = answer.columns.ok_or_else(no_rows)?;
-                self.begin_loop(Values::Rows { columns, rows: answer.rows.into_iter() });
+                let rows = LoopRows { read: answer.rows.into_iter(), rest: answer.rest };
+                self.begin_loop(Values::Rows { columns, rows });
                 Ok(())
             }
             Instruction::Elements { array, slice } => self.begin_elements(array, *slice, context),
@@ -161,7 +182,7 @@ impl Frame {
             Instruction::Close(slot) => self.close(*slot, context),
             Instruction::ReturnNext(value) => self.return_next(value.as_ref(), context),
             Instruction::ReturnQuery(source) => {
-                let answer = self.answer_of(source, usize::MAX, context)?;
+                let answer = self.answer_of(source, Wanted::All, context)?;
                 let columns = answer.columns.ok_or_else(no_rows)?;
                 self.note_count(answer.count);
                 for row in answer.rows {
@@ -275,7 +296,7 @@ impl Frame {
                     None => false,
                 }
             }
-            Values::Rows { columns, rows } => match rows.next() {
+            Values::Rows { columns, rows } => match rows.next_row(context)? {
                 Some(row) => {
                     let columns = columns.clone();
                     self.store(into, &columns, Some(row), context)?;
@@ -308,8 +329,8 @@ impl Frame {
         context: &mut Context,
     ) -> Result<()> {
         // One more tells whether there are too many.
-        let most = if into.is_some() { 2 } else { usize::MAX };
-        let answer = self.answer_of(source, most, context)?;
+        let wanted = if into.is_some() { Wanted::AtMost(2) } else { Wanted::All };
+        let answer = self.answer_of(source, wanted, context)?;
         let is_dynamic = matches!(source, Source::Computed { .. });
         let Some(into) = into else {
             if answer.columns.is_some() && !is_dynamic {
@@ -354,7 +375,7 @@ impl Frame {
 
     /// The last statement of a function in SQL.
     fn return_row(&mut self, sql: &Sql, context: &mut Context) -> Result<Flow> {
-        let answer = self.answer(sql, 1, context)?;
+        let answer = self.answer(sql, Wanted::AtMost(1), context)?;
         let row = match (answer.columns, answer.rows.into_iter().next()) {
             (Some(columns), Some(row)) if !self.returns_nothing() => {
                 self.shaped_row(&columns, row, context)?

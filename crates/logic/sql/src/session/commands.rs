@@ -410,8 +410,7 @@ impl Session {
         let name = folded(name);
         self.open_portal(&name, motion)?;
         if !self.portals.contains_key(&name)
-            && let Some(cursor) =
-                Arc::make_mut(&mut self.context.transaction.cursors).get_mut(&name)
+            && let Some(cursor) = self.context.cursor_for(&name, motion)?
         {
             return Ok(fetched(cursor, motion, moves));
         }

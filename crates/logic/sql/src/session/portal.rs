@@ -15,7 +15,7 @@ use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
 use crate::context::Run;
-use crate::execute::{self, Cursor, Rows, Running, Tag};
+use crate::execute::{self, Cursor, Restartable, Rows, Running, Tag};
 use crate::limits;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
@@ -110,9 +110,18 @@ impl Portal {
         self.begun
     }
 
-    /// Whether it has rows that are not read yet.
+    /// Whether it has rows to read in the view of the transaction.
     fn reads_on(&self) -> bool {
-        matches!(self.running, Some(Running::Rows { rows: Rows::Cursor(_), .. }))
+        matches!(&self.running, Some(Running::Rows { rows: Rows::Cursor(query), .. })
+            if !query.is_detached())
+    }
+
+    /// Its query, unless all rows are read, and the run that this needs.
+    fn query_mut(&mut self) -> Option<(&mut Restartable, &mut Run)> {
+        match &mut self.running {
+            Some(Running::Rows { rows: Rows::Cursor(query), .. }) => Some((query, &mut self.run)),
+            _ => None,
+        }
     }
 
     fn rows_mut(&mut self) -> Option<&mut VecDeque<Row>> {
@@ -195,22 +204,7 @@ impl Session {
     /// Runs the statement up to its first row, and to its end if it writes.
     pub(super) fn start_portal(&mut self, portal: &mut Portal) -> Result<()> {
         if !portal.begun {
-            let ends_block = matches!(&portal.statement.command, Command::Statement(statement)
-                if execute::may_run_when_failed(statement));
-            let keeps_view = self.only_uses_cursor(&portal.statement.command);
-            if ends_block {
-                self.close_unread_cursors();
-            } else {
-                self.refuse_if_failed()?;
-                if !keeps_view {
-                    self.settle_portals()?;
-                }
-            }
-            self.open_block(false).statements += 1;
-            match keeps_view {
-                true => self.context.begin_statement_in_view(),
-                false => self.context.begin_statement(),
-            }
+            self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
         }
         self.bind_literals(portal)?;
@@ -263,14 +257,37 @@ impl Session {
         }
     }
 
-    /// Whether open portals can stay unread: the statement writes nothing and needs no new view.
+    /// Prepares the open cursors for a new statement, and begins it.
+    fn begin_statement(&mut self, command: &Command) -> Result<()> {
+        let ends_block = matches!(command, Command::Statement(statement)
+                if execute::may_run_when_failed(statement));
+        let keeps_view = self.only_uses_cursor(command);
+        if ends_block {
+            self.close_unread_cursors();
+        } else {
+            self.refuse_if_failed()?;
+            if !keeps_view {
+                self.detach_portals()?;
+            }
+            if !is_close(command) {
+                self.finish_due_cursors()?;
+            }
+        }
+        self.open_block(false).statements += 1;
+        match keeps_view {
+            true => self.context.begin_statement_in_view(),
+            false => self.context.begin_statement(),
+        }
+        Ok(())
+    }
+
+    /// Whether open portals can stay attached: the statement writes nothing and needs no new view.
     fn only_uses_cursor(&self, command: &Command) -> bool {
         let uses_cursor = match command {
             Command::Utility(Utility::Fetch { cursor, .. }) => {
                 self.portals.get(&folded(cursor)).is_some_and(|portal| portal.begun)
             }
-            Command::Statement(statement) => matches!(**statement, Statement::Close { .. }),
-            _ => false,
+            command => is_close(command),
         };
         uses_cursor && self.portals.values().any(|portal| portal.reads_on())
     }
@@ -281,19 +298,25 @@ impl Session {
         self.portals.retain(|_, portal| !(portal.is_declared && portal.reads_on()));
     }
 
-    /// Reads the rest of all open portals, which must not see what later statements write.
-    pub(super) fn settle_portals(&mut self) -> Result<()> {
-        let open = self.portals.iter().filter(|(_, portal)| portal.reads_on());
-        let names: Vec<String> = open.map(|(name, _)| name.clone()).collect();
-        for name in names {
-            let Some(mut portal) = self.portals.remove(&name) else { continue };
-            let result = self.settle(&mut portal);
-            self.portals.insert(name, portal);
-            result?;
+    /// Open portals must not see what later statements write.
+    pub(super) fn detach_portals(&mut self) -> Result<()> {
+        for (query, run) in self.portals.values_mut().filter_map(|portal| portal.query_mut()) {
+            self.context.in_run(run, |context| query.detach(context))?;
         }
         Ok(())
     }
 
+    /// Reads the rest of the cursors whose snapshots get old.
+    fn finish_due_cursors(&mut self) -> Result<()> {
+        for (query, run) in self.portals.values_mut().filter_map(|portal| portal.query_mut()) {
+            if query.is_due(self.context.now) {
+                self.context.in_run(run, |context| query.finish(context))?;
+            }
+        }
+        self.context.finish_due_cursors()
+    }
+
+    /// Reads all rows that are left.
     pub(super) fn settle(&mut self, portal: &mut Portal) -> Result<()> {
         self.read_ahead(portal, usize::MAX)
     }
@@ -315,10 +338,8 @@ impl Session {
     fn read_ahead(&mut self, portal: &mut Portal, count: usize) -> Result<()> {
         let Some(Running::Rows { rows, .. }) = &mut portal.running else { return Ok(()) };
         let Rows::Cursor(query) = rows else { return Ok(()) };
-        std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-        let read = query.up_to(count, &mut self.context);
-        std::mem::swap(&mut self.context.statement.run, &mut portal.run);
-        let mut read = read?;
+        let mut read =
+            self.context.in_run(&mut portal.run, |context| query.up_to(count, context))?;
         let has_ended = read.len() < count;
         if let Some(cursor) = &mut portal.cursor {
             cursor.extend(std::mem::take(&mut read));
@@ -389,7 +410,8 @@ impl Session {
                     None => rows.pop_front(),
                 },
                 Rows::Cursor(cursor) => {
-                    let row = self.read_on(cursor, &mut portal.run)?;
+                    let row =
+                        self.context.in_run(&mut portal.run, |context| cursor.next(context))?;
                     if row.is_none() {
                         // Nothing is left to settle before the next statement or the commit.
                         *rows = Rows::Ready(VecDeque::new());
@@ -410,14 +432,6 @@ impl Session {
             self.steps.push_back(Step::Row(row));
         }
         Ok(false)
-    }
-
-    /// The next row of a portal's cursor, which needs the portal's run.
-    fn read_on(&mut self, cursor: &mut impl Cursor, run: &mut Run) -> Result<Option<Row>> {
-        std::mem::swap(&mut self.context.statement.run, run);
-        let row = cursor.next(&mut self.context);
-        std::mem::swap(&mut self.context.statement.run, run);
-        row
     }
 
     fn encode(&self, row: &[Datum], columns: &[OutputColumn], portal: &Portal) -> Result<DataRow> {
@@ -475,6 +489,11 @@ impl Session {
             }
         }
     }
+}
+
+fn is_close(command: &Command) -> bool {
+    let Command::Statement(statement) = command else { return false };
+    matches!(**statement, Statement::Close { .. })
 }
 
 /// The command tag after so many rows.

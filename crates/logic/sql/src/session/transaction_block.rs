@@ -242,8 +242,8 @@ impl Session {
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
         if !self.committing {
-            let settled = self.settle_portals();
-            let checked = settled
+            let detached = self.detach_portals();
+            let checked = detached
                 .and_then(|()| crate::write::check_deferred(&mut self.context))
                 .and_then(|()| self.context.check_guard())
                 .and_then(|()| self.context.prepare_listens())

@@ -2,6 +2,7 @@
 
 mod advisory_locks;
 mod concurrency;
+mod cursors;
 mod databases;
 mod effects;
 mod extended;

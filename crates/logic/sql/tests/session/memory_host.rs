@@ -490,6 +490,10 @@ impl Client {
         std::thread::Builder::new().spawn(later).expect("a thread can be started");
     }
 
+    pub(crate) fn pass_time(&mut self, micros: i64) {
+        self.now += micros;
+    }
+
     /// From now on the session may take so many bytes.
     pub(crate) fn limit_memory(&mut self, most: usize) {
         let pool = Arc::new(memory::Pool::new(usize::MAX));

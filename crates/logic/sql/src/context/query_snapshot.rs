@@ -1,0 +1,90 @@
+//! Query snapshot: what a query works with, kept while later statements of its transaction run.
+//!
+//! Not here: which queries can do with one (`execute::restart`).
+
+use std::mem::swap;
+use std::sync::Arc;
+
+use rows::Span;
+use transactions::{Snapshot, Unready};
+
+use super::{Context, Isolation};
+use crate::catalog::Catalog;
+use crate::limits::CURSOR_SNAPSHOT_MICROS;
+use crate::outcome::Result;
+use crate::settings::Settings;
+
+pub(crate) struct QuerySnapshot {
+    rows: Snapshot,
+    catalog: Arc<Catalog>,
+    settings: Settings,
+    isolation: Isolation,
+    /// A query that begins again sets it back, and later statements must not repeat their numbers.
+    random_state: u64,
+    /// Microseconds since 2000-01-01 UTC.
+    taken_at: i64,
+}
+
+impl QuerySnapshot {
+    /// At other levels, the whole transaction has this view, and ends when it is too old.
+    pub(crate) fn is_due(&self, now: i64) -> bool {
+        self.isolation == Isolation::ReadCommitted && now - self.taken_at >= CURSOR_SNAPSHOT_MICROS
+    }
+}
+
+impl Context {
+    /// For a query that reads within `spans`. `None` if the transaction has more than `writes_max`
+    /// writes there.
+    pub(crate) fn query_snapshot(
+        &mut self,
+        spans: &[Span],
+        writes_max: usize,
+    ) -> Result<Option<QuerySnapshot>> {
+        let catalog = self.catalog()?;
+        let rows = self.transaction()?.snapshot(spans, writes_max);
+        Ok(rows.map(|rows| QuerySnapshot {
+            rows,
+            catalog,
+            settings: self.settings.clone(),
+            isolation: self.transaction.isolation,
+            random_state: self.random_state,
+            taken_at: self.now,
+        }))
+    }
+
+    /// Runs code that only reads, as of the snapshot.
+    pub(crate) fn as_of<T>(
+        &mut self,
+        snapshot: &mut QuerySnapshot,
+        inside: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let current = (self.transaction.view_is_current, self.transaction.catalog_is_current);
+        let written = self.written_so_far();
+        (self.transaction.view_is_current, self.transaction.catalog_is_current) = (true, true);
+        self.swap_snapshot(snapshot);
+        let result = inside(self);
+        self.swap_snapshot(snapshot);
+        (self.transaction.view_is_current, self.transaction.catalog_is_current) = current;
+        assert_eq!(written, self.written_so_far(), "a query has written to its snapshot");
+        result
+    }
+
+    /// A host that cannot end a wait provides a view that fails. A query that reads an older view
+    /// would wait again for ever.
+    pub(crate) fn refuse_failed_view(&self) -> Result<()> {
+        let current = self.transaction.rows.as_ref().filter(|_| self.transaction.view_is_current);
+        match current.map(|transaction| transaction.places(&Span::of_key(Vec::new()))) {
+            Some(Err(failed @ Unready::Failed(_))) => Err(failed.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn swap_snapshot(&mut self, snapshot: &mut QuerySnapshot) {
+        let transaction = self.transaction.rows.as_mut();
+        transaction.expect("a cursor ends with its transaction").swap_snapshot(&mut snapshot.rows);
+        swap(&mut self.known_catalog, &mut snapshot.catalog);
+        swap(&mut self.settings, &mut snapshot.settings);
+        swap(&mut self.transaction.isolation, &mut snapshot.isolation);
+        swap(&mut self.random_state, &mut snapshot.random_state);
+    }
+}
