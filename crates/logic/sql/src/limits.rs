@@ -57,8 +57,8 @@ pub const SHORT_STATEMENT_BYTES: usize = 16 << 10;
 pub const PORTALS: usize = 1000;
 
 /// How long a cursor at READ COMMITTED reads in a snapshot of its own. The next statement then
-/// reads its rest, since old versions of rows are kept for minutes only.
-pub const CURSOR_SNAPSHOT_MICROS: i64 = 60_000_000;
+/// reads its rest, since old versions of rows are kept for only 15 s while a disk is short.
+pub const CURSOR_SNAPSHOT_MICROS: i64 = 10_000_000;
 
 /// Views that a statement reads, each as often as it is named.
 pub const VIEWS: usize = 10_000;

@@ -20,7 +20,7 @@ use sql::limits::SHORT_TURN;
 use sql::{
     Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
 };
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::{MetObstacle, SnapshotView, Tables};
 use tasks::SharedHost;
 use tasks::join::first_of;
@@ -44,6 +44,8 @@ pub struct SessionRunner {
     obstacle: MetObstacle,
     /// The rows that the open transaction reads.
     view: Option<Arc<SnapshotView>>,
+    /// Those of its earlier statements, in which cursors may read on.
+    earlier_views: Vec<Weak<SnapshotView>>,
     /// When the session has sent a notification.
     notified: Option<Timestamp>,
     /// The client has got the answers before, and gets nothing now.
@@ -83,6 +85,7 @@ impl SessionRunner {
             history: History::default(),
             obstacle: MetObstacle::default(),
             view: None,
+            earlier_views: Vec::new(),
             notified: None,
             is_repeating: false,
             running: Running::default(),
@@ -182,9 +185,9 @@ impl SessionRunner {
         self.freed_locks().await;
     }
 
-    /// The rows that the open transaction reads.
-    pub fn view(&self) -> Option<Arc<SnapshotView>> {
-        self.view.clone()
+    /// The rows that the open transaction and its cursors read.
+    pub fn views(&self) -> Vec<Arc<SnapshotView>> {
+        self.earlier_views.iter().filter_map(Weak::upgrade).chain(self.view.clone()).collect()
     }
 
     /// A session that waits for its client between transactions holds no snapshot.
@@ -366,7 +369,9 @@ impl SessionRunner {
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(view)) => {
                 let view = Arc::new(view);
-                self.view = Some(Arc::clone(&view));
+                let earlier = self.view.replace(Arc::clone(&view));
+                self.earlier_views.retain(|earlier| earlier.strong_count() > 0);
+                self.earlier_views.extend(earlier.as_ref().map(Arc::downgrade));
                 session.provide_view(view);
             }
             (Ok(()), Err(why)) => session.provide_view(Arc::new(NoView(why))),

@@ -79,7 +79,7 @@ impl Connection {
         patience: Patience,
         alarms: &mut Alarms,
     ) -> Result<Option<Received>, Ended> {
-        let (mut view, mut over) = (runner.view(), pin!(patience.ends()));
+        let (mut views, mut over) = (runner.views(), pin!(patience.ends()));
         loop {
             let rest = async {
                 let timer = || RareEvent::new(tokio::time::sleep(SNAPSHOT_LIFE));
@@ -91,8 +91,8 @@ impl Connection {
                 received = self.receive(self.shared.budget.most) => return received,
                 (code, why) = &mut over => return Err(self.dismiss(code, why).await),
                 alarm = &mut alarms.others => alarm,
-                () = rest, if view.is_some() => {
-                    view.take().inspect(|view| view.rest());
+                () = rest, if !views.is_empty() => {
+                    views.drain(..).for_each(|view| view.rest());
                     continue;
                 }
             };

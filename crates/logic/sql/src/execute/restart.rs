@@ -41,7 +41,7 @@ pub(crate) struct Restartable {
     random_state: u64,
     snapshot: Option<Box<QuerySnapshot>>,
     has_ended: bool,
-    /// Later reads repeat it: they would leave out the row that has failed.
+    /// Reads behind the kept rows repeat it: they would leave out the row that has failed.
     error: Option<Box<Error>>,
 }
 
@@ -111,10 +111,13 @@ impl Restartable {
 
     /// Reads until it keeps so many rows, or to the end.
     fn fill(&mut self, rows: usize, context: &mut Context) -> Result<()> {
+        if self.kept.len() >= rows {
+            return Ok(());
+        }
         if let Some(error) = &self.error {
             return Err(Fail::Error(error.clone()));
         }
-        if self.kept.len() >= rows || self.has_ended {
+        if self.has_ended {
             return Ok(());
         }
         let result = match self.snapshot.take() {
@@ -128,7 +131,10 @@ impl Restartable {
             None => self.read(rows, context),
         };
         if let Err(Fail::Error(error)) = &result {
-            (self.error, self.kept) = (Some(error.clone()), VecDeque::new());
+            self.error = Some(error.clone());
+            if error.code == state::OUT_OF_MEMORY {
+                self.kept = VecDeque::new();
+            }
         }
         result
     }

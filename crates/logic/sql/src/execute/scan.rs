@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
 use crate::plan::{Access, Expr, KeyPart, Node, Scan};
-use crate::planner::{GET_COST, SEEK_COST, plan_without_probes};
+use crate::planner::{GET_COST, SEEK_COST, plan_without_probes, unless_refused};
 
 /// Rows that one read fetches. It grows, so that few rows cost little and a whole table few reads.
 const FIRST_CHUNK: usize = 16;
@@ -107,7 +107,8 @@ fn table_scan(
     let scan = scan_of(node);
     let access = match &scan.access {
         Access::Counted { access, entries_max, is_exact: true, .. }
-            if demand.most().is_some_and(|rows| rows <= *entries_max) =>
+            if demand.most().is_some_and(|rows| rows <= *entries_max)
+                && unless_refused(Spans::of(&scan.table, access, context))?.is_some() =>
         {
             access
         }

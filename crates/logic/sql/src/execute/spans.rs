@@ -18,6 +18,7 @@ use crate::context::Context;
 use crate::inverted::{Elements, Range, entry_prefix};
 use crate::outcome::Result;
 use crate::plan::{Access, Comparison, KeyBound, KeyPart, KeyRange, Pattern};
+use crate::planner::unless_refused;
 
 /// How many entries of an element are counted, and of how many elements.
 const COUNTED_ENTRIES: usize = 128;
@@ -93,7 +94,10 @@ impl Spans {
                 Ok(Self { keeps_order: false, ..Self::of(table, otherwise, context)? })
             }
             Access::Counted { access, entries_max, otherwise, .. } => {
-                let counted = Self::of(table, access, context)?;
+                // The other way may never come to a bound that fails.
+                let Some(counted) = unless_refused(Self::of(table, access, context))? else {
+                    return Self::of(table, otherwise, context);
+                };
                 match has_more_entries(&counted.spans, *entries_max, context)? {
                     true => Self::of(table, otherwise, context),
                     false => Ok(Self { keeps_order: false, ..counted }),

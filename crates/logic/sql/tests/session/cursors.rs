@@ -214,3 +214,16 @@ fn a_cursor_reads_its_rest_before_its_snapshot_gets_too_old() {
         assert_eq!((answer.as_str(), reads.rows), ("id|n\n1000|1000\n", 0));
     }
 }
+
+#[test]
+fn rows_before_one_that_fails_are_fetched_also_after_the_rest_was_read() {
+    let mut client = table(&mut MemoryHost::default());
+    client.measure(
+        "begin; declare c cursor for select id, 1 / (id - 500) from t order by id; fetch c;
+         insert into other values (1)",
+    );
+    client.pass_time(sql::limits::CURSOR_SNAPSHOT_MICROS);
+    client.measure("move 400 from c");
+    assert!(client.query("fetch c", "").contains("402|0"));
+    assert!(client.query("move 200 from c", "").contains("22012"));
+}

@@ -104,3 +104,14 @@ fn a_kept_plan_follows_the_bound_of_each_run() {
         assert!(reads.rows < most, "{mark}: {reads:?}");
     }
 }
+
+#[test]
+fn a_bound_that_fails_matters_only_if_a_row_comes_to_it() {
+    let mut client = log();
+    client.measure("insert into mark values (0)");
+    let none = "select * from log where note = 'none' and at > (select at from mark)";
+    client.measure(none);
+    client.measure(&format!("{none} limit 1"));
+    let some = client.query("select * from log where at > (select at from mark)", "");
+    assert!(some.contains("21000"), "{some}");
+}
