@@ -247,7 +247,11 @@ pub(super) fn fill_column(
     position: usize,
 ) -> Result<()> {
     let column = table.relation.columns[position].clone();
-    if let Some(default) = column.default.as_ref().filter(|_| !column.generated) {
+    let domains = || column.domain.into_iter().flat_map(|oid| catalog.domain_chain(oid));
+    table.work.validate |= domains().any(|one| one.not_null || !one.checks.is_empty());
+    let default =
+        column.default.as_ref().or_else(|| domains().find_map(|one| one.default.as_ref()));
+    if let Some(default) = default.filter(|_| !column.generated) {
         let ast = crate::parser::parse_expression(default)?;
         // The default may name the sequence that was just made for it.
         let known = std::mem::replace(&mut context.known_catalog, catalog.clone().into());
@@ -275,7 +279,7 @@ pub(super) fn fill_column(
         }
     }
     table.work.rewrite |= column.generated;
-    table.work.validate |= column.not_null && column.default.is_none();
+    table.work.validate |= column.not_null && default.is_none();
     Ok(())
 }
 
@@ -493,6 +497,7 @@ pub(super) fn alter_column(
         AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
             let generated = generated_as.unwrap_or(ast::GeneratedAs::Always);
             let options = sequence_options.as_deref().unwrap_or_default();
+            table.work.validate |= !relation.columns[position].not_null;
             create_table::make_identity(context, catalog, relation, position, generated, options)?;
         }
         other => return Err(Error::unsupported(format!("ALTER COLUMN … {other}")).into()),

@@ -235,8 +235,8 @@ fn column_option(
         ColumnOption::NotNull => relation.columns[position].not_null = true,
         ColumnOption::Default(value) => {
             let text = default_text(context, &relation.columns[position], value)?;
-            // NULL is what a column has without a default.
-            let is_null = text.starts_with("NULL::");
+            // NULL is what a column has without a default, unless its domain has one.
+            let is_null = text.starts_with("NULL::") && relation.columns[position].domain.is_none();
             relation.columns[position].default = Some(text).filter(|_| !is_null);
         }
         ColumnOption::PrimaryKey(key) => {

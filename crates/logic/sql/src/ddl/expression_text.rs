@@ -13,6 +13,7 @@ use sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, Expr as Ast, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, InTarget, TypedString, UnaryOperator, Value,
 };
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
 use crate::bind::holds_times;
@@ -462,6 +463,12 @@ pub(super) fn mentions(text: &str, column: &str) -> bool {
 fn is_column(tokens: &[Token], column: &str) -> bool {
     match tokens {
         [_, Token::LParen, ..] | [_, Token::Period, Token::Word(_), Token::LParen, ..] => false,
+        // Some forms, such as CASE, are kept as they were typed. Keywords are in capitals there.
+        [Token::Word(word), ..] if word.quote_style.is_none() => {
+            let is_keyword = word.keyword != Keyword::NoKeyword
+                && !word.value.contains(|letter: char| letter.is_lowercase());
+            !is_keyword && word.value.to_ascii_lowercase() == column
+        }
         [Token::Word(word), ..] => word.value.replace("\"\"", "\"") == column,
         _ => false,
     }

@@ -153,7 +153,7 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
             ConstraintKind::ForeignKey(_) => work.new_references.push(constraint.oid),
         }
     }
-    let writer = TableWriter::new(context, &table)?;
+    let writer = writer_of_older_rows(context, &table)?;
     context.note_written_table(table.oid);
     each_row(context, before, check, |context, key, value| {
         let row = stored_row(before, key, value, context)?;
@@ -166,6 +166,15 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
         Ok(())
     })?;
     crate::write::end_statement(context)
+}
+
+/// They need not meet checks that are NOT VALID, but those have to fit the table.
+fn writer_of_older_rows(context: &mut Context, table: &Arc<Relation>) -> Result<TableWriter> {
+    TableWriter::new(context, table)?;
+    let mut proved = Relation::clone(table);
+    let is_check = |one: &Constraint| matches!(one.kind, ConstraintKind::Check(_));
+    proved.constraints.retain(|one| !(one.not_valid && is_check(one)));
+    TableWriter::new(context, &Arc::new(proved))
 }
 
 /// Proves the rules of domains for the rows of a table.

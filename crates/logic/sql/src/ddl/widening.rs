@@ -69,5 +69,7 @@ fn is_in_expression(table: &Relation, column: usize) -> bool {
     });
     let generated = table.columns.iter().filter(|column| column.generated);
     let generated = generated.filter_map(|column| column.default.as_ref());
-    checks.chain(indexes).chain(generated).any(|text| mentions(text, &table.columns[column].name))
+    // A column may be named like a keyword, and be written in capitals.
+    let name = table.columns[column].name.to_lowercase();
+    checks.chain(indexes).chain(generated).any(|text| mentions(&text.to_lowercase(), &name))
 }

@@ -223,7 +223,7 @@ fn rows_before_one_that_fails_are_fetched_also_after_the_rest_was_read() {
          insert into other values (1)",
     );
     client.pass_time(sql::limits::CURSOR_SNAPSHOT_MICROS);
-    client.measure("move 400 from c");
-    assert!(client.query("fetch c", "").contains("402|0"));
-    assert!(client.query("move 200 from c", "").contains("22012"));
+    client.measure("move 100 from c");
+    assert!(client.query("fetch c", "").contains("102|0"));
+    assert!(client.query("move 600 from c", "").contains("22012"));
 }
