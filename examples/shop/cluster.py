@@ -95,10 +95,17 @@ class Cluster:
         with self.transaction() as sql:
             return sql.execute(query, values).fetchall()
 
+    def shuffled(self, protocol: str) -> str:
+        return ",".join(random.sample(self.addresses[protocol], len(self.addresses[protocol])))
+
     def quorate(self, *words: str, timeout: float = 30) -> str:
         """Runs an operator's command."""
-        nodes = random.sample(self.addresses["etcd"], len(self.addresses["etcd"]))
-        command = [self.binary, *words, "--endpoints", ",".join(nodes)]
+        command = [self.binary, *words, "--endpoints", self.shuffled("etcd")]
+        # Older releases do not tell these ports.
+        if words[:2] == ("topics", "create"):
+            command += ["--kafka", self.shuffled("kafka")]
+        elif words[0] == "queue":
+            command += ["--temporal", self.shuffled("temporal")]
         return subprocess.check_output(command, text=True, timeout=timeout)
 
 

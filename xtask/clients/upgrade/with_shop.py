@@ -52,10 +52,11 @@ def successes():
     return collections.Counter(it["service"] for it in map(json.loads, lines) if it.get("ok"))
 
 
-def wait_for_orders(when):
+def wait_for_orders(load, when):
     before = successes()
 
     def go_on():
+        assert load.poll() is None, f"the shop has ended {when}"
         done = successes() - before
         return all(done[service] >= 20 for service in ("orders", "sagas", "totals", "baskets"))
 
@@ -73,14 +74,14 @@ def the_shop_loses_nothing_while_members_are_upgraded():
     with open(cluster.directory / "load.out", "wb") as out:
         load = shop("load.py", stdin=subprocess.PIPE, stdout=out)
     try:
-        wait_for_orders("before the upgrade")
+        wait_for_orders(load, "before the upgrade")
         cluster.binary, cluster.faces = NEW, (*PORTS, *NEW_FACES)
         for node in cluster.nodes:
             node.process.send_signal(signal.SIGTERM)
             node.process.wait(PATIENCE)
             node.start()
             until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
-            wait_for_orders(f"after {node.name}")
+            wait_for_orders(load, f"after {node.name}")
         load.stdin.close()
         equal(load.wait(2 * PATIENCE), 0)
     finally:
