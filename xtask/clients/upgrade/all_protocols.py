@@ -191,7 +191,7 @@ class Load:
     def guard(self, work):
         try:
             work()
-        except Exception as error:  # pylint: disable=broad-except
+        except Exception as error:  # noqa: BLE001 (any failure is the check's result)
             self.failures.append(f"{type(error).__name__}: {error}")
 
     def repeat(self, client):
@@ -204,7 +204,7 @@ class Load:
                 try:
                     client.write(self.cluster.nodes[place], number)
                     break
-                except Exception as error:  # pylint: disable=broad-except
+                except Exception as error:
                     if not is_repeatable(error) or time.monotonic() - began > PATIENCE:
                         raise
                     self.seen[f"{name}: {type(error).__name__}"] += 1
@@ -289,8 +289,10 @@ def an_upgrade_under_load_loses_nothing():
             node.process.wait(60)
             node.start()
             until(node.has_caught_up, 60, f"{node.name} has not caught up")
-            goes_on = lambda: load.failures or all(
-                load.counts[kind] > before[kind] + 50 for kind in before)
+
+            def goes_on(before=before):
+                return load.failures or all(load.counts[kind] > before[kind] + 50 for kind in before)
+
             until(goes_on, PATIENCE, f"clients stand still after {node.name}: {load.counts}")
             equal(load.failures, [])
         time.sleep(3)
