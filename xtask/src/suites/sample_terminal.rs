@@ -219,7 +219,10 @@ fn write_script(path: &Path, text: &str) -> Result<(), String> {
 pub(super) fn moved(text: &str, offset: u16) -> String {
     let is_port = |port: &u16| {
         *port < 30_000
-            && matches!(port % 10_000, 2379..=2581 | 5432 | 5433 | 6379 | 7233 | 7379 | 9092)
+            && matches!(
+                port % 10_000,
+                2379..=2581 | 5432 | 5433 | 6379 | 7000 | 7233 | 7379 | 9000 | 9092
+            )
     };
     let word = |piece: &str| {
         let word = piece.trim_end_matches(|last: char| !last.is_alphanumeric());
