@@ -10,10 +10,11 @@ use coordinators::{
     AbandonedTransactions, NextStep, Transaction, TransactionCall, TransactionPhase,
     TransactionRequest,
 };
+use replica::RequestError;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tasks::{Host, SharedHost, join};
 use tokio::sync::OwnedMutexGuard;
-use topics::{Producer, Reader};
+use topics::{Command, Producer, Reader};
 
 /// One transactional id at its coordinator, locked against other requests.
 pub struct LockedTransaction<'a> {
@@ -90,11 +91,21 @@ impl LockedTransaction<'_> {
                 NextStep::Write(writes) => writes,
                 NextStep::Answer(answer) => return answer.map_err(CoordinatorError::Transaction),
             };
+            let is_record = matches!(writes[..], [(_, Command::Keep { .. })]);
             let mut writing = Vec::with_capacity(writes.len());
             for (group, command) in writes {
                 writing.push(host.write(group, command));
             }
             let outcomes = join::all(writing).await;
+            // The record may still be logged in this term. The next call would read the one before
+            // it, and could decide otherwise. So it is written again until its fate is known.
+            let is_open = matches!(
+                outcomes[..],
+                [Err(RequestError::TimedOut | RequestError::OutcomeUnknown)]
+            );
+            if is_record && is_open && host.leads(group) == Some(term) {
+                continue;
+            }
             call.on_written(outcomes.into_iter().map(Result::ok).collect(), host.wall_ms());
         }
     }

@@ -99,3 +99,11 @@ fn a_leader_that_was_replaced_does_not_spin_on_its_own_locks() {
     let report = run_seed(2_258_455_229, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
+
+/// A coordinator's record of an abort timed out. The next call read the older record and decided to
+/// commit, so offsets were dropped and records counted. Features as the seed draws them.
+#[test]
+fn a_transaction_is_decided_once_although_its_record_times_out() {
+    let report = run_seed(3_803_863_522, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}
