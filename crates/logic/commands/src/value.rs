@@ -1,7 +1,7 @@
 //! The records of keys: a string with its value, or a structure whose elements have records of
 //! their own. The byte tables are in docs/formats.md, State.
 
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, STRING_BYTES_MAX};
 use bytes::{Bytes, BytesMut};
 use store::DecodeError;
 use store::codec::{get_i64, get_u8, get_u32, get_u64};
@@ -90,6 +90,9 @@ impl KeyRecord {
             _ => return Err(DecodeError("a kind of key is unknown")),
         };
         let (number, length, first) = (get_u64(input)?, get_u64(input)?, get_i64(input)?);
+        if kind == Kind::Pieces && length > STRING_BYTES_MAX as u64 {
+            return Err(DecodeError("a string is too long"));
+        }
         let value = Value::Structure(Structure { kind, number, length, first });
         Ok(KeyRecord { deadline_ms, stamp, value })
     }
@@ -265,5 +268,6 @@ mod tests {
             assert_eq!(KeyRecord::decode(record.encode()), Ok(record));
         }
         assert!(KeyRecord::decode(Bytes::from_static(&[9; 40])).is_err());
+        assert!(KeyRecord::decode(Bytes::from_static(&[Kind::Pieces as u8; 41])).is_err());
     }
 }
