@@ -6,6 +6,8 @@ use std::time::Duration;
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// How often abandoned transactions are looked for.
 pub(crate) const ABANDONED_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause before a record of unknown fate is written again.
+pub(crate) const RECORD_PAUSE: Duration = Duration::from_millis(100);
 /// How often a member looks for partitions to move.
 pub(crate) const MOVE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a move waits for the end of a transaction, or after a failure.

@@ -5,7 +5,7 @@
 
 use crate::coordinator::{Coordinator, Leadership};
 use crate::error::CoordinatorError;
-use crate::limits::ABANDONED_INTERVAL;
+use crate::limits::{ABANDONED_INTERVAL, RECORD_PAUSE};
 use coordinators::{
     AbandonedTransactions, NextStep, Transaction, TransactionCall, TransactionPhase,
     TransactionRequest,
@@ -14,7 +14,7 @@ use replica::RequestError;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tasks::{Host, SharedHost, join};
 use tokio::sync::OwnedMutexGuard;
-use topics::{Command, Producer, Reader};
+use topics::{Command, Outcome, Producer, Reader};
 
 /// One transactional id at its coordinator, locked against other requests.
 pub struct LockedTransaction<'a> {
@@ -91,23 +91,34 @@ impl LockedTransaction<'_> {
                 NextStep::Write(writes) => writes,
                 NextStep::Answer(answer) => return answer.map_err(CoordinatorError::Transaction),
             };
-            let is_record = matches!(writes[..], [(_, Command::Keep { .. })]);
-            let mut writing = Vec::with_capacity(writes.len());
-            for (group, command) in writes {
-                writing.push(host.write(group, command));
-            }
-            let outcomes = join::all(writing).await;
-            // The record may still be logged in this term. The next call would read the one before
-            // it, and could decide otherwise. So it is written again until its fate is known.
-            let is_open = matches!(
-                outcomes[..],
-                [Err(RequestError::TimedOut | RequestError::OutcomeUnknown)]
-            );
-            if is_record && is_open && host.leads(group) == Some(term) {
-                continue;
-            }
+            let outcomes = if let [(_, record @ Command::Keep { .. })] = &writes[..] {
+                vec![write_record(host, self.leadership, record).await]
+            } else {
+                let writing = writes.into_iter().map(|(group, command)| host.write(group, command));
+                join::all(writing.collect::<Vec<_>>()).await
+            };
             call.on_written(outcomes.into_iter().map(Result::ok).collect(), host.wall_ms());
         }
+    }
+}
+
+/// Writes a record until its fate is known. One that has timed out may still be logged in this
+/// term, also if its repetition is refused. The next call would read the record before it, and
+/// could decide otherwise.
+async fn write_record(
+    host: &dyn Host,
+    Leadership { group, term }: Leadership,
+    record: &Command,
+) -> Result<Outcome, RequestError> {
+    let mut is_open = false;
+    loop {
+        let outcome = host.write(group, record.clone()).await;
+        is_open |= matches!(outcome, Err(RequestError::TimedOut | RequestError::OutcomeUnknown));
+        let is_last = matches!(outcome, Ok(_) | Err(RequestError::Stopping));
+        if !is_open || is_last || host.leads(group) != Some(term) {
+            return outcome;
+        }
+        host.pause(RECORD_PAUSE).await;
     }
 }
 
@@ -155,4 +166,82 @@ async fn end(
 
 fn lock(abandoned: &Mutex<AbandonedTransactions>) -> MutexGuard<'_, AbandonedTransactions> {
     abandoned.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clocks::{GroupId, LogIndex, Monotonic, Term};
+    use replica::Reply;
+    use std::collections::VecDeque;
+    use std::future::ready;
+    use std::task::{Context, Poll, Waker};
+    use tasks::{Asked, Job, Pending};
+
+    /// Fails its writes with these errors, and leads until the last one.
+    struct FailingHost(Mutex<VecDeque<RequestError>>);
+
+    impl Host for FailingHost {
+        fn ask(&self, _: Asked) -> Pending<Result<Reply, RequestError>> {
+            Box::pin(ready(Err(self.0.lock().unwrap().pop_front().unwrap())))
+        }
+
+        fn leads(&self, _: GroupId) -> Option<Term> {
+            (!self.0.lock().unwrap().is_empty()).then_some(Term(1))
+        }
+
+        fn sleep(&self, _: Monotonic) -> Pending<()> {
+            Box::pin(ready(()))
+        }
+
+        fn now(&self) -> Monotonic {
+            Monotonic::default()
+        }
+
+        fn applied_beyond(&self, _: GroupId, _: LogIndex) -> Pending<()> {
+            unreachable!()
+        }
+
+        fn work(&self, _: Job) -> Pending<()> {
+            unreachable!()
+        }
+
+        fn spawn(&self, _: Pending<()>) {
+            unreachable!()
+        }
+
+        fn engine(&self) -> Arc<dyn store::Engine> {
+            unreachable!()
+        }
+
+        fn visible(&self, _: GroupId) -> LogIndex {
+            unreachable!()
+        }
+
+        fn wall_ms(&self) -> i64 {
+            unreachable!()
+        }
+
+        fn random(&self) -> u128 {
+            unreachable!()
+        }
+    }
+
+    fn attempts(errors: Vec<RequestError>) -> usize {
+        let (count, host) = (errors.len(), FailingHost(Mutex::new(errors.into())));
+        let (group, term) = (GroupId(2), Term(1));
+        let record = Command::Keep { term, name: "id".into(), record: None };
+        let writing = std::pin::pin!(write_record(&host, Leadership { group, term }, &record));
+        let written = writing.poll(&mut Context::from_waker(Waker::noop()));
+        assert!(matches!(written, Poll::Ready(Err(_))));
+        count - host.0.lock().unwrap().len()
+    }
+
+    #[test]
+    fn a_record_of_unknown_fate_is_written_again_as_long_as_its_term_lasts() {
+        use RequestError::{OutcomeUnknown, Overloaded, Stopping, TimedOut};
+        assert_eq!(attempts(vec![Overloaded, TimedOut]), 1);
+        assert_eq!(attempts(vec![TimedOut, Overloaded, Overloaded, TimedOut]), 4);
+        assert_eq!(attempts(vec![OutcomeUnknown, Stopping, TimedOut]), 2);
+    }
 }
