@@ -288,6 +288,10 @@ impl Dispatch {
             instance: request.group_instance_id.clone(),
         };
         let (group, generation) = (&request.group_id, request.generation_id);
+        let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+        let commit = TransactionRequest::CommitOffsets { producer, group: group.clone(), offsets };
+        // The lock comes first: the member could lose its partitions while it waits for that.
+        let coordinated = self.coordinated(&request.transactional_id, &commit, who).await?;
         let may = self.as_committer(group, (&member, generation), who, |led, now| {
             // Older clients do not say which member they are.
             let is_member = generation >= 0 || !member.id.is_empty();
@@ -303,10 +307,7 @@ impl Dispatch {
             }
         });
         may.await??;
-        let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
-        let group = request.group_id.clone();
-        let commit = TransactionRequest::CommitOffsets { producer, group, offsets };
-        self.call(&request.transactional_id, commit, who).await.map_err(|error| match error {
+        coordinated.call(commit).await.map(drop).map_err(|error| match ErrorCode::from(error) {
             ErrorCode::MessageTooLarge => ErrorCode::InvalidCommitOffsetSize,
             // No version of this call has the newer code.
             ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
