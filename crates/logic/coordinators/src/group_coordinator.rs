@@ -188,9 +188,10 @@ impl GroupCoordinator {
                 self.give_up();
                 return false;
             }
-            None => {
+            None if self.knows(&record.group) => {
                 self.unkept.entry(record.group.clone()).or_insert(record);
             }
+            None => {}
         }
         true
     }
@@ -249,6 +250,7 @@ impl GroupCoordinator {
             Some(known) if !known.members.is_empty() => Err(GroupError::NotEmpty),
             _ => {
                 self.groups.remove(group);
+                self.unkept.remove(group);
                 Ok(())
             }
         }

@@ -409,6 +409,22 @@ fn the_last_member_leaves_an_empty_group() {
 }
 
 #[test]
+fn no_record_brings_a_deleted_group_back() {
+    for is_under_way in [false, true] {
+        let mut host = Host::with_two();
+        let now = host.now();
+        for member in ["m1", "m2"] {
+            assert_eq!(host.coordinator.leave("g", &name(member), now), Ok(()));
+        }
+        assert!(host.coordinator.has_records());
+        let under_way = is_under_way.then(|| host.coordinator.next_record()).flatten();
+        assert_eq!(host.coordinator.delete("g"), Ok(()));
+        assert!(under_way.is_none_or(|record| host.coordinator.on_written(record, None, now)));
+        assert!(!host.coordinator.has_records());
+    }
+}
+
+#[test]
 fn a_leader_that_never_shares_out_is_left_behind() {
     let mut host = Host::default();
     let (first, second) = (host.join(""), host.join(""));
