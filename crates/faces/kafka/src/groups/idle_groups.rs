@@ -86,10 +86,12 @@ impl IdleGroups {
         // A state that cannot be read stops the node by itself.
         let Ok((known, groups)) = read(node, at) else { return Ok(()) };
         let Ok(most) = idle_group_hours(node, at) else { return Ok(()) };
-        for group in known.keys().filter(|group| !groups.contains_key(*group)) {
+        for group in known.keys().filter(|group| !groups.contains(*group)) {
             keep(node, (at, term), name(group), None).await?;
         }
-        for (group, mark) in groups {
+        for group in groups {
+            // Not before its turn: the writes for other groups take a while.
+            let Ok(mark) = mark_of(node, at, &group) else { return Ok(()) };
             let known = known.get(&group).copied();
             let idle = Idle::after_an_hour(known, mark);
             let is_over = idle.hours >= most;
@@ -99,32 +101,27 @@ impl IdleGroups {
     }
 }
 
-type Marks = BTreeMap<String, u64>;
+type Names = BTreeSet<String>;
 
-/// The idle groups that are known, and all groups with their marks.
-fn read(node: &NodeHandle, at: GroupId) -> Result<(BTreeMap<String, Idle>, Marks), StoreFailure> {
+/// The idle groups that are known, and all groups.
+fn read(node: &NodeHandle, at: GroupId) -> Result<(BTreeMap<String, Idle>, Names), StoreFailure> {
     let reader = Reader::open(node.engine(), at)?;
     let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
     let known = reader.all_kept(RECORDS)?.into_iter();
     let known = known
         .filter_map(|(name, record)| Some((text(&name[RECORDS.len()..]), Idle::decode(record)?)));
     let prefix = GroupRecord::name("");
-    let records: BTreeMap<String, Bytes> = reader
-        .all_kept(&prefix)?
-        .into_iter()
-        .map(|(name, record)| (text(&name[prefix.len()..]), record))
-        .collect();
-    let names: BTreeSet<String> =
-        records.keys().cloned().chain(reader.groups_with_offsets()?).collect();
-    let mut marks = Marks::new();
-    for group in names {
-        let committed = reader.all_committed(&group)?;
-        let newest = committed.iter().map(|(_, offset)| offset.at_ms).max().unwrap_or(0);
-        let record = records.get(&group).map_or(&[][..], |record| &record[..]);
-        let mark = mark(newest.to_be_bytes().iter().chain(record));
-        marks.insert(group, mark);
-    }
-    Ok((known.collect(), marks))
+    let records = reader.all_kept(&prefix)?.into_iter();
+    let names = records.map(|(name, _)| text(&name[prefix.len()..]));
+    Ok((known.collect(), names.chain(reader.groups_with_offsets()?).collect()))
+}
+
+fn mark_of(node: &NodeHandle, at: GroupId, group: &str) -> Result<u64, StoreFailure> {
+    let reader = Reader::open(node.engine(), at)?;
+    let committed = reader.all_committed(group)?;
+    let newest = committed.iter().map(|(_, offset)| offset.at_ms).max().unwrap_or(0);
+    let record = reader.kept(&GroupRecord::name(group))?.unwrap_or_default();
+    Ok(mark(newest.to_be_bytes().iter().chain(&record[..])))
 }
 
 /// FNV-1a. Coordinators of all releases compute the same.
