@@ -213,7 +213,7 @@ impl Dispatch {
         }
         for (name, value) in changes.into_iter().filter(|_| !validate_only) {
             let kept = self.keep_setting(setting_name(&name), value.map(Bytes::from)).await;
-            kept.map_err(|error| (error, "the setting was not changed".to_owned()))?;
+            kept.map_err(|error| (error, "the setting may not have been changed".to_owned()))?;
         }
         Ok(())
     }

@@ -148,7 +148,7 @@ impl Dispatch {
         }
         let record = (!rates.is_empty()).then(|| encode_rates(&rates));
         let kept = self.keep_setting(quota_name(&entity), record).await;
-        kept.map_err(|error| (error, "the quota was not changed".to_owned()))
+        kept.map_err(|error| (error, "the quota may not have been changed".to_owned()))
     }
 
     /// How users may log in by SCRAM. Passwords and keys are never shown.
