@@ -79,7 +79,7 @@ fn topics_keep_their_records_while_a_node_is_killed() {
 fn a_lost_region_is_measured_and_an_own_check_decides() {
     let scratch = Scratch::new("chaos-own");
     let load = r#"(while :; do echo '{"service": "beat", "ok": true}'; sleep 0.1; done) & cat"#;
-    let check = r#"echo "$CHAOS_REDIS"; echo '{"service": "beat", "doubled": 7}'"#;
+    let check = r#"echo $CHAOS_REDIS $CHAOS_REDIS_CLUSTER $CHAOS_WEB; echo '{"service": "beat", "doubled": 7}'"#;
     let arguments = ["--for", "5s", "--regions", "3", "--faults", "region-loss"];
     let mut command = chaos(&scratch, &arguments);
     command.args(["--load", load, "--check", check, "--offset", "3650"]);
@@ -91,6 +91,8 @@ fn a_lost_region_is_measured_and_an_own_check_decides() {
         "held       regions",
         "BROKEN     own check",
         "127.0.0.1:10029,127.0.0.1:20029,127.0.0.1:30029",
+        "127.0.0.1:10650,127.0.0.1:20650,127.0.0.1:30650",
+        "127.0.0.1:6035,127.0.0.1:16035,127.0.0.1:26035",
         "0 lost, 1 doubled",
     ] {
         assert!(said.contains(part), "{part} is missing: {said}");

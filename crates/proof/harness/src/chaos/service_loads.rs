@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use clients::client_protocols::CLIENT_PROTOCOLS;
 use local_cluster::port_plan::MemberAddresses;
 
 use crate::chaos::chaos_plan::{Application, ChaosPlan, Fault, Target, Workload};
@@ -28,10 +29,6 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Folder for the files of an application, in that of the report.
 const APPLICATION_DIRECTORY: &str = "application";
-
-/// The listeners whose addresses an application gets.
-const LISTENERS: [&str; 8] =
-    ["etcd", "kafka", "postgres", "redis", "sentinel", "temporal", "s3", "admin"];
 
 pub(crate) struct ServiceLoads {
     pub(crate) log: Rc<ServiceLog>,
@@ -154,13 +151,16 @@ async fn start_application(
     let directory = plan.directory.join(APPLICATION_DIRECTORY);
     let absolute = std::path::absolute(&directory).map_err(|error| error.to_string())?;
     let mut variables: BTreeMap<&str, OsString> = BTreeMap::new();
-    variables.extend(LISTENERS.map(|name| (name, addresses(members, name).join(",").into())));
+    let listeners = CLIENT_PROTOCOLS.iter().map(|protocol| protocol.name).chain(["admin"]);
+    variables.extend(listeners.map(|name| (name, addresses(members, name).join(",").into())));
     variables.extend([("dir", absolute.into()), ("seed", plan.seed.to_string().into())]);
     if let Target::Quorate { binary, .. } = &plan.target {
         variables.insert("quorate", binary.into());
     }
     // Variables that begin with QUORATE_ are settings.
-    let named = |(name, value): (&str, OsString)| (format!("CHAOS_{}", name.to_uppercase()), value);
+    let named = |(name, value): (&str, OsString)| {
+        (format!("CHAOS_{}", name.to_uppercase().replace('-', "_")), value)
+    };
     let variables = variables.into_iter().map(named).collect();
     let errors = directory.join("load.err");
     let around = Surroundings { load: Rc::clone(load), log: Rc::clone(log), directory, variables };
