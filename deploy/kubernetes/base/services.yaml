@@ -21,6 +21,7 @@ spec:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: postgres, port: 5432, targetPort: postgres}
     - {name: redis, port: 6379, targetPort: redis}
+    - {name: redis-cluster, port: 7000, targetPort: redis-cluster}
     - {name: temporal, port: 7233, targetPort: temporal}
     - {name: s3, port: 9000, targetPort: s3}
     - {name: web, port: 2385, targetPort: web}

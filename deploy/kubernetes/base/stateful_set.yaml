@@ -58,6 +58,8 @@ spec:
             - {name: QUORATE_ADVERTISE_POSTGRES, value: "$(ADDRESS):5432"}
             - {name: QUORATE_REDIS, value: "0.0.0.0:6379"}
             - {name: QUORATE_ADVERTISE_REDIS, value: "$(ADDRESS):6379"}
+            - {name: QUORATE_REDIS_CLUSTER, value: "0.0.0.0:7000"}
+            - {name: QUORATE_ADVERTISE_REDIS_CLUSTER, value: "$(ADDRESS):7000"}
             - {name: QUORATE_TEMPORAL, value: "0.0.0.0:7233"}
             - {name: QUORATE_ADVERTISE_TEMPORAL, value: "$(ADDRESS):7233"}
             - {name: QUORATE_S3, value: "0.0.0.0:9000"}
@@ -72,6 +74,7 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: postgres, containerPort: 5432}
             - {name: redis, containerPort: 6379}
+            - {name: redis-cluster, containerPort: 7000}
             - {name: temporal, containerPort: 7233}
             - {name: s3, containerPort: 9000}
           # An update goes on to the next pod once this one has what all its groups have committed. The check takes up

@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import os
+import urllib.request
 from collections.abc import Callable
 from datetime import timedelta
 
@@ -78,6 +79,31 @@ def structures(node: Node, count: int) -> None:
         equal({len(found) for found in client.mget(list(batch))}, {VALUE_BYTES})
 
 
+def slots(node: Node, count: int) -> None:
+    url = f"redis://{node.at['redis-cluster']}"
+    client = redis.RedisCluster.from_url(url, socket_timeout=60)
+    batches = [[f"{{{batch}}}{n}" for n in range(BATCH)] for batch in range(count // BATCH)]
+    for batch in batches:
+        client.mset({key: value() for key in batch})
+    for batch in batches:
+        equal({len(found) for found in client.mget(batch)}, {VALUE_BYTES})
+
+
+def files(node: Node, count: int) -> None:
+    def call(method: str, path: str, body: bytes | None = None) -> bytes:
+        request = urllib.request.Request(f"http://{node.at['s3']}/{path}", body, method=method)
+        request.add_header("Content-Type", "application/octet-stream")
+        with urllib.request.urlopen(request, timeout=60) as answer:
+            return bytes(answer.read())
+
+    call("PUT", "files")
+    names = [f"files/{batch}" for batch in range(count // BATCH)]
+    for name in names:
+        call("PUT", name, os.urandom(BATCH * VALUE_BYTES))
+    for name in names:
+        equal(len(call("GET", name)), BATCH * VALUE_BYTES)
+
+
 @activity.defn
 async def measure(content: bytes) -> int:
     return len(content)
@@ -105,4 +131,5 @@ def workflows(node: Node, count: int) -> None:
 
 
 # Each takes a node, and a number of values that is a multiple of `BATCH`.
-CLIENTS: list[Callable[[Node, int], None]] = [keys, topics, tables, structures, workflows]
+CLIENTS: list[Callable[[Node, int], None]] = [
+    keys, topics, tables, structures, slots, files, workflows]

@@ -76,7 +76,7 @@ def pods_serve(pods: list[Pod], objects: list[dict[str, Any]]) -> None:
         client(pods[number % len(pods)], BATCH)
     for service in (found for found in objects if found["kind"] == "Service"):
         for port in service["spec"]["ports"]:
-            setting = pods[0].variables[f"QUORATE_{port['name'].upper()}"]
+            setting = pods[0].variables["QUORATE_" + port["name"].upper().replace("-", "_")]
             equal(setting, f"0.0.0.0:{pods[0].ports[port['targetPort']]}")
 
 

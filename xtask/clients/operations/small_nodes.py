@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 import psycopg
 from all_protocols import CLIENTS, VALUE_BYTES
-from nodes import PORTS, Cluster, Node, memory_group, until
+from nodes import NEW_FACES, PORTS, Cluster, Node, memory_group, until
 from report import equal, holds
 
 LIMIT_BYTES = 512 << 20
@@ -33,7 +33,7 @@ def start(node: Node, group: pathlib.Path) -> None:
 def small_cluster() -> Iterator[dict[Node, pathlib.Path]]:
     """The nodes with their control groups."""
     cluster = Cluster(sys.argv[1], sys.argv[2], int(sys.argv[3]), 3)
-    cluster.faces = PORTS
+    cluster.faces = (*PORTS, *NEW_FACES)
     with contextlib.ExitStack() as stack:
         groups = {node: stack.enter_context(memory_group(node.name, LIMIT_BYTES))
                   for node in cluster.nodes}

@@ -14,6 +14,8 @@ HOST = "127.0.0.1"
 FACES = ("etcd", "peer", "admin", "kafka", "postgres", "redis")
 # Workflows are served only where a check asks for them.
 PORTS = (*FACES, "temporal")
+# So are these, which came with feature level 5.
+NEW_FACES = ("web", "redis-cluster", "s3")
 # The disk belongs to the process that follows, and is gone once that ends.
 SMALL_DISK = ["unshare", "--mount", "sh", "-c",
               'mount -t tmpfs -o "size=$0m" tmpfs "$1" && shift && exec "$@"']
@@ -59,7 +61,8 @@ class Node:
         self.cluster, self.name = cluster, f"n{number}"
         self.data, self.log = cluster.directory / self.name, cluster.directory / f"{self.name}.log"
         first = cluster.first_port + 10 * number
-        self.at = {face: f"{HOST}:{first + place}" for place, face in enumerate(PORTS)}
+        places = enumerate((*PORTS, *NEW_FACES))
+        self.at = {face: f"{HOST}:{first + place}" for place, face in places}
         self.process, self.said_before = None, 0
 
     def start(self):

@@ -17,12 +17,11 @@ import boto3
 import pycrdt
 import redis
 import websockets.sync.client
-from nodes import HOST, PORTS, Cluster, until
+from nodes import NEW_FACES, PORTS, Cluster, until
 from report import equal, run
 
 OLD, NEW, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
 SHOP = pathlib.Path(__file__).resolve().parents[3] / "examples/shop"
-NEW_FACES = ("web", "redis-cluster", "s3")
 PATIENCE = 90
 TEXT = "".join(f"word{number % 97}\n" for number in range(50_000)).encode()
 LARGE = random.Random(1).randbytes(20 << 20)
@@ -34,9 +33,6 @@ os.environ |= {"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.devnul
 
 cluster = Cluster(OLD, DIRECTORY, FIRST_PORT, 3)
 cluster.faces = PORTS
-for count, member in enumerate(cluster.nodes, 1):
-    first = FIRST_PORT + 10 * count + len(PORTS)
-    member.at |= {face: f"{HOST}:{first + place}" for place, face in enumerate(NEW_FACES)}
 
 
 def shop(program, **streams):
