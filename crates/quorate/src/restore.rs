@@ -38,7 +38,7 @@ pub(crate) fn run(options: RestoreOptions) -> Result<(), Failure> {
         restored.member,
         restored.cluster
     ));
-    crate::say("tables, Redis keys, workflows and users are restored too, and not counted");
+    crate::say("tables, Redis keys, workflows, files and users are restored too, and not counted");
     if config.cluster.members.len() > 1 {
         crate::say("restore every other member from the same file in the same way, then start all");
     }

@@ -44,7 +44,7 @@ fn show(backup: &BackupFile) {
     if backup.topics() > 0 {
         say(format!("topics    {}", backup.topics()));
     }
-    say("others    tables, Redis keys, workflows and users are included, and not counted");
+    say("others    tables, Redis keys, workflows, files and users are not counted");
     say(format!("bytes     {}", of.bytes));
     say(format!("taken of  member {} of cluster {:x}", of.member, of.cluster));
 }
