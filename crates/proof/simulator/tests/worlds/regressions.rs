@@ -107,3 +107,11 @@ fn a_transaction_is_decided_once_although_its_record_times_out() {
     let report = run_seed(3_803_863_522, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
+
+/// The first batch that a producer repeated after a restore was in the backup. The simulated
+/// producer then let its third batch overtake the second, which no client does on one connection.
+#[test]
+fn a_producer_keeps_its_order_until_a_restored_partition_has_taken_a_batch() {
+    let report = run_seed(3_821_395_503, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}

@@ -43,8 +43,10 @@ pub(crate) struct ProducerClient {
     under_way: VecDeque<Batch>,
     answered: VecDeque<Batch>,
     asking: Option<Batch>,
-    /// The cluster was replaced, and has not answered yet: batches are repeated in their order.
-    is_restored: bool,
+    /// The place of the first batch that began after the cluster was replaced, until it is
+    /// answered. So long, batches go in their order: a restored partition lets the first batch that
+    /// it lacks skip numbers, and would refuse those that this one has overtaken.
+    in_order_until: Option<u64>,
 }
 
 impl ProducerClient {
@@ -60,7 +62,7 @@ impl ProducerClient {
             under_way: VecDeque::new(),
             answered: VecDeque::new(),
             asking: None,
-            is_restored: false,
+            in_order_until: None,
         }
     }
 
@@ -69,7 +71,7 @@ impl ProducerClient {
         if !self.answered.is_empty() && self.id.is_some() && self.rng.chance(LATE_COPY) {
             return self.answered[self.rng.index(self.answered.len())];
         }
-        if let Some(oldest) = self.under_way.front().filter(|_| self.is_restored) {
+        if let Some(oldest) = self.under_way.front().filter(|_| self.in_order_until.is_some()) {
             return *oldest;
         }
         let oldest = self.under_way.front().map(|batch| batch.place);
@@ -164,7 +166,7 @@ impl Client for ProducerClient {
             }
         };
         judges.marks.reach(Mark::RecordsAppended);
-        self.is_restored = false;
+        self.in_order_until.take_if(|place| *place == batch.place);
         if let Some(at) = self.under_way.iter().position(|other| *other == batch) {
             self.under_way.remove(at);
             self.answered.push_back(batch);
@@ -187,7 +189,7 @@ impl Client for ProducerClient {
         let last = self.answered.iter().map(|batch| batch.place).max();
         self.under_way.retain(|batch| last.is_none_or(|last| batch.place > last));
         self.answered.clear();
-        self.is_restored = true;
+        self.in_order_until = Some(self.batches);
     }
 
     fn pause(&mut self, _: Instant) -> u64 {
