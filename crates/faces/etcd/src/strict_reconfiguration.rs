@@ -3,7 +3,7 @@
 //!
 //! A voter may be added, or an active one removed, only if this member has been connected to enough
 //! voters for some time. etcd's clients know the error. Quorate's own rules are different and
-//! always apply (ARCHITECTURE.md, "Who is a member").
+//! always apply (ARCHITECTURE.md, "Membership").
 
 use crate::wire::ProtocolError;
 use crate::wire::errors::UNHEALTHY;
