@@ -11,6 +11,7 @@ mod postponed_claims;
 mod query_snapshot;
 mod reliance;
 mod savepoint;
+mod secret_numbers;
 mod session_locks;
 mod shared_locks;
 mod sleep;
@@ -38,6 +39,8 @@ pub(crate) use self::key_locks::second_lock;
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
 pub(crate) use self::savepoint::Savepoint;
+use self::secret_numbers::SecretNumbers;
+pub(crate) use self::secret_numbers::SecretPlace;
 use self::session_locks::SessionLocks;
 pub(crate) use self::shared_locks::Claim;
 use self::shared_locks::SharedLocks;
@@ -142,6 +145,7 @@ pub(crate) struct Context {
     pub(crate) work: Work,
     hidden_rows: u32,
     random_state: u64,
+    pub(crate) secrets: SecretNumbers,
     pub(crate) outside: Arc<dyn Outside>,
     pub(crate) notifications: Notifications,
     /// Effects of all the session's transactions.
@@ -183,6 +187,7 @@ impl Context {
             work: Work::default(),
             hidden_rows: 0,
             random_state: 0,
+            secrets: SecretNumbers::new(login.random_key),
             outside: Arc::new(Nothing),
             notifications: Notifications::default(),
             effects_made: 0,
@@ -643,7 +648,7 @@ impl Context {
     }
 
     /// SplitMix64. Not for secrets.
-    pub(crate) fn random_bits(&mut self) -> u64 {
+    fn random_bits(&mut self) -> u64 {
         self.random_state = self.random_state().wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.random_state;
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -38,7 +38,7 @@ use crate::settings::{Settings, Timeout};
 use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
 
 /// Who a session belongs to. The host has checked it.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Login {
     pub user: String,
     pub database: String,
@@ -46,6 +46,8 @@ pub struct Login {
     pub process_id: i32,
     /// A number that no other session of the cluster has.
     pub session: u64,
+    /// Random, and known to no client. UUIDs and salts follow from it.
+    pub random_key: [u8; 16],
 }
 
 /// What is being answered.

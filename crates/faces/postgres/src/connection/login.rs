@@ -47,11 +47,16 @@ impl Connection {
             return Err(self.dismiss(error.code, &error.message).await);
         }
         self.number_process().await?;
+        let random_key = match node::random_bytes() {
+            Ok(key) => key,
+            Err(error) => return Err(self.dismiss(state::IO_ERROR, &error.to_string()).await),
+        };
         let login = Login {
             user: startup.user,
             database: startup.database,
             process_id: self.registration.process_id,
             session: self.registration.number,
+            random_key,
         };
         let mut session = match Session::new(&login, &startup.settings, runner.session_locks()) {
             Ok(session) => session,

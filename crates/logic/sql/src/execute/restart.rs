@@ -9,6 +9,7 @@
 //! rows instead.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::mem::swap;
 use std::sync::Arc;
 
 use rows::Span;
@@ -17,7 +18,7 @@ use sql_types::value::datum::Row;
 
 use super::{Cursor, open};
 use crate::catalog::storage_prefix;
-use crate::context::{Context, QuerySnapshot, Run};
+use crate::context::{Context, QuerySnapshot, Run, SecretPlace};
 use crate::functions::{self, Body};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, Node};
@@ -39,6 +40,7 @@ pub(crate) struct Restartable {
     kept: VecDeque<Row>,
     /// So that random numbers are the same again.
     random_state: u64,
+    secrets: SecretPlace,
     snapshot: Option<Box<QuerySnapshot>>,
     has_ended: bool,
     /// Reads behind the kept rows repeat it: they would leave out the row that has failed.
@@ -54,12 +56,17 @@ pub(crate) struct DetachedQuery {
 impl Restartable {
     pub(crate) fn open(root: &Arc<Node>, context: &mut Context) -> Result<Self> {
         let random_state = context.random_state();
+        let mut secrets = context.secrets.new_sequence();
+        swap(&mut secrets, &mut context.secrets.place);
+        let cursor = open(root, context);
+        swap(&mut secrets, &mut context.secrets.place);
         Ok(Self {
             root: root.clone(),
-            cursor: Some(open(root, context)?),
+            cursor: Some(cursor?),
             taken: 0,
             kept: VecDeque::new(),
             random_state,
+            secrets,
             snapshot: None,
             has_ended: false,
             error: None,
@@ -120,6 +127,7 @@ impl Restartable {
         if self.has_ended {
             return Ok(());
         }
+        swap(&mut self.secrets, &mut context.secrets.place);
         let result = match self.snapshot.take() {
             Some(mut snapshot) => {
                 let result = self.read_as_of(&mut snapshot, rows, context);
@@ -130,6 +138,7 @@ impl Restartable {
             }
             None => self.read(rows, context),
         };
+        swap(&mut self.secrets, &mut context.secrets.place);
         if let Err(Fail::Error(error)) = &result {
             self.error = Some(error.clone());
             if error.code == state::OUT_OF_MEMORY {
@@ -172,6 +181,7 @@ impl Restartable {
 
     fn reopened(&self, context: &mut Context) -> Result<Box<dyn Cursor>> {
         context.set_random_state(self.random_state);
+        context.secrets.place.begin_again();
         context.statement.run.meter.begin_again();
         context.statement.run.lookups.begin_again();
         let mut cursor = open(&self.root, context)?;

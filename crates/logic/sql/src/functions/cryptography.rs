@@ -91,9 +91,9 @@ const BCRYPT_DIGITS: &[u8; 64] =
 const GREATEST_COST: u32 = 15;
 
 fn salt(context: &mut Context, kind: &str, rounds: Option<i64>) -> Result<Datum> {
-    let mut digits = |count: usize| -> String {
-        let mut digit = || CRYPT_DIGITS[(context.random_bits() >> 58) as usize & 63];
-        (0..count).map(|_| char::from(digit())).collect()
+    let salt = context.secrets.draw();
+    let digits = |count: usize| -> String {
+        salt[..count].iter().map(|byte| char::from(CRYPT_DIGITS[usize::from(byte & 63)])).collect()
     };
     match (kind.to_lowercase().as_str(), rounds) {
         ("md5", None | Some(0 | 1000)) => Ok(Datum::text(format!("$1${}", digits(8)))),
@@ -105,7 +105,6 @@ fn salt(context: &mut Context, kind: &str, rounds: Option<i64>) -> Result<Datum>
                     "gen_salt: Incorrect number of rounds",
                 );
             }
-            let salt: [u8; 16] = std::array::from_fn(|_| (context.random_bits() >> 56) as u8);
             Ok(Datum::text(format!("$2a${cost:02}${}", to_bcrypt_digits(&salt))))
         }
         ("md5", _) => {

@@ -252,9 +252,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
 ];
 
 pub(super) fn random_uuid(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
-    let mut bytes = [0_u8; 16];
-    bytes[..8].copy_from_slice(&context.random_bits().to_be_bytes());
-    bytes[8..].copy_from_slice(&context.random_bits().to_be_bytes());
+    let mut bytes = context.secrets.draw();
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     Ok(Datum::Bytes(bytes.as_slice().into()))

@@ -34,6 +34,24 @@ fn a_write_leaves_the_rest_of_a_cursor_unread() {
 }
 
 #[test]
+fn no_uuid_comes_twice_beside_a_loop_or_after_setseed() {
+    let mut client = table(&mut MemoryHost::default());
+    client.measure(
+        "create table ids (id uuid);
+         do $$ declare r record; begin
+           for r in select gen_random_uuid() as id from t loop
+             insert into ids values (r.id), (gen_random_uuid());
+           end loop;
+         end $$",
+    );
+    for _ in 0..2 {
+        client.measure("select setseed(0.5); insert into ids select gen_random_uuid()");
+    }
+    let (answer, _) = client.measure("select count(*), count(distinct id) from ids");
+    assert!(answer.contains("2002|2002\n"), "{answer}");
+}
+
+#[test]
 fn a_suspended_portal_goes_on_after_a_write() {
     let mut client = table(&mut MemoryHost::default());
     client.measure("begin");

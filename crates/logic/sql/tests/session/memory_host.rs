@@ -383,6 +383,7 @@ impl MemoryHost {
             database: database.to_owned(),
             process_id: i32::try_from(self.sessions).unwrap(),
             session: self.sessions,
+            random_key: u128::from(self.sessions).to_be_bytes(),
         };
         let mut session = Session::new(&login, &[], self.locks.clone()).unwrap();
         session.set_outside(Arc::new(OneTopic));

@@ -37,7 +37,7 @@ impl Connection {
         let locks = Arc::new(SharedLocks::new(Arc::new(NoOtherSessions)));
         let runner = SessionRunner::new(host, Arc::default(), locks, SESSION);
         let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
-        let login = Login { user, database, process_id: 1, session: SESSION };
+        let login = Login { user, database, process_id: 1, session: SESSION, random_key: [1; 16] };
         let session = Session::new(&login, &[], runner.session_locks()).expect("it sets nothing");
         let session = Some(Box::new(session));
         let mut connection = Connection { runner, session, last_tag: LastTag::default() };

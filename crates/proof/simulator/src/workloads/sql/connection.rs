@@ -119,6 +119,7 @@ impl Member {
             database: "postgres".to_owned(),
             process_id: i32::try_from(lock(&self.sessions.0).len()).expect("a run is short"),
             session: number,
+            random_key: u128::from(number).to_be_bytes(),
         };
         let session = Box::new(Session::new(&login, &[], runner.session_locks())?);
         lock(&self.sessions.0).push((number, session.interrupter()));

@@ -1,0 +1,48 @@
+//! Random bytes that nobody can foresee, for UUIDs and salts: hashes of the session's key and a
+//! counter. `setseed` does not affect them.
+//!
+//! Invariant: a counter is used again only by a query that begins again. For that, each query has
+//! a sequence of its own. Not here: `random()`.
+
+use sha2::{Digest, Sha256};
+
+/// A place in one sequence.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SecretPlace {
+    sequence: u64,
+    drawn: u64,
+}
+
+impl SecretPlace {
+    pub(crate) fn begin_again(&mut self) {
+        self.drawn = 0;
+    }
+}
+
+pub(crate) struct SecretNumbers {
+    key: [u8; 16],
+    last_sequence: u64,
+    /// That of the query that runs now.
+    pub(crate) place: SecretPlace,
+}
+
+impl SecretNumbers {
+    pub(super) fn new(key: [u8; 16]) -> Self {
+        Self { key, last_sequence: 0, place: SecretPlace::default() }
+    }
+
+    pub(crate) fn new_sequence(&mut self) -> SecretPlace {
+        self.last_sequence += 1;
+        SecretPlace { sequence: self.last_sequence, drawn: 0 }
+    }
+
+    pub(crate) fn draw(&mut self) -> [u8; 16] {
+        self.place.drawn += 1;
+        let hash = Sha256::new()
+            .chain_update(self.key)
+            .chain_update(self.place.sequence.to_be_bytes())
+            .chain_update(self.place.drawn.to_be_bytes())
+            .finalize();
+        std::array::from_fn(|at| hash[at])
+    }
+}
