@@ -144,7 +144,7 @@ fn metrics_have_the_names_that_dashboards_query() {
     // As after one call and one message to another member.
     core.handle.meters().peer("a2").sent_bytes.add(1);
     let (_, text) = get(&core, "/metrics");
-    // docs/etcd.md lists them; the dashboards and alerts that etcd's project publishes query them.
+    // The dashboards and alerts that etcd's project publishes query them.
     for name in [
         "etcd_server_has_leader 1",
         "etcd_server_leader_changes_seen_total ",

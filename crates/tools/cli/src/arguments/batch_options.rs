@@ -59,7 +59,8 @@ pub struct MapReduceOptions {
     #[arg(id = "reducers", long = "partitions", value_name = "COUNT", requires = "reducer")]
     #[arg(value_parser = value_parser!(u32).range(1..=256))]
     pub partitions: Option<u32>,
-    /// A directory that does not exist yet, MACHINE:/PATH, topic:NAME or table:DATABASE.TABLE.
+    /// A directory that does not exist yet, MACHINE:/PATH, s3://BUCKET/PREFIX, topic:NAME or
+    /// table:DATABASE.TABLE.
     #[arg(long)]
     pub output: OsString,
     #[command(flatten)]

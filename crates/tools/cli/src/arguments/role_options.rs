@@ -57,9 +57,8 @@ pub enum RoleTask {
 pub struct GrantOptions {
     /// The role, created by `quorate role add`.
     pub role: String,
-    /// key:NAME, topic:NAME, database:NAME, namespace:NAME, group:NAME, transaction:NAME or
-    /// slots:*. A * at
-    /// the end stands for all names that start so.
+    /// key:NAME, topic:NAME, database:NAME, namespace:NAME, bucket:NAME, group:NAME,
+    /// transaction:NAME or slots:*. A * at the end stands for all names that start so.
     pub resource: String,
     /// With key:NAME, all keys from NAME up to and without this one.
     #[arg(long, value_name = "KEY")]
