@@ -34,7 +34,8 @@ fn run(context: &Context, tally: &mut Tally) -> Result<(), String> {
 
 /// Ruby with all that Debian's Redmine needs, and the driver.
 fn install_rails() -> Result<(), String> {
-    ensure_installed("rails", "rails")?;
+    // Not the package `rails`, which conflicts with any Node.js but Debian's.
+    ensure_installed("rails", "ruby-rails")?;
     let needed = output(Command::new("apt-cache").args(["depends", "redmine"]))?;
     let needed = needed.lines().filter_map(|line| line.trim().strip_prefix("Depends: "));
     let needed = needed.filter(|package| package.starts_with("ruby-"));
