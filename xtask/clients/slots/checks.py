@@ -213,6 +213,13 @@ def survivor(start: Start) -> None:
         go_on_alone(cluster)
         cluster.settle(lambda all: len(all) == 1)
         has_keys(cluster, 0, 500)
+    with start(3) as cluster:
+        fill(cluster.client(), 10)
+        first = plain(cluster.nodes[0].at[FACE])
+        for node, state in zip(cluster.nodes[1:], ("ok", "fail"), strict=True):
+            node.kill()
+            time.sleep(5)
+            equal(first.cluster("info")["cluster_state"], state)
     with start(4) as cluster:
         client = cluster.client()
         fill(client, 2000)

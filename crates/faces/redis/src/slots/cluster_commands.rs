@@ -115,9 +115,11 @@ fn epoch(topology: &Topology) -> u64 {
 fn information(topology: &Topology) -> String {
     let (nodes, epoch) = (&topology.nodes, epoch(topology));
     let size = nodes.iter().filter(|node| !topology.slots_at(node.id).is_empty()).count();
+    let failed = topology.failed_slots();
+    let (state, served) = (if failed == 0 { "ok" } else { "fail" }, usize::from(SLOTS) - failed);
     format!(
-        "cluster_state:ok\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{SLOTS}\r\n\
-         cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{}\r\n\
+        "cluster_state:{state}\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{served}\r\n\
+         cluster_slots_pfail:0\r\ncluster_slots_fail:{failed}\r\ncluster_known_nodes:{}\r\n\
          cluster_size:{size}\r\ncluster_current_epoch:{epoch}\r\ncluster_my_epoch:{epoch}\r\n",
         nodes.len()
     )

@@ -82,6 +82,17 @@ impl Topology {
         self.leaders.get(&self.map.place(range).owner).map(|place| &self.nodes[*place])
     }
 
+    /// The slots without a leader, once two nodes or half of them are down. With fewer, each group
+    /// has a majority and elects one; clients that hear of a failure would give up too early.
+    pub(super) fn failed_slots(&self) -> usize {
+        let down = self.nodes.iter().filter(|node| !node.is_up).count();
+        if down < 2 && 2 * down < self.nodes.len() {
+            return 0;
+        }
+        let failed = (0..=u8::MAX).filter(|range| self.leader_of(*range).is_none());
+        failed.map(|range| slots_of(range).len()).sum()
+    }
+
     pub(super) fn other_leader(&self, range: u8) -> Option<&ClusterNode> {
         self.leader_of(range).filter(|leader| leader.id != self.own)
     }
