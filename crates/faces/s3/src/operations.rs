@@ -162,7 +162,10 @@ impl Row {
         let is_parameter = |name: &str| !name.starts_with("x-amz-") && !name.starts_with("if-");
         if let Some(name) = head.query.keys().find(|name| !is_parameter(name) || !self.knows(name))
         {
-            return Err(Refusal::unbuilt(&format!("the parameter {name} in {}", self.name)));
+            return Err(Refusal::unbuilt(&match head.parameter(name) {
+                Some("") => format!("the call {} ?{name}", head.method),
+                _ => format!("the parameter {name} in {}", self.name),
+            }));
         }
         let instructions = head.headers.keys().map(|name| name.as_str());
         if let Some(name) =
