@@ -132,6 +132,9 @@ pub(crate) const REPORTED_WITHIN: Duration = Duration::from_millis(500);
 pub(crate) const PLACED_INTERVAL: Duration = Duration::from_secs(1);
 /// Keys of further ranges that a step of SCAN takes, at most.
 pub(crate) const SCANNED_KEYS: i64 = 10_000;
+/// A command on all keys, which each range of slots gets a copy of.
+pub(crate) const WIDE_ARGUMENTS_MAX: usize = 32;
+pub(crate) const WIDE_BYTES_MAX: usize = 8 << 10;
 
 /// How often a Sentinel looks whether another node leads.
 pub(crate) const SENTINEL_INTERVAL: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@
 
 use super::{Topology, write_in};
 use crate::connection::Connection;
-use crate::limits::SCANNED_KEYS;
+use crate::limits::{SCANNED_KEYS, WIDE_ARGUMENTS_MAX, WIDE_BYTES_MAX};
 use crate::own_commands::text;
 use crate::structure_group::surroundings;
 use bytes::Bytes;
@@ -29,6 +29,13 @@ impl Connection {
         let arguments = &call.arguments[..];
         if route == Route::Groups {
             return self.run_for_scripts(call).await;
+        }
+        let bytes: usize = arguments.iter().map(Bytes::len).sum();
+        if arguments.len() > WIDE_ARGUMENTS_MAX || bytes > WIDE_BYTES_MAX {
+            return Ok(Answer::Error(format!(
+                "ERR a command on all keys has at most {WIDE_ARGUMENTS_MAX} arguments of \
+                 {WIDE_BYTES_MAX} bytes together"
+            )));
         }
         let gathered = match &*arguments[0].to_ascii_lowercase() {
             b"dbsize" => self

@@ -77,6 +77,9 @@ fn a_call_uses_one_slot_and_one_database() {
     assert_eq!([client.say("cluster keyslot foo"), client.say("dbsize")], [":12182", ":2"]);
     refused(&mut client, "cluster slots", "*[*[:0 :16383 *[127.0.0.1 :");
     assert!(client.say("info").contains("cluster_enabled:1\r\n\r\n# Keyspace\r\ndb0:keys=2,"));
+    for line in ["scan 0".to_owned() + &" match *".repeat(16), format!("keys {:*<9000}", "")] {
+        refused(&mut client, &line, "-ERR a command on all keys has at most");
+    }
     assert_eq!([client.say("flushall"), client.say("randomkey")], ["+OK", "$-1"]);
 }
 
