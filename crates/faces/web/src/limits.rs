@@ -8,7 +8,9 @@ pub(crate) const LOGIN_TIME: Duration = Duration::from_secs(12 * 3600);
 pub(crate) const LOGIN_BYTES_MAX: usize = 4 << 10;
 /// Passwords that are checked at a time, and logins that are checked or wait.
 pub(crate) const LOGINS_RUNNING_MAX: usize = 2;
-pub(crate) const LOGINS_MAX: usize = 32;
+pub(crate) const LOGINS_MAX: usize = 64;
+/// Those of one address, so that its wrong passwords keep nobody else out.
+pub(crate) const ADDRESS_LOGINS_MAX: usize = 32;
 
 /// A ticket for a document is valid this long, unless another time is asked for.
 pub(crate) const TICKET_TIME: Duration = Duration::from_secs(3600);
@@ -16,6 +18,8 @@ pub(crate) const TICKET_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Pings and pongs of a WebSocket between two of its ticks, which are five seconds apart at most.
 /// The library queues an answer to each ping, whether the client reads or not.
 pub(crate) const PINGS_MAX: usize = 100;
+/// A message of a WebSocket that has shown no ticket yet.
+pub(crate) const STRANGER_BYTES_MAX: usize = 64 << 10;
 /// What a WebSocket reads at once.
 pub(crate) const SOCKET_BUFFER_BYTES: usize = 8 << 10;
 
@@ -34,7 +38,8 @@ pub(crate) const MERGE_STACK_BYTES: usize = 8 << 20;
 pub(crate) const QUERY_BYTES_MAX: usize = 16 << 10;
 /// All headers of a request.
 pub(crate) const HEADER_BYTES_MAX: u32 = 64 << 10;
-/// The time for the headers of a request, and for its body. An idle HTTP/1 connection ends then.
+/// The time for the headers of a request, and for its body. A connection without requests ends
+/// after once or twice this time.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Requests at a time on one HTTP/2 connection.
 pub(crate) const STREAMS_MAX: u32 = 32;
@@ -66,6 +71,6 @@ pub(crate) const DESCRIPTION_BYTES_MAX: usize = 512;
 pub(crate) const COLUMNS_MAX: u64 = 300;
 pub(crate) const EVENTS_SHOWN_MAX: usize = 300;
 
-const _: () = assert!(LOGINS_RUNNING_MAX < LOGINS_MAX);
+const _: () = assert!(LOGINS_RUNNING_MAX < ADDRESS_LOGINS_MAX && ADDRESS_LOGINS_MAX < LOGINS_MAX);
 const _: () = assert!(QUERY_BYTES_MAX < HEADER_BYTES_MAX as usize);
 const _: () = assert!(SERIES_MAX as u64 * (SECONDS_KEPT + MINUTES_KEPT) * 4 < 3 << 19, "1.5 MiB");

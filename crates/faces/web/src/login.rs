@@ -5,7 +5,10 @@
 //! checked against this member's accounts, which needs no majority. Cookies and client
 //! certificates name no user: a browser would send them for foreign pages too.
 
-use crate::limits::{LOGIN_BYTES_MAX, LOGIN_TIME, LOGINS_MAX, LOGINS_RUNNING_MAX, REQUEST_TIMEOUT};
+use crate::limits::{
+    ADDRESS_LOGINS_MAX, LOGIN_BYTES_MAX, LOGIN_TIME, LOGINS_MAX, LOGINS_RUNNING_MAX,
+    REQUEST_TIMEOUT,
+};
 use crate::refusal::{Refusal, json};
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, header};
@@ -15,8 +18,8 @@ use keyspace::command::TokenSecret;
 use node::{Access, Mechanism, NodeHandle, ScramVerifier, Seal, wall_now};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use store::Caller;
 use tokio::sync::Semaphore;
@@ -28,7 +31,8 @@ const WRONG: Refusal = Refusal::NotLoggedIn("there is no user with this name and
 
 /// Bulkhead for passwords, whose check takes some milliseconds of a core.
 pub(crate) struct Logins {
-    places: Arc<Semaphore>,
+    /// Who sent the logins that are checked or wait. A login holds its place as long as it lasts.
+    places: Mutex<Vec<Weak<IpAddr>>>,
     turns: Arc<Semaphore>,
 }
 
@@ -48,8 +52,7 @@ struct Token {
 
 impl Default for Logins {
     fn default() -> Logins {
-        let [places, turns] = [LOGINS_MAX, LOGINS_RUNNING_MAX].map(Semaphore::new).map(Arc::new);
-        Logins { places, turns }
+        Logins { places: Mutex::default(), turns: Arc::new(Semaphore::new(LOGINS_RUNNING_MAX)) }
     }
 }
 
@@ -71,7 +74,7 @@ impl Logins {
         // The time of a login does not reveal whether the user exists.
         let unknown = |_| (ScramVerifier::of_unknown_user(&name, Mechanism::Sha256), 0);
         let (verifier, revision) = node.verifier(&name, Mechanism::Sha256).unwrap_or_else(unknown);
-        if !self.check(move || verifier.is_password(&password)).await? {
+        if !self.check(from.ip(), move || verifier.is_password(&password)).await? {
             node::warn_of_wrong_password(&name, Some(from));
             return Err(WRONG);
         }
@@ -80,15 +83,31 @@ impl Logins {
     }
 
     /// A check that has begun keeps its permits until it ends, even if the browser has gone.
-    async fn check(&self, work: impl FnOnce() -> bool + Send + 'static) -> Result<bool, Refusal> {
-        let busy = || Refusal::Unavailable(format!("{LOGINS_MAX} logins wait; try again"));
-        let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| busy())?;
+    async fn check(
+        &self,
+        from: IpAddr,
+        work: impl FnOnce() -> bool + Send + 'static,
+    ) -> Result<bool, Refusal> {
+        let busy = || Refusal::Unavailable("too many logins wait; try again".to_owned());
+        let place = self.take_place(from).ok_or_else(busy)?;
         let turn = Arc::clone(&self.turns).acquire_owned().await.map_err(|_| busy())?;
         let checked = tokio::task::spawn_blocking(move || {
             let _held = (place, turn);
             work()
         });
         Ok(checked.await.unwrap_or(false))
+    }
+
+    fn take_place(&self, from: IpAddr) -> Option<Arc<IpAddr>> {
+        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        places.retain(|place| place.strong_count() > 0);
+        let own = places.iter().filter_map(Weak::upgrade).filter(|other| **other == from).count();
+        if own >= ADDRESS_LOGINS_MAX || places.len() >= LOGINS_MAX {
+            return None;
+        }
+        let place = Arc::new(from);
+        places.push(Arc::downgrade(&place));
+        Some(place)
     }
 }
 
@@ -155,10 +174,15 @@ mod tests {
     #[tokio::test]
     async fn a_login_beyond_the_limit_is_refused_at_once() {
         let logins = Logins::default();
-        let all = u32::try_from(LOGINS_MAX).expect("it is small");
-        let waiting = logins.places.acquire_many(all).await.expect("they are free");
-        assert!(matches!(logins.check(|| true).await, Err(Refusal::Unavailable(_))));
+        let [one, other, third] = [1, 2, 3].map(|last| IpAddr::from([10, 0, 0, last]));
+        let all_of = |from| Vec::from_iter(std::iter::from_fn(|| logins.take_place(from)));
+        let waiting = all_of(one);
+        assert!(matches!(logins.check(one, || true).await, Err(Refusal::Unavailable(_))));
+        assert_eq!(logins.check(other, || true).await, Ok(true));
+        let more = all_of(other);
+        assert_eq!(waiting.len() + more.len(), LOGINS_MAX);
+        assert!(logins.take_place(third).is_none());
         drop(waiting);
-        assert_eq!(logins.check(|| true).await, Ok(true));
+        assert_eq!(logins.check(one, || true).await, Ok(true));
     }
 }
