@@ -10,6 +10,7 @@ use crate::reply_memory::ReplyMemory;
 use crate::routes;
 use crate::shared_answers::SharedAnswers;
 use axum::Router;
+use axum::extract::{Request, State};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -18,8 +19,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// What all connections of a node share.
 pub(crate) struct Port {
@@ -92,13 +94,26 @@ async fn converse(visit: Visit, stream: SecureStream) {
         .header_read_timeout(REQUEST_TIMEOUT)
         .max_buf_size(HEADER_BYTES_MAX as usize);
     builder.http2().max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEADER_BYTES_MAX);
-    let routes = Router::new().fallback(routes::answer).with_state(visit);
-    let service = TowerToHyperService::new(routes);
+    let has_asked = Arc::new(AtomicBool::new(false));
+    let asked = Arc::clone(&has_asked);
+    let answer = move |visit: State<Visit>, request: Request| {
+        asked.store(true, Ordering::Relaxed);
+        routes::answer(visit, request)
+    };
+    let service = TowerToHyperService::new(Router::new().fallback(answer).with_state(visit));
+    // The library's timeout covers neither HTTP/2 nor a client that has not said which it speaks.
+    let idle = async {
+        sleep(REQUEST_TIMEOUT).await;
+        while has_asked.swap(false, Ordering::Relaxed) {
+            sleep(REQUEST_TIMEOUT).await;
+        }
+    };
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     let ended = async {
-        if let Ok(result) = timeout(CONNECTION_AGE_MAX, &mut connection).await {
-            return result;
+        tokio::select! {
+            result = &mut connection => return result,
+            _ = timeout(CONNECTION_AGE_MAX, idle) => {}
         }
         connection.as_mut().graceful_shutdown();
         timeout(CLOSING_TIMEOUT, connection).await.unwrap_or(Ok(()))
