@@ -101,6 +101,12 @@ impl Conversation {
         &self.outbox
     }
 
+    /// Whether a ticket has opened a document that is still open.
+    #[must_use]
+    pub fn has_documents(&self) -> bool {
+        !self.open.is_empty()
+    }
+
     /// Takes a message of the client.
     pub fn receive(&mut self, message: Bytes) {
         if self.outbox.is_closed() {

@@ -3,6 +3,7 @@
 //! The library shows a message only once it is whole, so the bytes are counted as they are read.
 //! Its two buffers stay as large as the longest message in each direction.
 
+use crate::limits::STRANGER_BYTES_MAX;
 use memory::{Pool, Share, Shortage};
 use std::io;
 use std::pin::Pin;
@@ -20,6 +21,8 @@ struct Buffers {
     longest_read: usize,
     longest_written: usize,
     share: Share,
+    /// It has yet to show a ticket.
+    is_stranger: bool,
 }
 
 impl Buffers {
@@ -30,13 +33,18 @@ impl Buffers {
 }
 
 impl Intake {
-    pub(super) fn begin(&self, memory: &Arc<Pool>) {
+    pub(super) fn begin(&self, memory: &Arc<Pool>, is_stranger: bool) {
         let share = Share::new(Arc::clone(memory));
-        *self.buffers() = Some(Buffers { read: 0, longest_read: 0, longest_written: 0, share });
+        *self.buffers() =
+            Some(Buffers { read: 0, longest_read: 0, longest_written: 0, share, is_stranger });
     }
 
     pub(super) fn on_message(&self) {
         self.buffers().iter_mut().for_each(|buffers| buffers.read = 0);
+    }
+
+    pub(super) fn on_admitted(&self) {
+        self.buffers().iter_mut().for_each(|buffers| buffers.is_stranger = false);
     }
 
     /// Call it before a message is written.
@@ -47,10 +55,15 @@ impl Intake {
         })
     }
 
-    fn on_read(&self, bytes: usize) -> Result<(), Shortage> {
+    fn on_read(&self, bytes: usize) -> Result<(), String> {
         self.buffers().iter_mut().try_for_each(|buffers| {
             buffers.read += bytes;
-            buffers.count()
+            if buffers.is_stranger && buffers.read > STRANGER_BYTES_MAX {
+                return Err(format!(
+                    "a message before a ticket has at most {STRANGER_BYTES_MAX} bytes"
+                ));
+            }
+            buffers.count().map_err(|why| why.to_string())
         })
     }
 
@@ -74,9 +87,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for CountedStream<S> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         let counted = self.intake.on_read(buffer.filled().len() - before);
-        Poll::Ready(
-            counted.map_err(|why| io::Error::new(io::ErrorKind::OutOfMemory, why.to_string())),
-        )
+        Poll::Ready(counted.map_err(|why| io::Error::new(io::ErrorKind::OutOfMemory, why)))
     }
 }
 
@@ -119,7 +130,7 @@ mod tests {
     async fn a_message_that_never_ends_is_cut_off_when_memory_is_short() {
         let (pool, intake) = (Arc::new(Pool::new(3 << 20)), Intake::default());
         let mut stream = CountedStream { stream: tokio::io::repeat(0), intake: intake.clone() };
-        intake.begin(&pool);
+        intake.begin(&pool, false);
         let message = &mut vec![0; 2 << 20];
         for _ in 0..3 {
             intake.on_message();
@@ -130,5 +141,19 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::OutOfMemory);
         drop((stream, intake));
         assert_eq!(pool.taken(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_long_message_is_read_only_after_a_ticket() {
+        for has_ticket in [false, true] {
+            let (pool, intake) = (Arc::new(Pool::new(3 << 20)), Intake::default());
+            let mut stream = CountedStream { stream: tokio::io::repeat(0), intake: intake.clone() };
+            intake.begin(&pool, true);
+            if has_ticket {
+                intake.on_admitted();
+            }
+            let read = stream.read_exact(&mut vec![0; STRANGER_BYTES_MAX + 1]).await;
+            assert_eq!(read.is_ok(), has_ticket);
+        }
     }
 }

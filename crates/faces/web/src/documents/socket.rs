@@ -14,7 +14,7 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use documents::limits::MESSAGE_BYTES_MAX;
 use documents::{Closing, Conversation, DocumentId, Reason};
-use node::monotonic_now;
+use node::{Access, monotonic_now};
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub(crate) async fn upgrade(
     let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX).max_frame_size(MESSAGE_BYTES_MAX);
     let visit = visit.clone();
     let serve = async move |mut socket| {
-        visit.intake.begin(visit.node.memory());
+        visit.intake.begin(visit.node.memory(), visit.node.is_guarded());
         let closing = tokio::select! {
             closing = converse(&visit, address, &mut socket) => closing,
             () = visit.node.stopping() => Some(Reason::TryAgain.because("the node is stopping")),
@@ -80,6 +80,9 @@ async fn converse(visit: &Visit, address: Address, socket: &mut WebSocket) -> Op
     let (outbox, mut pings) = (Arc::clone(conversation.outbox()), 0);
     let malformed = |why| Some(Reason::Malformed.because(why));
     loop {
+        if conversation.has_documents() {
+            visit.intake.on_admitted();
+        }
         let until_tick = conversation.next_tick().since(monotonic_now());
         // A busy connection never reaches its timer.
         if until_tick.is_zero() {
