@@ -41,6 +41,14 @@ fn note(line: impl Display) {
     let _gone = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Text that may hold names of files or words of commands. A terminal would obey its control
+/// characters, and its further lines are indented so that they pass for no message of ours.
+fn printable(text: &str) -> String {
+    let clean = |line: &str| line.replace(|it: char| it.is_control() && it != '\t', "\u{fffd}");
+    let lines = text.split('\n').map(|line| clean(line.strip_prefix("  ").unwrap_or(line)));
+    lines.collect::<Vec<_>>().join("\n  ")
+}
+
 fn hex(bytes: &[u8]) -> String {
     let digit = |number: u8| char::from(b"0123456789abcdef"[usize::from(number)]);
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
@@ -68,4 +76,13 @@ fn interruption() -> std::io::Result<impl Future<Output = ()>> {
             _ = terminate.recv() => {}
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_forges_no_line() {
+        let said = super::printable("x\u{1b}[2J\njob done; its last words:\n  a\tb");
+        assert_eq!(said, "x\u{fffd}[2J\n  job done; its last words:\n  a\tb");
+    }
 }

@@ -12,7 +12,7 @@ use temporal_api::workflowservice::v1::GetWorkflowExecutionHistoryRequest;
 use tonic::Code;
 
 use crate::cluster::temporal_client::{TemporalClient, is_transient};
-use crate::{BatchError, note};
+use crate::{BatchError, note, printable};
 
 /// The least time between two lines of progress that are not on a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
@@ -79,12 +79,14 @@ impl Progress {
         match &state.ending {
             Some(Ending::Completed) => {}
             Some(Ending::Failed(why)) => {
-                return Err(BatchError::Failed(format!("job {job}: {why}")));
+                return Err(BatchError::Failed(printable(&format!("job {job}: {why}"))));
             }
             _ => return Err(BatchError::Failed(format!("job {job} was cancelled"))),
         }
         let mut lines = vec![self.line()];
-        lines.extend(state.counters.iter().map(|(name, sum)| format!("counter {name}: {sum}")));
+        lines.extend(
+            state.counters.iter().map(|(name, sum)| printable(&format!("counter {name}: {sum}"))),
+        );
         for outline in &state.outline.stages {
             if let [TaskKind::Publish { stage, .. }] = &outline.tasks[..] {
                 let tasks = state.stages[*stage].tasks.clone();
@@ -177,7 +179,7 @@ impl Screen {
     }
 
     fn note(&self, line: &str) {
-        note(format!("{}{line}", if self.is_terminal { CLEAR } else { "" }));
+        note(format!("{}{}", if self.is_terminal { CLEAR } else { "" }, printable(line)));
     }
 }
 

@@ -29,8 +29,8 @@ use crate::buckets::Object;
 use crate::cluster::temporal_client::is_transient;
 use crate::error::{about, permanent};
 use crate::limits::PAUSE;
-use crate::note;
 use crate::stored_job::StoredJob;
+use crate::{note, printable};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(PATIENCE_MS / 5);
 /// How long the thread of an attempt that is cancelled may take to end.
@@ -71,7 +71,7 @@ pub(super) async fn serve(worker: &Arc<Worker>, task: PollActivityTaskQueueRespo
         }
         Some(Err(error)) => {
             if worker.settings.private.is_none() {
-                note(format!("job {job}, attempt {}: {error}", task.activity_id));
+                note(printable(&format!("job {job}, attempt {}: {error}", task.activity_id)));
             }
             let (failure, rest) = (Some(payload::encode_error(&error)), Default::default());
             let call = RespondActivityTaskFailedRequest {
