@@ -204,6 +204,10 @@ def presigned_urls_of_both_versions_work_until_they_expire() -> None:
         equal([status("put_object", "PUT", 600), status("get_object", "GET", 600)], [200, 200])
         equal([status("get_object", "DELETE", 600), status("get_object", "GET", -1)], [403, 403])
         equal(status("get_object", "GET", 8 * 24 * 3600), 403)
+        listing = signer.generate_presigned_url("list_objects_v2", {**LAKE, "Prefix": "a"})
+        connection = http.client.HTTPConnection(AT, timeout=60)
+        connection.request("GET", listing.removeprefix(f"http://{AT}").replace("x=a", "x=b"))
+        equal(connection.getresponse().status, 403)
 
 
 def every_call_needs_its_right() -> None:

@@ -11,6 +11,7 @@ use crate::refusal::{Refusal, Result, refuse};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use files::checksum::hex;
+use hyper::Method;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 use std::collections::BTreeSet;
@@ -229,6 +230,10 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
     let allowed = now_seconds + 1..=now_seconds + PRESIGNED_SECONDS_MAX + SKEW_SECONDS;
     if !expires.parse::<u64>().is_ok_and(|expires| allowed.contains(&expires)) {
         return refuse("AccessDenied", "the presigned URL has expired, or lasts over seven days");
+    }
+    if head.name.is_empty() && head.method == Method::GET {
+        // Whoever has the URL could change the prefix, which is not signed.
+        return refuse("AccessDenied", "a presigned listing needs a signature of version 4");
     }
     head.hoist(&V2_PARAMETERS)?;
     let [md5, kind] =
