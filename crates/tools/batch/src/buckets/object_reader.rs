@@ -68,7 +68,13 @@ impl ObjectReader {
         let end = fetched.offset + fetched.bytes.len() as u64;
         if !(fetched.offset..end).contains(&offset) {
             let grown = if offset == end { 4 * fetched.bytes.len() as u64 } else { 0 };
-            self.fetch(&mut fetched, offset, grown.clamp(FIRST_RANGE_BYTES, self.range_bytes_max))?;
+            // A sorted run is read from its end: trailer, index and a small run come at once.
+            let from = if grown > 0 {
+                offset
+            } else {
+                offset.min(self.bytes.saturating_sub(FIRST_RANGE_BYTES))
+            };
+            self.fetch(&mut fetched, from, grown.clamp(FIRST_RANGE_BYTES, self.range_bytes_max))?;
         }
         let known = &fetched.bytes[(offset - fetched.offset) as usize..];
         let length = known.len().min(out.len());
