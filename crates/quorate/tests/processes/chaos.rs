@@ -79,7 +79,8 @@ fn topics_keep_their_records_while_a_node_is_killed() {
 fn a_lost_region_is_measured_and_an_own_check_decides() {
     let scratch = Scratch::new("chaos-own");
     let load = r#"(while :; do echo '{"service": "beat", "ok": true}'; sleep 0.1; done) & cat"#;
-    let check = r#"echo $CHAOS_REDIS $CHAOS_REDIS_CLUSTER $CHAOS_WEB; echo '{"service": "beat", "doubled": 7}'"#;
+    let check = r#"echo $CHAOS_REDIS $CHAOS_REDIS_CLUSTER $CHAOS_WEB
+        echo '{"service": "beat", "doubled": 7}'"#;
     let arguments = ["--for", "5s", "--regions", "3", "--faults", "region-loss"];
     let mut command = chaos(&scratch, &arguments);
     command.args(["--load", load, "--check", check, "--offset", "3650"]);
