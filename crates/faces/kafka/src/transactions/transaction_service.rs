@@ -283,15 +283,31 @@ impl Dispatch {
         offsets: Vec<(TopicPartition, Option<topics::CommittedOffset>)>,
         who: &Identity,
     ) -> Result<(), ErrorCode> {
+        self.check_committer(request, who).await?;
+        let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+        let group = request.group_id.clone();
+        let commit = TransactionRequest::CommitOffsets { producer, group, offsets };
+        let coordinated = self.coordinated(&request.transactional_id, &commit, who).await?;
+        // The member may have lost its partitions while it waited for the lock.
+        self.check_committer(request, who).await?;
+        coordinated.call(commit).await.map(drop).map_err(|error| match ErrorCode::from(error) {
+            ErrorCode::MessageTooLarge => ErrorCode::InvalidCommitOffsetSize,
+            // No version of this call has the newer code.
+            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
+            error => error,
+        })
+    }
+
+    async fn check_committer(
+        &self,
+        request: &TxnOffsetCommitRequest,
+        who: &Identity,
+    ) -> Result<(), ErrorCode> {
         let member = MemberName {
             id: request.member_id.clone(),
             instance: request.group_instance_id.clone(),
         };
         let (group, generation) = (&request.group_id, request.generation_id);
-        let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
-        let commit = TransactionRequest::CommitOffsets { producer, group: group.clone(), offsets };
-        // The lock comes first: the member could lose its partitions while it waits for that.
-        let coordinated = self.coordinated(&request.transactional_id, &commit, who).await?;
         let may = self.as_committer(group, (&member, generation), who, |led, now| {
             // Older clients do not say which member they are.
             let is_member = generation >= 0 || !member.id.is_empty();
@@ -306,12 +322,6 @@ impl Dispatch {
                 may => may,
             }
         });
-        may.await??;
-        coordinated.call(commit).await.map(drop).map_err(|error| match ErrorCode::from(error) {
-            ErrorCode::MessageTooLarge => ErrorCode::InvalidCommitOffsetSize,
-            // No version of this call has the newer code.
-            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-            error => error,
-        })
+        may.await?
     }
 }
