@@ -145,8 +145,7 @@ fn a_run_that_is_interrupted_or_killed_leaves_nothing_running() {
 }
 
 fn send(signal: &str, to: &Child) {
-    let sent = Command::new("kill").args([signal, &to.id().to_string()]).status();
-    assert!(sent.expect("kill runs").success());
+    crate::running::send(signal, &to.id().to_string());
 }
 
 #[test]

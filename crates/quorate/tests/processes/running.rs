@@ -136,8 +136,9 @@ impl Announced {
 }
 
 pub(crate) fn send(signal: &str, process_id: &str) {
-    let status = Command::new("kill").args([signal, process_id]).status().expect("kill runs");
-    assert!(status.success(), "kill {signal} {process_id}");
+    // A small system has only the shell's own `kill`.
+    let status = Command::new("sh").args(["-c", "kill $0 $1", signal, process_id]).status();
+    assert!(status.expect("the shell runs").success(), "kill {signal} {process_id}");
 }
 
 /// Runs a conversation with members.
