@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::shell::{ensure_installed, listen, output, run_to_end};
+use super::simulation_steps::some_pass;
 use super::tally::Tally;
 use super::{Context, Step, deep};
 
@@ -37,6 +38,11 @@ pub(super) fn quick(context: &Context, tally: &mut Tally) {
         let mut command = Command::new(context.binary());
         command.args(["lab", "run", "--all", "--seeds", "0..2"]);
         output(command.current_dir(context.scratch("lab")?)).map(drop)
+    });
+    tally.check("the lab judges programs in Python", || {
+        ensure_installed("python3", "python3")?;
+        // With the features of the workspace, all that it imports is built already.
+        some_pass(&mut context.cargo(&["test", "--workspace", "--test", "python"]))
     });
 }
 

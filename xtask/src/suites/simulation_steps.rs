@@ -30,7 +30,7 @@ pub(super) fn quiet_worlds(context: &Context, tally: &mut Tally) {
 }
 
 /// Tests must pass, and there must be some: a filter that fits nothing passes too.
-fn some_pass(tests: &mut Command) -> Result<(), String> {
+pub(super) fn some_pass(tests: &mut Command) -> Result<(), String> {
     let said = listen(tests, "")?;
     let passed = said.stdout.lines().filter_map(|line| line.strip_prefix("test result: ok. "));
     let passed = passed.filter_map(|line| line.split(' ').next()?.parse::<u64>().ok());

@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::tempdir;
 
-use crate::lab;
+use crate::running::lab;
 
 #[test]
 fn a_crate_gets_its_name_and_replaces_nothing() {

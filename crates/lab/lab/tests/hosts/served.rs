@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 
 use tempfile::tempdir;
 
-use crate::{command, eventually, lab};
+use crate::running::{command, eventually, lab};
 
 /// Ends its nodes when it is dropped, as a kill of `serve` does.
 struct Cluster(Child);

@@ -7,7 +7,7 @@ use std::thread;
 
 use tempfile::tempdir;
 
-use crate::{Said, lab};
+use crate::running::{Said, lab};
 
 /// The interpreter itself. A wrapper on the path would take longer to start than a node runs.
 static PYTHON: LazyLock<String> = LazyLock::new(|| {

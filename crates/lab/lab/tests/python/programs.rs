@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use tempfile::tempdir;
 
-use crate::{Said, command, eventually, lab};
+use crate::running::{Said, command, eventually, lab};
 
 fn stock(options: &str, habit: &str) -> Said {
     lab(
