@@ -188,10 +188,11 @@ impl GroupCoordinator {
                 self.give_up();
                 return false;
             }
-            None if self.knows(&record.group) => {
-                self.unkept.entry(record.group.clone()).or_insert(record);
+            None => {
+                if self.knows(&record.group) {
+                    self.unkept.entry(record.group.clone()).or_insert(record);
+                }
             }
-            None => {}
         }
         true
     }
