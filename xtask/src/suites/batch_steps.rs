@@ -1,4 +1,5 @@
-//! Batch jobs while workers and members are killed, and other engines on topics and tables.
+//! Batch jobs: the examples, jobs while workers and members are killed, and other engines on topics
+//! and tables.
 //!
 //! The programs are in `xtask/clients/batch`. They start the nodes themselves.
 
@@ -14,6 +15,34 @@ use super::tally::Tally;
 const FIRST_PORT: &str = "5700";
 /// A program that hangs fails.
 const TIMEOUT_SECONDS: &str = "2400";
+
+/// Each example, the folder of its output, and what that holds after `EXAMPLE_RUN`.
+const EXAMPLES: [(&str, &str, &str); 2] = [
+    ("word_count", "counts", "a\t2\nis\t1\nno\t2\nrose\t3\nthorn\t1\n"),
+    (
+        "inverted_index",
+        "index",
+        "a\ta.txt\nis\ta.txt\nno\tb.txt\nrose\ta.txt,b.txt\nthorn\tb.txt\n",
+    ),
+];
+/// Takes the binary, the example's folder and that of its output.
+const EXAMPLE_RUN: &str = r#"cp "$1"/job.toml "$1"/*.py . && mkdir texts &&
+    echo 'A rose is a rose.' > texts/a.txt && printf 'No thorn, no rose' > texts/b.txt &&
+    "$0" batch run job.toml --workers 2 >&2 && LC_ALL=C sort "$2"/part-*"#;
+
+/// The gate's step. It is no test, since the examples need Python.
+pub(super) fn examples(context: &Context, tally: &mut Tally) {
+    for (name, written, expected) in EXAMPLES {
+        tally.check(&format!("examples/{name} equals a sequential run"), || {
+            ensure_installed("python3", "python3")?;
+            let mut shell = Command::new("sh");
+            shell.args(["-c", EXAMPLE_RUN]).arg(context.binary());
+            shell.arg(context.root.join("examples").join(name)).arg(written);
+            let found = output(shell.current_dir(context.scratch("batch-example")?))?;
+            if found == expected { Ok(()) } else { Err(found) }
+        });
+    }
+}
 
 /// Word count of 1 GB with a worker and a leader killed, and a graph with everything killed.
 pub(super) fn kills(context: &Context, tally: &mut Tally) {

@@ -18,7 +18,7 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 
 /// The steps that run only for some changes: those that affect the crate in the first folder, or
 /// that lie at the second path.
-const NEEDED_BY: [(&str, &str, &str); 11] = [
+const NEEDED_BY: [(&str, &str, &str); 12] = [
     ("simulation", "crates/proof/simulator/", "crates/quorate/"),
     ("lab", "crates/lab/lab/", "crates/quorate/src/lab.rs"),
     ("failover", "crates/faces/etcd/", "crates/proof/harness/"),
@@ -29,6 +29,7 @@ const NEEDED_BY: [(&str, &str, &str); 11] = [
     ("temporal", "crates/faces/temporal/", "xtask/clients/temporal/"),
     ("documents", "crates/faces/web/", "xtask/clients/documents/"),
     ("s3", "crates/faces/s3/", "xtask/clients/files/"),
+    ("batch", "crates/tools/batch/", "examples/"),
     ("readme", "crates/quorate/", "README.md"),
 ];
 

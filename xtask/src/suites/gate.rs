@@ -29,6 +29,7 @@ pub(super) const STEPS: &[Step] = &[
     ("temporal", temporal_clients::python),
     ("documents", super::client_suites::documents::quick),
     ("s3", super::client_suites::files::boto3),
+    ("batch", super::batch_steps::examples),
     ("readme", readme),
 ];
 

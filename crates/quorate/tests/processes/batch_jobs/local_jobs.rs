@@ -23,24 +23,6 @@ fn word_count_equals_the_shells_and_runs_each_mapper_once() {
 }
 
 #[test]
-fn the_examples_equal_sequential_runs() {
-    let (folder, examples) = (JobFolder::new("examples"), "../../examples");
-    let examples = format!("{}/{examples}", env!("CARGO_MANIFEST_DIR"));
-    folder.done(&format!(
-        "cp -r {examples}/word_count {examples}/inverted_index . && rm -rf */texts */counts */index"
-    ));
-    folder.write("word_count/texts/a.txt", "A rose is a rose.\n");
-    folder.write("word_count/texts/b.txt", "No thorn, no rose");
-    folder.done("cp -r word_count/texts inverted_index");
-    folder.done("quorate batch run word_count/job.toml --workers 2");
-    let counts = "a\t2\nis\t1\nno\t2\nrose\t3\nthorn\t1\n";
-    assert_eq!(folder.done("sort word_count/counts/part-*"), counts);
-    folder.done("quorate batch run inverted_index/job.toml --workers 2");
-    let index = "a\ta.txt\nis\ta.txt\nno\tb.txt\nrose\ta.txt,b.txt\nthorn\tb.txt\n";
-    assert_eq!(folder.done("sort inverted_index/index/part-*"), index);
-}
-
-#[test]
 fn two_maps_and_two_reducers_see_each_other_running() {
     let folder = JobFolder::new("parallel");
     folder.write_books(2, 1);
