@@ -219,7 +219,7 @@ def survivor(start: Start) -> None:
         for node, state in zip(cluster.nodes[1:], ("ok", "fail"), strict=True):
             node.kill()
             time.sleep(5)
-            equal(first.cluster("info")["cluster_state"], state)
+            equal(first.execute_command("CLUSTER", "INFO").split()[0], f"cluster_state:{state}")
     with start(4) as cluster:
         client = cluster.client()
         fill(client, 2000)
