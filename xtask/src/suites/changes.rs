@@ -29,7 +29,7 @@ const NEEDED_BY: [(&str, &str, &str); 12] = [
     ("temporal", "crates/faces/temporal/", "xtask/clients/temporal/"),
     ("documents", "crates/faces/web/", "xtask/clients/documents/"),
     ("s3", "crates/faces/s3/", "xtask/clients/files/"),
-    ("batch", "crates/tools/batch/", "examples/"),
+    ("batch", "crates/quorate/", "examples/"),
     ("readme", "crates/quorate/", "README.md"),
 ];
 
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(needed("crates/core/consensus/src/lib.rs"), all);
         assert!(!needed("crates/core/wal/src/lib.rs").contains(&"lab"));
         assert_eq!(needed("Cargo.lock"), all);
-        assert_eq!(needed("crates/faces/kafka/src/lib.rs"), ["kafka", "readme"]);
+        assert_eq!(needed("crates/faces/kafka/src/lib.rs"), ["kafka", "batch", "readme"]);
         assert_eq!(needed("xtask/clients/redis/checks.py"), ["redis"]);
         assert!(needed("docs/sql.md").is_empty());
     }
