@@ -9,7 +9,7 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 4 << 10;
 /// Passwords that are checked at a time, and logins that are checked or wait.
 pub(crate) const LOGINS_RUNNING_MAX: usize = 2;
 pub(crate) const LOGINS_MAX: usize = 64;
-/// Those of one address, so that its wrong passwords keep nobody else out.
+/// Logins from one IP address that are checked or wait. The rest is left for other addresses.
 pub(crate) const ADDRESS_LOGINS_MAX: usize = 32;
 
 /// A ticket for a document is valid this long, unless another time is asked for.

@@ -232,7 +232,7 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
         return refuse("AccessDenied", "the presigned URL has expired, or lasts over seven days");
     }
     if head.name.is_empty() && head.method == Method::GET {
-        // Whoever has the URL could change the prefix, which is not signed.
+        // Version 2 does not sign a listing's prefix, so the URL would list the whole bucket.
         return refuse("AccessDenied", "a presigned listing needs a signature of version 4");
     }
     head.hoist(&V2_PARAMETERS)?;

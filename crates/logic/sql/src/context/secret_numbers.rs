@@ -1,5 +1,5 @@
-//! Random bytes that nobody can foresee, for UUIDs and salts: hashes of the session's key and a
-//! counter. `setseed` does not affect them.
+//! Secure random numbers for UUIDs and salts: SHA-256 of the session's secret key and a counter.
+//! `setseed` does not affect them.
 //!
 //! Invariant: a counter is used again only by a query that begins again. For that, each query has
 //! a sequence of its own. Not here: `random()`.
