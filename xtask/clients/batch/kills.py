@@ -86,8 +86,9 @@ class Site(Cluster):
     def topics(self, *words):
         return self.run("topics", *words, "--endpoints", self.all("etcd"))
 
-    def records(self, topic):
-        command = ["kcat", "-C", "-b", self.all("kafka"), "-t", topic, "-e", "-q", "-f", "%k %s\n"]
+    def records(self, topic, *options):
+        command = ["kcat", "-C", "-b", self.all("kafka"), "-t", topic, "-e", "-q", "-f", "%k %s\n",
+                   *options]
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
@@ -133,12 +134,14 @@ def a_graph_writes_each_row_and_record_once_although_everything_is_killed():
 
         # While commands run, between the pieces of the table, and between those of the topic.
         moments = [lambda: list(site.store.glob("*/*.run*")), lambda: pieces() >= 1,
-                   lambda: site.records("news")]
+                   lambda: site.records("news", "-c", "1")]
         for has_come in moments:
             site.start_workers()
-            site.spawn(site.said, "batch", "run", path)
+            job = site.spawn(site.said, "batch", "run", path)
             until(has_come, 300, "the job does not get on")
             site.kill_everything()
+            # Once a command has seen its job end, the same command starts another one.
+            assert job.returncode != 0, "the job ended before the kills"
             site.start()
         site.start_workers()
         site.finish(site.spawn(site.said, "batch", "run", path))
