@@ -20,7 +20,6 @@ mod gate;
 mod healing_steps;
 pub(crate) mod java_programs;
 mod kafka_clients;
-mod kubernetes;
 mod lab_steps;
 mod linters;
 mod operations_steps;
@@ -32,6 +31,7 @@ mod postgres_steps;
 mod readme_session;
 mod redis_clients;
 mod sample_terminal;
+mod scratch;
 mod shard_steps;
 pub(crate) mod shell;
 mod shop_steps;
@@ -44,6 +44,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use changes::Changes;
+use scratch::Scratch;
 use tally::Tally;
 
 /// What the command line names that is not part of the project.
@@ -71,6 +72,7 @@ pub(crate) struct Context {
     sqllogictests: Option<PathBuf>,
     captures: Option<PathBuf>,
     regression: Option<PathBuf>,
+    scratch: Scratch,
 }
 
 impl Context {
@@ -78,8 +80,8 @@ impl Context {
         let Outside { etcd_binary, sqllogictests, captures, regression } = outside;
         let target = std::env::var_os("CARGO_TARGET_DIR");
         let target = target.map_or_else(|| root.join("target"), PathBuf::from);
-        let root = root.to_path_buf();
-        Context { root, target, profile, etcd_binary, sqllogictests, captures, regression }
+        let (root, scratch) = (root.to_path_buf(), Scratch::new(target.join("ci")));
+        Context { root, target, profile, etcd_binary, sqllogictests, captures, regression, scratch }
     }
 
     /// Cargo, as if it were called from a shell. Build scripts that look at the variables by which
@@ -107,12 +109,14 @@ impl Context {
 
     /// A fresh directory for what a step leaves behind.
     fn scratch(&self, name: &str) -> Result<PathBuf, String> {
-        let path = self.target.join("ci").join(name);
-        if path.exists() {
-            std::fs::remove_dir_all(&path).map_err(|error| format!("{error}"))?;
-        }
-        std::fs::create_dir_all(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        Ok(path)
+        self.scratch.fresh(name)
+    }
+
+    /// Returns whether all checks of the step held.
+    fn run(&self, (name, checks): &Step, tally: &mut Tally) -> bool {
+        let has_passed = tally.step(name, |tally| checks(self, tally));
+        self.scratch.end_step(has_passed);
+        has_passed
     }
 }
 
@@ -211,9 +215,9 @@ impl Suite {
     }
 
     fn run_steps(&self, context: &Context, wanted: &[&str], tally: &mut Tally) {
-        for (at, (name, step)) in self.steps.iter().enumerate() {
+        for (at, step) in self.steps.iter().enumerate() {
             if self.runs(at, wanted) {
-                tally.step(name, |tally| step(context, tally));
+                context.run(step, tally);
             }
         }
     }

@@ -7,6 +7,7 @@
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;
+pub(super) mod kubernetes;
 pub(super) mod upgrade;
 
 use std::path::{Path, PathBuf};
@@ -20,6 +21,9 @@ use super::tally::Tally;
 
 /// How long the checks of one client may take.
 const SUITE_TIMEOUT_SECONDS: &str = "600";
+
+/// How much of a program's standard error is shown after a failed check.
+const ERROR_LINES: usize = 60;
 
 /// The crate `etcd-client`.
 pub(super) fn rust(context: &Context, tally: &mut Tally) {
@@ -174,6 +178,11 @@ pub(super) fn told(tally: &mut Tally, client: &str, checks: &mut Command) -> Res
     }
     if !said.success && !failed {
         return Err(format!("it ended early: {}", said.stderr));
+    }
+    if failed {
+        // The threads and children of a check tell their errors there.
+        let lines: Vec<&str> = said.stderr.lines().collect();
+        lines[lines.len().saturating_sub(ERROR_LINES)..].iter().for_each(|line| println!("{line}"));
     }
     Ok(())
 }

@@ -10,9 +10,8 @@ use super::tally::Tally;
 use super::{
     Context, Step, application_steps, available_steps, backup_steps, batch_steps, chaos_steps,
     client_suites, differential, etcdctl_suite, failover_steps, healing_steps, kafka_clients,
-    kubernetes, lab_steps, outbox_steps, package_steps, page_samples, postgres_clients,
-    postgres_steps, readme_session, redis_clients, shard_steps, shop_steps, simulation_steps,
-    temporal_clients,
+    lab_steps, outbox_steps, package_steps, page_samples, postgres_clients, postgres_steps,
+    readme_session, redis_clients, shard_steps, shop_steps, simulation_steps, temporal_clients,
 };
 
 /// Consensus, log, state machines and the simulator.
@@ -184,7 +183,8 @@ pub(super) const LARGEST_CALLS: &[Step] =
 pub(super) const INSTRUCTIONS: &[Step] = &[("build", build), ("counts", instructions)];
 
 /// Kubernetes on the etcd face.
-pub(super) const KUBERNETES: &[Step] = &[("build", build), ("kubernetes", kubernetes::run)];
+pub(super) const KUBERNETES: &[Step] =
+    &[("build", build), ("kubernetes", client_suites::kubernetes::run)];
 
 /// The samples of the README and of the manual.
 pub(super) const DOCS: &[Step] = &[

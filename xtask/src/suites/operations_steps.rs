@@ -7,10 +7,10 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::client_suites::{python_program, told};
+use super::client_suites::{kubernetes, python_program, told};
 use super::shell::{ensure_installed, installed, output, packages, run_to_end};
 use super::tally::Tally;
-use super::{Context, Step, deep, kubernetes};
+use super::{Context, Step, deep};
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "4900";

@@ -73,10 +73,10 @@ fn run_open_steps(root: &Path, outside: &Outside, tally: &mut Tally) -> Result<(
         let context = Context::new(root, suite.profile, outside.clone());
         let open = passed.open(name, &suite.step_names());
         let is_due = |(at, _): &(usize, _)| !open.is_empty() && suite.runs(*at, &open);
-        for (_, (step, checks)) in suite.steps.iter().enumerate().filter(is_due) {
+        for (_, due @ (step, _)) in suite.steps.iter().enumerate().filter(is_due) {
             println!("==== {name}");
             let started = Instant::now();
-            if tally.step(step, |tally| checks(&context, tally)) {
+            if context.run(due, tally) {
                 let run = (commit.trim().to_owned(), started.elapsed().as_secs());
                 passed.0.insert(((*name).to_owned(), (*step).to_owned()), run);
                 std::fs::write(&record, passed.text()).map_err(|error| error.to_string())?;

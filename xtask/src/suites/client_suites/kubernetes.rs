@@ -6,20 +6,20 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::Context;
-use super::client_cluster::ClientCluster;
-use super::client_suites::{shared_modules, told};
-use super::shell::{ensure_installed, run_to_end};
-use super::tally::Tally;
+use super::{shared_modules, told};
+use crate::suites::Context;
+use crate::suites::client_cluster::ClientCluster;
+use crate::suites::shell::{ensure_installed, run_to_end};
+use crate::suites::tally::Tally;
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     if let Err(why) = check(context, tally) {
         tally.fail("kubernetes: the suite runs to its end", &why);
     }
 }
 
 /// Builds the API server, and returns its path.
-pub(super) fn api_server(context: &Context) -> Result<PathBuf, String> {
+pub(in crate::suites) fn api_server(context: &Context) -> Result<PathBuf, String> {
     ensure_installed("openssl", "openssl")?;
     let sources = context.root.join("xtask/clients/kubernetes");
     let server = context.target.join("ci").join("kube-apiserver");
