@@ -55,8 +55,8 @@ mod tests {
 
     #[test]
     fn only_the_data_of_steps_that_passed_goes() {
-        let root = tempfile::tempdir().expect("there is room");
-        let scratch = Scratch::new(root.path().to_owned());
+        let root = std::env::temp_dir().join(format!("quorate-scratch-{}", std::process::id()));
+        let scratch = Scratch::new(root.clone());
         let run = |name, has_passed| {
             let cluster = scratch.fresh(name).expect("there is room").join("cluster");
             std::fs::create_dir_all(cluster.join("n1/log")).expect("there is room");
@@ -69,5 +69,6 @@ mod tests {
         let (failed, passed) = (run("failed", false), run("passed", true));
         assert!(failed.join("n1/identity").exists());
         assert!(passed.join("n1.log").exists() && !passed.join("n1").exists());
+        std::fs::remove_dir_all(root).expect("it is ours");
     }
 }
