@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl World {
     pub(crate) fn require_convergence(&mut self) {
+        self.finish_operations();
         if self.has_converged() {
             self.judge();
             self.phase = Phase::Over;

@@ -232,6 +232,14 @@ impl World {
         process.log.status().groups.iter().all(votes)
     }
 
+    /// Asks for a removal, unless an earlier request may still be answered.
+    pub(crate) fn insist_on_removal(&mut self, at: Slot, id: NodeId) {
+        let now = self.heap.now();
+        if self.nemesis.asked.as_ref().is_none_or(|asked| asked.until <= now) {
+            self.ask_for(at, MembershipCommand::Remove { id });
+        }
+    }
+
     fn ask_for(&mut self, at: Slot, change: MembershipCommand) {
         if let MembershipCommand::Remove { id } = &change {
             self.judges.memberships.removing(id.0);

@@ -16,6 +16,7 @@ use crate::cluster::world::World;
 use crate::faults::fault_kind::FaultKind;
 use crate::faults::membership_nemesis::{is_founded, placed_groups};
 use crate::faults::mutant::Mutant;
+use crate::faults::rolling_upgrade::LEVEL;
 use crate::feature::Feature;
 use crate::mark::Mark;
 use clocks::{GroupId, LogIndex, NodeId};
@@ -304,6 +305,50 @@ impl World {
         }
         self.vacate(slot);
         true
+    }
+
+    /// What the operator still has to do after the clients have ended.
+    pub(crate) fn finish_operations(&mut self) {
+        if self.swarm.features.contains(&Feature::OPERATOR) {
+            self.switch_off_strays();
+            self.remove_lost_old_builds();
+        }
+    }
+
+    /// A member that lost its disk before it was upgraded keeps the feature level down.
+    fn remove_lost_old_builds(&mut self) {
+        let Some(table) = self.newest_table() else { return };
+        let votes =
+            |slot: &Slot| self.nodes[*slot].is_up() && table.voters.contains(&self.nodes[*slot].id);
+        let Some(via) = (0..self.nodes.len()).find(votes) else { return };
+        let members = self.process(via).core().members().expect("memory does not fail");
+        let is_in_the_way = |member: &&cluster::Member| {
+            (1..LEVEL).contains(&member.feature_level)
+                && !table.removed.contains(&member.id)
+                && self.judges.tenants.slot_of(member.id).is_none()
+        };
+        if let Some(lost) = members.iter().find(is_in_the_way) {
+            self.insist_on_removal(via, lost.id);
+        }
+    }
+
+    /// Switches off members that were removed before they heard of anyone, and whose contacts have
+    /// all left since. Nobody can tell them.
+    fn switch_off_strays(&mut self) {
+        let removed = self.newest_table().unwrap_or_default().removed;
+        for slot in 0..self.nodes.len() {
+            let node = &self.nodes[slot];
+            let knows_nobody = |process: &Process| {
+                process.log.status().groups.iter().all(|group| group.membership.voters.is_empty())
+            };
+            if removed.contains(&node.id)
+                && node.config.contacts.iter().all(|contact| removed.contains(contact))
+                && node.process.as_ref().is_some_and(knows_nobody)
+            {
+                self.crash(slot, Crash::Kill);
+                self.vacate(slot);
+            }
+        }
     }
 
     /// Whether the member is not one of those that were there when the core was healed, or does

@@ -115,3 +115,19 @@ fn a_producer_keeps_its_order_until_a_restored_partition_has_taken_a_batch() {
     let report = run_seed(3_821_395_503, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
+
+/// A member was removed before it had heard of anyone, and its contacts left too. The run waited
+/// for it to stop by itself.
+#[test]
+fn a_removed_member_that_nobody_can_tell_is_switched_off() {
+    let report = run_seed(1_919_268_445, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}
+
+/// A member of an old build lost its disk, and the clients ended before it was removed: each look
+/// of the operator is a change, for which available databases catch up. The level could not rise.
+#[test]
+fn a_lost_member_of_an_old_build_is_removed_in_the_end() {
+    let report = run_seed(1_919_268_591, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}
