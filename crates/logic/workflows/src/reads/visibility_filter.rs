@@ -12,6 +12,8 @@ use temporal_api::enums::v1::WorkflowExecutionStatus as Status;
 
 /// Deepest nesting of a filter.
 const DEPTH_MAX: usize = 32;
+/// Most names, values and signs of a filter. Each takes about a hundred bytes once it is read.
+const WORDS_MAX: usize = 20_000;
 /// What one comparison costs.
 const TEST_FUEL: usize = 16;
 
@@ -61,6 +63,9 @@ fn words(text: &str) -> Parsed<Vec<Word>> {
     const SIGNS: [&str; 9] = ["<=", ">=", "!=", "=", "<", ">", "(", ")", ","];
     let (mut rest, mut words) = (text.trim_start(), Vec::new());
     while let Some(first) = rest.chars().next() {
+        if words.len() == WORDS_MAX {
+            return Err(format!("it has more than {WORDS_MAX} names, values and signs"));
+        }
         if let Some(sign) = SIGNS.iter().find(|sign| rest.starts_with(**sign)) {
             words.push(Word::Sign(sign));
             rest = &rest[sign.len()..];
@@ -457,6 +462,14 @@ mod tests {
     fn takes(text: &str) -> bool {
         let (filter, _) = Filter::parse(text).expect(text);
         with_statuses(filter).takes(1, &summary())
+    }
+
+    #[test]
+    fn a_filter_of_countless_words_is_refused() {
+        let one_of = |values: usize| format!("WorkflowId IN ({}'order-7')", "'a',".repeat(values));
+        assert!(takes(&one_of(9_000)));
+        let refusal = Filter::parse(&one_of(10_000)).expect_err("it is too long");
+        assert_eq!(refusal, "it has more than 20000 names, values and signs");
     }
 
     #[test]
