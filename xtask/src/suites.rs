@@ -136,9 +136,10 @@ pub(crate) struct Suite {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 33] = [
+pub(crate) const DEEP: [(&str, Suite); 34] = [
     ("core", Suite { steps: deep::CORE, profile: "release" }),
     ("seeds", Suite { steps: deep::SEEDS, profile: "release" }),
+    ("more-seeds", Suite { steps: deep::MORE_SEEDS, profile: "release" }),
     ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
     ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),
     ("kafka", Suite { steps: deep::KAFKA, profile: "release" }),

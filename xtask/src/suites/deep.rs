@@ -27,6 +27,9 @@ pub(super) const CORE: &[Step] = &[
 /// Simulated clusters with all services.
 pub(super) const SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::many_seeds)];
 
+/// The other half of these.
+pub(super) const MORE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::more_seeds)];
+
 /// Simulated clusters whose slots move.
 pub(super) const SLOT_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::slots)];
 

@@ -49,7 +49,14 @@ pub(super) fn fresh_seeds(context: &Context, tally: &mut Tally) {
 
 /// Seeds draw their features from all services.
 pub(super) fn many_seeds(context: &Context, tally: &mut Tally) {
-    many_with(context, tally, &[("", MANY_SEEDS)]);
+    let Some(base) = base_seed(context, tally) else { return };
+    keep_every_promise(context, tally, base..base + MANY_SEEDS / 2, "");
+}
+
+/// With all services, the seeds take too long for one suite.
+pub(super) fn more_seeds(context: &Context, tally: &mut Tally) {
+    let Some(base) = base_seed(context, tally) else { return };
+    keep_every_promise(context, tally, base + MANY_SEEDS / 2..base + MANY_SEEDS, "");
 }
 
 /// Slots move while members are drained, movers stall, and all kinds of faults happen.
