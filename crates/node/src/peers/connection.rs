@@ -7,10 +7,10 @@ use crate::clients::tls::SecureStream;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
 use crate::runtime::update_queue::UpdateQueue;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use peer::limits::FRAME_BYTES_MAX;
-use peer::{FRAME_HEADER_BYTES, decode_frame, decode_message, encode_message};
+use peer::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame, decode_message, encode_message};
 use replica::{LogEvent, PeerMessage};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -113,12 +113,23 @@ async fn receive(
     }
 }
 
-/// Log entries are slices of the receive buffer, and keep all of it in memory. So each buffer is
-/// filled before the next one is allocated.
+/// Each buffer is filled before the next one is allocated.
 fn make_room(received: &mut BytesMut) {
     if received.capacity() - received.len() < LEFT_BYTES {
         received.reserve(READ_BYTES);
     }
+}
+
+/// Log entries are slices of their frame, and stay in their group's cache for long. So a short
+/// frame is copied, or it would keep the whole buffer, with entries that other groups have dropped.
+fn next_frame(received: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
+    let mut frame = decode_frame(received)?;
+    if let Some(Frame { payload, .. }) = &mut frame
+        && payload.len() < READ_BYTES
+    {
+        *payload = Bytes::copy_from_slice(payload);
+    }
+    Ok(frame)
 }
 
 /// Passes every complete frame to the log machine, with one wake-up while there is room.
@@ -129,7 +140,7 @@ async fn take_frames(
     network: &Network,
 ) -> Result<(), String> {
     let mut batch = Vec::new();
-    while let Some(frame) = decode_frame(received).map_err(|error| error.to_string())? {
+    while let Some(frame) = next_frame(received).map_err(|error| error.to_string())? {
         let weight = FRAME_HEADER_BYTES + frame.payload.len();
         let weight = u32::try_from(weight).expect("a frame is bounded");
         let message = decode_message(frame).map_err(|error| error.to_string())?;
@@ -173,15 +184,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_that_are_kept_share_buffers() {
-        let (mut received, mut kept, mut buffers) = (BytesMut::new(), Vec::new(), 0);
-        for _ in 0..1_000 {
-            let before = received.as_ptr();
-            make_room(&mut received);
-            buffers += usize::from(received.as_ptr() != before);
-            received.extend_from_slice(&[1; 300]);
-            kept.push(received.split().freeze());
+    fn a_short_message_keeps_no_long_one_in_memory() {
+        let mut received = BytesMut::new();
+        for bytes in [256 << 10, 300] {
+            let (group, commands) = (clocks::GroupId(1), vec![Bytes::from(vec![1; bytes])]);
+            encode_message(&mut received, &PeerMessage::Propose { group, commands });
         }
-        assert!(buffers <= 1 + 300 * kept.len() / (READ_BYTES - LEFT_BYTES), "{buffers}");
+        let mut next = || next_frame(&mut received).expect("it is sound").expect("it is whole");
+        let (long, short) = (next(), next());
+        assert!(short.payload.is_unique());
+        assert!(!long.payload.is_unique(), "it is copied");
     }
 }
