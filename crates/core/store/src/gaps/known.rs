@@ -115,10 +115,11 @@ impl Known {
         self.writing.remove(&number);
     }
 
-    fn on_put(&mut self, key: &Bytes) {
+    fn on_put(&mut self, key: &[u8]) {
         self.marks.remove(key);
         self.split(key);
-        self.puts.push_back((self.begun, key.clone()));
+        // The key may be part of a log entry, with its value.
+        self.puts.push_back((self.begun, Bytes::copy_from_slice(key)));
         self.put_bytes += key.len() + GAP_ENTRY_BYTES;
         while self.put_bytes > RECENT_PUT_BYTES
             && let Some((number, oldest)) = self.puts.pop_front()
@@ -238,5 +239,20 @@ impl Known {
         let behind = Range { from: gap.to, to: empty.to.clone() };
         gaps.next().is_some()
             || self.marks_in(&before).chain(self.marks_in(&behind)).next().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remembered_key_keeps_no_entry_in_memory() {
+        let (entry, mut known) = (Bytes::from(vec![1; 1 << 16]), Known::default());
+        let mut batch = WriteBatch::default();
+        batch.put(entry.slice(..8), entry.slice(8..));
+        known.begin_write(&batch);
+        drop(batch);
+        assert!(entry.is_unique());
     }
 }
