@@ -332,18 +332,18 @@ impl World {
         }
     }
 
-    /// Switches off members that were removed before they heard of anyone, and whose contacts have
-    /// all left since. Nobody can tell them.
+    /// Switches off removed members that have no membership yet, and whose contacts are removed
+    /// too. Such a member cannot learn of its removal.
     fn switch_off_strays(&mut self) {
         let removed = self.newest_table().unwrap_or_default().removed;
         for slot in 0..self.nodes.len() {
             let node = &self.nodes[slot];
-            let knows_nobody = |process: &Process| {
+            let has_no_membership = |process: &Process| {
                 process.log.status().groups.iter().all(|group| group.membership.voters.is_empty())
             };
             if removed.contains(&node.id)
                 && node.config.contacts.iter().all(|contact| removed.contains(contact))
-                && node.process.as_ref().is_some_and(knows_nobody)
+                && node.process.as_ref().is_some_and(has_no_membership)
             {
                 self.crash(slot, Crash::Kill);
                 self.vacate(slot);

@@ -119,7 +119,7 @@ fn a_producer_keeps_its_order_until_a_restored_partition_has_taken_a_batch() {
 /// A member was removed before it had heard of anyone, and its contacts left too. The run waited
 /// for it to stop by itself.
 #[test]
-fn a_removed_member_that_nobody_can_tell_is_switched_off() {
+fn a_removed_member_without_contacts_is_switched_off() {
     let report = run_seed(1_919_268_445, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
