@@ -81,6 +81,9 @@ struct Examined {
 }
 
 impl ProgramOptions {
+    /// A protocol must conflict with each: clap waives `requires` if `--bin` cannot be given.
+    pub(crate) const NAMES: [&str; 3] = ["bin", "promise", "arguments"];
+
     /// The stepped program, or else the protocol of this name.
     pub(crate) fn subject(
         &self,

@@ -11,6 +11,12 @@ use protocol::{NodeId, Reply, Request, RequestId};
 
 use crate::{Cut, Selector};
 
+/// The kinds of messages that every protocol has beside its own.
+pub(crate) const COMMON_KINDS: [&str; 3] = [REQUEST, REPLY, LINK_RESET];
+const REQUEST: &str = "Request";
+const REPLY: &str = "Reply";
+const LINK_RESET: &str = "LinkReset";
+
 /// One direction between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Link {
@@ -94,9 +100,9 @@ impl Network {
     pub(crate) fn post(&mut self, link: Link, content: Content) -> &Envelope {
         let kind = match &content {
             Content::Message(message) => message.kind(),
-            Content::Request(_) => "Request".to_owned(),
-            Content::Reply(..) => "Reply".to_owned(),
-            Content::LinkReset => "LinkReset".to_owned(),
+            Content::Request(_) => REQUEST.to_owned(),
+            Content::Reply(..) => REPLY.to_owned(),
+            Content::LinkReset => LINK_RESET.to_owned(),
         };
         let ticket = Ticket { link, number: self.sent };
         self.sent += 1;

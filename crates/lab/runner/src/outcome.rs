@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use determinism::Instant;
 use protocol::{NodeId, Report};
 
+use crate::network::COMMON_KINDS;
+use crate::plan::unknown;
 use crate::promises::Call;
-use crate::{Impossible, Line, Plan, Script, Step, Verdict};
+use crate::{Impossible, Line, Plan, PlanError, Script, Step, Verdict};
 
 /// A finished run.
 pub struct Outcome {
@@ -56,6 +58,21 @@ pub struct Skipped {
 }
 
 impl Outcome {
+    /// Refuses a script whose step was skipped because the protocol has no such kind of message.
+    pub fn check_messages(&self, kinds: &[&'static str]) -> Result<(), PlanError> {
+        let known = kinds.iter().copied().chain(COMMON_KINDS);
+        for skipped in &self.skipped {
+            if let Step::Deliver(it) | Step::Duplicate(it) | Step::Drop(it) = &skipped.step
+                && let Some(kind) = &it.kind
+                && !self.kinds.contains(kind)
+                && !known.clone().any(|known| known == kind)
+            {
+                return Err(unknown("message", kind, known));
+            }
+        }
+        Ok(())
+    }
+
     /// The script that repeats this run. Its healing phase is the one step `heal`.
     #[must_use]
     pub fn script(&self) -> Script {

@@ -18,7 +18,7 @@ use crate::table::counted;
 #[derive(Args)]
 pub(crate) struct Hunt {
     /// A protocol that `list` names
-    #[arg(required_unless_present = "bin", conflicts_with = "bin")]
+    #[arg(required_unless_present = "bin", conflicts_with_all = ProgramOptions::NAMES)]
     protocol: Option<String>,
     #[command(flatten)]
     plan: PlanOptions,

@@ -42,6 +42,13 @@ impl Replay {
         }
         let detail = if self.html.is_some() { Detail::Trace } else { Detail::Steps };
         let outcome = runner::replay(&subject, &script, detail)?;
+        if self.program.bin.is_none() {
+            // Only an enum lists its kinds.
+            let kinds = (protocols.find(subject.about.name)?.message_kinds)();
+            if !kinds.is_empty() {
+                outcome.check_messages(kinds).map_err(|error| Failure::input(&self.file, error))?;
+            }
+        }
         self.tell_steps(&outcome);
         match self.shrink.as_ref().filter(|_| outcome.verdict.violation().is_some()) {
             Some(stem) => findings::report(&subject, &outcome, &self.file.to_string_lossy(), stem)?,

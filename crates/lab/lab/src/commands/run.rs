@@ -21,10 +21,11 @@ const THOROUGH_SEEDS: u64 = 100;
 #[derive(Args)]
 pub(crate) struct Run {
     /// A protocol that `list` names
-    #[arg(required_unless_present_any = ["all", "bin"], conflicts_with = "bin")]
+    #[arg(required_unless_present_any = ["all", "bin"], conflicts_with = "duration")]
+    #[arg(conflicts_with_all = ProgramOptions::NAMES)]
     pub(crate) protocol: Option<String>,
     /// Run every protocol
-    #[arg(long, conflicts_with = "bin")]
+    #[arg(long, conflicts_with = "duration", conflicts_with_all = ProgramOptions::NAMES)]
     #[arg(conflicts_with_all = ["protocol", "case", "set", "workload", "html", "save"])]
     all: bool,
     #[command(flatten)]

@@ -16,8 +16,9 @@ fn each_recorded_run_breaks_its_promise_and_holds_without_the_bug() {
             assert!(broken.verdict.breaks(case.breaks), "{name}: {}", broken.verdict);
 
             script.plan.bug = Bug::Off;
-            let verdict = runner::replay(&subject, &script, Detail::Steps).unwrap().verdict;
-            assert!(matches!(verdict, Verdict::Held(_)), "{name}: {verdict}");
+            let mended = runner::replay(&subject, &script, Detail::Steps).unwrap();
+            assert!(matches!(mended.verdict, Verdict::Held(_)), "{name}: {}", mended.verdict);
+            assert_eq!(mended.check_messages((implementation.message_kinds)()), Ok(()), "{name}");
         }
     }
 }

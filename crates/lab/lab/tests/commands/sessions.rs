@@ -77,12 +77,19 @@ fn a_comparison_gives_figures_and_a_plot() {
 fn a_wrong_argument_is_refused_with_what_would_be_right() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("bad.run"), "protocol raft\n\njump n1\n").unwrap();
+    fs::write(directory.path().join("typo.run"), "protocol raft\ndrop n1 n2 Voet\n").unwrap();
     for (arguments, expected) in [
         ("run rafts", "there is no protocol `rafts`; choose from raft, paxos"),
         ("run raft --nodes 0", "expected 1 to"),
         ("run raft --faults fire", "one of loss,"),
         ("run raft --seeds 5..5", "such as 0..200"),
         ("run raft --set lease-ms=9999", "from 0 to 500"),
+        ("run raft --promise echo", "cannot be used with '--promise"),
+        ("run raft --for 1s", "cannot be used with '--for"),
+        ("run --all --for 1s", "cannot be used with '--for"),
+        ("run raft -- fast", "cannot be used with '[ARGUMENTS]"),
+        ("hunt raft --promise echo", "cannot be used with '--promise"),
+        ("replay typo.run", "typo.run: there is no message `Voet`; choose from "),
         ("break raft figure-9", "choose from older-term-commit"),
         ("replay bad.run", "bad.run: line 3: expected a step"),
         ("replay absent.run", "absent.run: "),
