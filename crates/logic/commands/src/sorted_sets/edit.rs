@@ -12,7 +12,7 @@ use crate::limits::{
 use crate::records::movable;
 use crate::sorted_sets::counts::{Counts, Step};
 use crate::sorted_sets::ranks::whole_order;
-use crate::sorted_sets::{Scored, order_name, score_in, scored};
+use crate::sorted_sets::{Scored, order_name, scored};
 use crate::state::State;
 use crate::value::{NEXT_STRUCTURE, Structure};
 use bytes::Bytes;
@@ -59,12 +59,6 @@ impl Edit {
         self.steps.extend(has_counts(&self.set).then_some((name, 1)));
         (self.set.length, self.added) = (self.set.length + 1, self.added + 1);
         Ok(())
-    }
-
-    /// Gives a member a score, whether it has one or not.
-    pub(super) fn put(&mut self, state: &mut State<'_>, member: &Bytes, score: f64) -> Result<()> {
-        let old = score_in(state, &self.set, member)?;
-        self.replace(state, member, old, score)
     }
 
     /// Removes a member that has this score.

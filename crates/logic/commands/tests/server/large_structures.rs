@@ -1,5 +1,6 @@
 //! Structures that are larger than what one command may read or log.
 
+use super::near_the_ends::{fill, take_fewer_looks};
 use super::{Answer, Bytes, Call, Program, Server, call};
 use std::collections::BTreeSet;
 
@@ -206,4 +207,28 @@ fn a_few_elements_are_drawn_without_reading_all() {
     server.expect(&[(&format!("sadd s{members}"), "1500")]);
     let Answer::List(drawn) = server.call("srandmember s 20") else { panic!("there are many") };
     assert_eq!(drawn.iter().map(super::text).collect::<BTreeSet<_>>().len(), 20);
+}
+
+#[test]
+fn a_stored_sorted_set_reads_only_its_sources() {
+    take_fewer_looks(
+        5000 + 500,
+        |server| fill(server, "zadd z", 5000, |at| format!("{at} m{at}")),
+        &[
+            ("zunionstore union 1 z", "5000"),
+            ("zrangestore range z 0 -1", "5000"),
+            ("zrank union m2500", "2500"),
+        ],
+    );
+}
+
+#[test]
+fn a_member_that_a_dump_names_twice_is_stored_once() {
+    // The member `a` with the scores 0 and 2, then version and checksum.
+    let dump = b"\x05\x02\x01a\0\0\0\0\0\0\0\0\x01a\0\0\0\0\0\0\0\x40\
+                 \x09\0\xa2\x2b\xe6\x2c\x7f\x57\xc7\xe0";
+    let (mut server, mut restore) = (Server::new(), call("restore z 0"));
+    restore.arguments.push(Bytes::from_static(dump));
+    server.repeat((1, 1), &restore);
+    server.expect(&[("zcard z", "1"), ("zrange z 0 -1", "[a]"), ("zcount z 2 2", "1")]);
 }
