@@ -52,8 +52,18 @@ use measurement::Load;
 use results::{Place, Results};
 use rows::{Row, State};
 
-/// Sizes of the clusters that are compared.
-const CLUSTERS: [usize; 2] = [1, 3];
+/// The servers that the command line names. The others are built.
+struct Binaries {
+    quorate: Option<PathBuf>,
+    etcd: Option<PathBuf>,
+}
+
+impl Binaries {
+    /// Takes `--quorate-binary PATH` out of `words`.
+    fn take(words: &mut Vec<&str>, etcd: Option<PathBuf>) -> Binaries {
+        Binaries { quorate: crate::take_option(words, "--quorate-binary").map(PathBuf::from), etcd }
+    }
+}
 
 /// Runs it; words are those after `bench`.
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
@@ -78,7 +88,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     if let ["workflows", words @ ..] = words {
         return workflows::TURNS.run(context, words);
     }
-    let options = match arguments::parse(words) {
+    let mut words = words.to_vec();
+    let binaries = Binaries::take(&mut words, etcd_binary);
+    let options = match arguments::parse(&words) {
         Ok(options) => options,
         Err(sentence) => {
             eprintln!("{sentence}");
@@ -87,7 +99,7 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
         }
     };
     let measured = match options.peer {
-        Peer::Etcd => measure(context, etcd_binary, &options),
+        Peer::Etcd => measure(context, binaries, &options),
         Peer::RaftRs => measure_raft(context, &options),
     };
     match measured {
@@ -99,13 +111,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     }
 }
 
-fn measure(
-    context: &Context,
-    etcd_binary: Option<PathBuf>,
-    options: &Options,
-) -> Result<(), String> {
+fn measure(context: &Context, binaries: Binaries, options: &Options) -> Result<(), String> {
     let load_before = machine::load()?;
-    let mut programs = programs(context, etcd_binary)?;
+    let mut programs = programs(context, binaries)?;
     build_baselines(context, options, &mut programs)?;
     let directory = fresh_directory(context)?;
     let machine = Machine::look(context, &programs, &directory, load_before)?;
@@ -123,7 +131,7 @@ fn measure(
         kept_figures::keep(&context.root, "etcd", figures)?;
         println!("the figures are in {kept}");
     } else {
-        println!("{kept} is left alone: only a whole run of 5 rounds or more replaces its figures");
+        println!("{kept} is left alone: only --brief or a whole run of 5 rounds replaces it");
     }
     println!("every cell is in {}", directory.join("cells.jsonl").display());
     match run.results.failures().len() {
@@ -186,14 +194,14 @@ impl<'a> Run<'a> {
         }
         let minutes = self.begun.elapsed().as_secs() / 60;
         println!("round {} of {}, after {minutes} min", round + 1, self.options.rounds);
-        for nodes in CLUSTERS {
+        for &nodes in self.options.clusters() {
             for contestant in servers {
                 let rows = self.options.rows.clone();
                 self.turn(round, contestant, nodes, &rows);
             }
         }
         for contestant in nulls {
-            let rows = rows::of_null(&self.options.rows);
+            let rows = self.options.null_rows();
             self.turn(round, contestant, 1, &rows);
         }
         for comparison in &self.options.comparisons {
@@ -259,7 +267,7 @@ impl<'a> Run<'a> {
     fn compare(&mut self, round: usize, comparison: &'static Comparison) {
         let (programs, data) = (&self.programs, self.directory.join("data"));
         let subject = match self.options.scale {
-            Scale::Whole => comparison.subject,
+            Scale::Whole | Scale::Brief => comparison.subject,
             Scale::Trial => comparison.subject.for_trial(),
         };
         let measure = |side: Side| match subject {
@@ -280,17 +288,17 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Builds Quorate, and finds or builds etcd.
-fn programs(context: &Context, etcd_binary: Option<PathBuf>) -> Result<Programs, String> {
+/// Finds or builds Quorate and etcd.
+fn programs(context: &Context, binaries: Binaries) -> Result<Programs, String> {
     println!("building what is measured");
-    build(context, &["--package", "quorate"])?;
-    let etcd = match etcd_binary {
+    let quorate = given_or_built(context, binaries.quorate)?;
+    let etcd = match binaries.etcd {
         Some(binary) => binary,
         None => stock_etcd::newest_server(context)
             .unwrap_or_else(|| stock_etcd::debian_server(context))?,
     };
     let null = context.target.join("dist/examples/null_etcd");
-    Ok(Programs { quorate: context.binary(), etcd, null, raft_cores: None })
+    Ok(Programs { quorate, etcd, null, raft_cores: None })
 }
 
 /// Builds what else the rows asked for are compared with.
@@ -299,7 +307,7 @@ fn build_baselines(
     options: &Options,
     programs: &mut Programs,
 ) -> Result<(), String> {
-    if !options.rows.is_empty() {
+    if !options.null_rows().is_empty() {
         build(context, &["--package", "etcd", "--example", "null_etcd"])?;
     }
     if options.comparisons.iter().any(|comparison| comparison.group() == "raft") {

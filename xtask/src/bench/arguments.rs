@@ -1,11 +1,22 @@
 //! The arguments of `cargo xtask bench`.
 
-use super::CLUSTERS;
 use super::comparisons::{COMPARISONS, Comparison};
 use super::rows::{self, ROWS, Row};
 
 /// Rounds of a run whose results are saved.
 const ROUNDS: usize = 5;
+
+/// Rounds of a brief run, and what it measures: the figures of the manual.
+const BRIEF_ROUNDS: usize = 3;
+const BRIEF: [&str; 7] = [
+    "put-1",
+    "put-64x9",
+    "put-256x9",
+    "put-1000x9",
+    "get-written",
+    "serializable-get-written",
+    "failover",
+];
 
 /// Duration of each measurement. A complete run takes less than an hour.
 const SECONDS: u64 = 6;
@@ -29,6 +40,8 @@ pub(super) enum Peer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scale {
     Whole,
+    /// Some of the loads, on three nodes only and without the null baseline.
+    Brief,
     /// Every measurement once and very briefly, to test the benchmark itself.
     Trial,
 }
@@ -48,16 +61,29 @@ pub(super) struct Options {
 impl Options {
     /// Whether its results replace the saved ones.
     pub(super) fn is_complete(&self) -> bool {
+        if self.scale == Scale::Brief {
+            return true;
+        }
         let is_warm = self.warm_up_seconds >= WARM_UP_SECONDS;
         let is_long = self.rounds >= ROUNDS && self.seconds >= SECONDS;
         let is_whole = self.rows.len() == ROWS.len() && self.comparisons.len() == COMPARISONS.len();
         is_warm && is_long && is_whole && self.scale == Scale::Whole
     }
 
+    /// Sizes of the clusters that are compared.
+    pub(super) fn clusters(&self) -> &'static [usize] {
+        if self.scale == Scale::Brief { &[3] } else { &[1, 3] }
+    }
+
+    /// The rows that the null baseline is measured with.
+    pub(super) fn null_rows(&self) -> Vec<&'static Row> {
+        if self.scale == Scale::Brief { Vec::new() } else { rows::of_null(&self.rows) }
+    }
+
     /// Number of measurements in all rounds.
     pub(super) fn cells(&self) -> usize {
-        let servers = self.rows.len() * 2 * CLUSTERS.len();
-        let nulls = rows::of_null(&self.rows).len() * 2;
+        let servers = self.rows.len() * 2 * self.clusters().len();
+        let nulls = self.null_rows().len() * 2;
         self.rounds * (servers + nulls)
     }
 
@@ -72,10 +98,10 @@ impl Options {
     }
 }
 
-/// One line.
 pub(super) fn usage() -> &'static str {
     "usage: cargo xtask bench etcd|raft [--rounds N] [--seconds S] [--only ROW]… [--quick] \
-     [--etcd-binary PATH]"
+     [--etcd-binary PATH] [--quorate-binary PATH]\n       \
+     cargo xtask bench etcd --brief [--etcd-binary PATH] [--quorate-binary PATH]"
 }
 
 /// Parses the arguments after `bench`.
@@ -83,6 +109,9 @@ pub(super) fn usage() -> &'static str {
 /// # Errors
 /// One sentence that names the word.
 pub(super) fn parse(words: &[&str]) -> Result<Options, String> {
+    if words.contains(&"--brief") {
+        return brief(words);
+    }
     let Some((peer, mut words)) = words.split_first() else {
         return Err("say whom to compare with: etcd or raft".to_owned());
     };
@@ -131,6 +160,16 @@ pub(super) fn parse(words: &[&str]) -> Result<Options, String> {
     })
 }
 
+/// Its figures are saved, so its loads and rounds are fixed.
+fn brief(words: &[&str]) -> Result<Options, String> {
+    if words != ["etcd", "--brief"] {
+        return Err("--brief is for etcd, and sets rows, rounds and seconds itself".to_owned());
+    }
+    let only = BRIEF.map(|name| ["--only", name]);
+    let options = parse(&[&["etcd"], only.as_flattened()].concat())?;
+    Ok(Options { scale: Scale::Brief, rounds: BRIEF_ROUNDS, ..options })
+}
+
 /// The name, if a row or a comparison has it.
 fn known(word: &str) -> Result<&str, String> {
     if COMPARISONS.iter().any(|comparison| comparison.is_called(word)) {
@@ -159,6 +198,16 @@ mod tests {
         // Ten rows, two servers, two sizes; six rows of two nulls; five rounds.
         assert_eq!(options.cells(), 5 * (10 * 2 * 2 + 6 * 2));
         assert!(options.minutes() < 60, "{}", options.minutes());
+    }
+
+    #[test]
+    fn a_brief_run_measures_three_nodes_and_cannot_be_shortened() {
+        let options = parse(&["etcd", "--brief"]).expect("sound");
+        assert!(options.is_complete());
+        // Six rows, two servers, three rounds.
+        assert_eq!((options.cells(), options.comparisons.len()), (6 * 2 * 3, 3));
+        assert!(parse(&["etcd", "--brief", "--rounds", "1"]).is_err());
+        assert!(parse(&["raft", "--brief"]).is_err());
     }
 
     #[test]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::contestant::{Contestant, Programs, Servers};
 use super::machine::{self, Machine};
-use super::{bound_to_us, kept_figures, programs};
+use super::{Binaries, bound_to_us, kept_figures, programs};
 use crate::suites::Context;
 use crate::suites::shell::{listen, run_to_end};
 use scenarios::{After, SCENARIOS, Scenario, Size};
@@ -25,13 +25,16 @@ const NODES: usize = 3;
 
 /// Runs the scenarios named in `words` (the arguments after `bounds`), or all.
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
-    let Some((size, wanted)) = parse(words) else {
+    let mut words = words.to_vec();
+    let binaries = Binaries::take(&mut words, etcd_binary);
+    let Some((size, wanted)) = parse(&words) else {
         let names: Vec<&str> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
-        eprintln!("usage: cargo xtask bench bounds [--quick] [SCENARIO…] [--etcd-binary PATH]");
+        let binaries = "[--etcd-binary PATH] [--quorate-binary PATH]";
+        eprintln!("usage: cargo xtask bench bounds [--quick] [SCENARIO…] {binaries}");
         eprintln!("scenarios: {}", names.join(", "));
         return ExitCode::from(2);
     };
-    match measure(context, etcd_binary, size, &wanted) {
+    match measure(context, binaries, size, &wanted) {
         Ok(()) => ExitCode::SUCCESS,
         Err(sentence) => {
             eprintln!("{sentence}");
@@ -53,12 +56,12 @@ fn parse(words: &[&str]) -> Option<(Size, Vec<&'static Scenario>)> {
 
 fn measure(
     context: &Context,
-    etcd_binary: Option<PathBuf>,
+    binaries: Binaries,
     size: Size,
     wanted: &[&'static Scenario],
 ) -> Result<(), String> {
     let load_before = machine::load()?;
-    let programs = programs(context, etcd_binary)?;
+    let programs = programs(context, binaries)?;
     let directory = context.target.join("bench-bounds");
     std::fs::create_dir_all(&directory)
         .map_err(|error| format!("{}: {error}", directory.display()))?;

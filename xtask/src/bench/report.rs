@@ -4,7 +4,6 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::CLUSTERS;
 use super::arguments::{Options, Scale};
 use super::contestant::Contestant;
 use super::figures::Figures;
@@ -37,7 +36,7 @@ pub(super) fn tables(
 ) -> String {
     let mut text = preamble(machine, options);
     if !options.rows.is_empty() {
-        for nodes in CLUSTERS {
+        for &nodes in options.clusters() {
             let title = if nodes == 1 { "One node".to_owned() } else { format!("{nodes} nodes") };
             text.push_str(&format!("\n### {title}\n\n"));
             text.push_str(&table(results, options, nodes));
@@ -84,7 +83,7 @@ pub(super) fn figures(
 ) -> Value {
     let mut cells = Vec::new();
     for row in &options.rows {
-        let servers = CLUSTERS.iter().flat_map(|nodes| {
+        let servers = options.clusters().iter().flat_map(|nodes| {
             [Contestant::Quorate, Contestant::Etcd].map(|server| Place::of(row, server, *nodes))
         });
         for place in servers.chain(results.null(row)) {
@@ -108,8 +107,14 @@ pub(super) fn figures(
 
 fn preamble(machine: &Machine, options: &Options) -> String {
     let rounds = if options.rounds == 1 { "round" } else { "rounds" };
+    let size = match options.scale {
+        Scale::Brief => "--brief".to_owned(),
+        Scale::Whole | Scale::Trial => {
+            format!("--rounds {} --seconds {}", options.rounds, options.seconds)
+        }
+    };
     format!(
-        "`cargo xtask bench etcd --rounds {} --seconds {}`\n\
+        "`cargo xtask bench etcd {size}`\n\
          \n\
          {}, commit {}. {}. {}; {}. Defaults on both sides, but for etcd's quota of 8 GiB; plain \
          text; clients on the same machine. {} {rounds} in turns, {} s a cell after {} s of \
@@ -119,8 +124,6 @@ fn preamble(machine: &Machine, options: &Options) -> String {
          of medians. *Null* answers the same messages and does nothing else: the better of two \
          runtimes, always one process. Memory is that of the largest server, without pages of \
          files that it maps, as etcd does its database.\n",
-        options.rounds,
-        options.seconds,
         machine.day,
         machine.commit,
         machine.hardware,
@@ -155,7 +158,7 @@ fn table(results: &Results, options: &Options, nodes: usize) -> String {
         line(&mut text, "", "etcd", &measured(results, theirs, options.rounds));
         if let Some(null) = null {
             line(&mut text, "", null.contestant.name(), &measured(results, null, options.rounds));
-        } else if row.null.is_some() {
+        } else if row.null.is_some() && options.scale != Scale::Brief {
             line(&mut text, "", "null", &failed_throughout());
         }
         line(&mut text, "", "*Quorate / etcd*", &ratios(results, ours, theirs));
