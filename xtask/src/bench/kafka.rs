@@ -42,9 +42,10 @@ impl Column {
         }
     }
 
-    /// It gets so many times fewer records, so that a round takes minutes.
-    fn is_slower_by(self) -> u32 {
-        if self == Column::SyncedKafka { 4 } else { 1 }
+    /// It gets so many times fewer records, so that a round takes minutes. A paced load stays
+    /// whole: its producer would still make up for its start after the warm-up.
+    fn is_slower_by(self, load: &Load) -> u32 {
+        if self == Column::SyncedKafka && !load.is_paced() { 4 } else { 1 }
     }
 
     /// Settings of its topics.
@@ -120,7 +121,8 @@ fn measure(
             let brokers = Brokers::start(server, &directory)?;
             for &at in wanted {
                 for &column in columns {
-                    let load = LOADS[at].shorter(if is_quick { 10 } else { column.is_slower_by() });
+                    let times = if is_quick { 10 } else { column.is_slower_by(&LOADS[at]) };
+                    let load = LOADS[at].shorter(times);
                     // Syncs matter to writers only.
                     if column == Column::SyncedKafka && !load.writes() {
                         continue;
@@ -195,4 +197,18 @@ fn kept(results: &Results) -> Value {
         json!({ "load": LOADS[*at].name, "server": column.name(), "figures": figures })
     };
     results.iter().map(cell).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_paced_load_is_as_long_for_synced_kafka() {
+        let times = |name: &str| {
+            let load = LOADS.iter().find(|load| load.name == name).expect("it is there");
+            Column::SyncedKafka.is_slower_by(load)
+        };
+        assert_eq!([times("steady"), times("small")], [1, 4]);
+    }
 }

@@ -125,6 +125,10 @@ impl Load {
         matches!(self.kind, Kind::Produce { .. })
     }
 
+    pub(super) fn is_paced(&self) -> bool {
+        matches!(self.kind, Kind::Produce { per_second: Some(_) })
+    }
+
     /// The same with fewer records.
     pub(super) fn shorter(self, times: u32) -> Load {
         Load { records: self.records / times, ..self }
