@@ -28,12 +28,19 @@ pub(super) struct Scenario {
     pub(super) after: After,
 }
 
-pub(super) const SCENARIOS: [Scenario; 6] = [
+pub(super) const SCENARIOS: [Scenario; 7] = [
     Scenario {
         name: "keyspace",
         kind: "keyspace",
         whole: &["--fill", "10000000"],
         quick: &["--fill", "50000"],
+        after: After::Restart,
+    },
+    Scenario {
+        name: "small-keyspace",
+        kind: "keyspace",
+        whole: &["--fill", "2000000"],
+        quick: &["--fill", "20000"],
         after: After::Restart,
     },
     Scenario {
