@@ -126,9 +126,9 @@ fn measure(context: &Context, binaries: Binaries, options: &Options) -> Result<(
     }
     println!("{}", report::tables(&run.results, &run.figures, &machine, options));
     let kept = kept_figures::FILE;
-    if options.is_complete() {
+    if let Some(entry) = options.saved_as() {
         let figures = report::figures(&run.results, &run.figures, &machine, options);
-        kept_figures::keep(&context.root, "etcd", figures)?;
+        kept_figures::keep(&context.root, entry, figures)?;
         println!("the figures are in {kept}");
     } else {
         println!("{kept} is left alone: only --brief or a whole run of 5 rounds replaces it");

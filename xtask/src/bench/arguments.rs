@@ -59,11 +59,15 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Whether its results replace the saved ones.
-    pub(super) fn is_complete(&self) -> bool {
-        if self.scale == Scale::Brief {
-            return true;
+    /// The entry of the saved figures that its results replace, if any.
+    pub(super) fn saved_as(&self) -> Option<&'static str> {
+        match self.scale {
+            Scale::Brief => Some("etcd-brief"),
+            Scale::Whole | Scale::Trial => self.is_complete().then_some("etcd"),
         }
+    }
+
+    fn is_complete(&self) -> bool {
         let is_warm = self.warm_up_seconds >= WARM_UP_SECONDS;
         let is_long = self.rounds >= ROUNDS && self.seconds >= SECONDS;
         let is_whole = self.rows.len() == ROWS.len() && self.comparisons.len() == COMPARISONS.len();
@@ -194,7 +198,7 @@ mod tests {
     #[test]
     fn a_whole_run_takes_under_an_hour_and_replaces_the_figures() {
         let options = parse(&["etcd"]).expect("nothing more is needed");
-        assert!(options.is_complete());
+        assert_eq!(options.saved_as(), Some("etcd"));
         // Ten rows, two servers, two sizes; six rows of two nulls; five rounds.
         assert_eq!(options.cells(), 5 * (10 * 2 * 2 + 6 * 2));
         assert!(options.minutes() < 60, "{}", options.minutes());
@@ -203,7 +207,7 @@ mod tests {
     #[test]
     fn a_brief_run_measures_three_nodes_and_cannot_be_shortened() {
         let options = parse(&["etcd", "--brief"]).expect("sound");
-        assert!(options.is_complete());
+        assert_eq!(options.saved_as(), Some("etcd-brief"));
         // Six rows, two servers, three rounds.
         assert_eq!((options.cells(), options.comparisons.len()), (6 * 2 * 3, 3));
         assert!(parse(&["etcd", "--brief", "--rounds", "1"]).is_err());
