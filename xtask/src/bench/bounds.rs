@@ -72,7 +72,8 @@ fn measure(
     for scenario in wanted {
         let reports = [Contestant::Quorate, Contestant::Etcd].map(|contestant| {
             println!("{}, {}", scenario.name, contestant.name());
-            let report = turn(&programs, contestant, scenario, size, &directory.join("data"));
+            let data = directory.join(format!("{}-{}", scenario.name, contestant.name()));
+            let report = turn(&programs, contestant, scenario, size, &data);
             let report = report.unwrap_or_else(|why| json!({ "error": why }));
             if let Some(why) = section::what_went_wrong(&report) {
                 failures.push(format!("{}, {}: {why}", scenario.name, contestant.name()));
@@ -91,7 +92,7 @@ fn measure(
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
-/// Runs one scenario on new servers.
+/// Runs one scenario on new servers. After an error, their logs and data stay in `data`.
 fn turn(
     programs: &Programs,
     contestant: Contestant,
