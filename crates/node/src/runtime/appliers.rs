@@ -64,6 +64,7 @@ impl Appliers {
             applier,
             queue,
             urgency: Urgency::new(&self.config.limits, news),
+            batch_bytes: self.config.limits.apply_batch_bytes,
             flushes: self.flushes.clone(),
             network: self.network.clone(),
             shared: Arc::clone(&self.shared),

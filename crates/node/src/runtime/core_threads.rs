@@ -16,6 +16,7 @@ use crate::storage::data_directory::DataDirectory;
 use crate::storage::log_disk::LogDisk;
 use crate::{LogInput, monotonic_now, wall_now};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId};
+use consensus::Entry;
 use keyspace::LeaseStatus;
 use replica::{
     Applier, ApplierEffect, ApplierEvent, LogEffect, LogEvent, LogMachine, PeerMessage, RequestId,
@@ -366,6 +367,8 @@ pub(super) struct ApplierThread {
     pub(super) applier: Applier,
     pub(super) queue: ApplierQueue,
     pub(super) urgency: Urgency,
+    /// A batch with so many bytes of entries takes no more.
+    pub(super) batch_bytes: usize,
     pub(super) flushes: mpsc::Sender<ApplierQueue>,
     pub(super) network: PeerNetwork,
     pub(super) shared: Arc<Shared>,
@@ -389,7 +392,7 @@ impl ApplierThread {
                 wants_idle = false;
             }
             while let Some(event) = batch.pop_front() {
-                let event = merge(event, &mut batch);
+                let event = merge(event, &mut batch, self.batch_bytes);
                 let applying = Applying::begin(&event);
                 self.is_applying = applying.is_some();
                 match applying {
@@ -549,13 +552,18 @@ impl Applying {
     }
 }
 
-/// Merges consecutive entries of one group into one batch.
-fn merge(event: ApplierEvent, waiting: &mut VecDeque<ApplierEvent>) -> ApplierEvent {
+/// Merges consecutive entries of one group into one batch, until it is `full` of bytes. Clients are
+/// answered at the end of a batch, so a member that lags must not take all its backlog at once.
+fn merge(event: ApplierEvent, waiting: &mut VecDeque<ApplierEvent>, full: usize) -> ApplierEvent {
     let ApplierEvent::Apply { group, mut entries } = event else { return event };
+    let weight = |entries: &[Entry]| entries.iter().map(Entry::weight).sum::<usize>();
+    let mut bytes = weight(&entries);
     while let Some(ApplierEvent::Apply { group: next, .. }) = waiting.front()
         && *next == group
+        && bytes < full
     {
         if let Some(ApplierEvent::Apply { entries: more, .. }) = waiting.pop_front() {
+            bytes += weight(&more);
             entries.extend(more);
         }
     }
@@ -566,7 +574,7 @@ fn merge(event: ApplierEvent, waiting: &mut VecDeque<ApplierEvent>) -> ApplierEv
 mod tests {
     use super::*;
     use clocks::{LogPosition, Term};
-    use consensus::{Entry, Payload};
+    use consensus::Payload;
 
     fn apply(group: GroupId, index: LogIndex) -> ApplierEvent {
         let position = LogPosition::new(Term(1), index);
@@ -578,11 +586,23 @@ mod tests {
         let (first, second) = (GroupId(1), GroupId(2));
         let mut waiting: VecDeque<_> =
             [apply(first, 2), apply(first, 3), apply(second, 1), apply(first, 4)].into();
-        let ApplierEvent::Apply { entries, group } = merge(apply(first, 1), &mut waiting) else {
+        let ApplierEvent::Apply { entries, group } =
+            merge(apply(first, 1), &mut waiting, usize::MAX)
+        else {
             panic!("entries stay entries");
         };
         let indexes: Vec<_> = entries.iter().map(|entry| entry.position.index).collect();
         assert_eq!((group, indexes), (first, vec![1, 2, 3]));
         assert_eq!(waiting.len(), 2, "what is not next to it stays in its order");
+    }
+
+    #[test]
+    fn a_backlog_is_applied_in_several_batches() {
+        let group = GroupId(1);
+        let entry = Entry { position: LogPosition::new(Term(1), 1), payload: Payload::Barrier };
+        let mut waiting: VecDeque<_> = (2..=10).map(|index| apply(group, index)).collect();
+        let batch = merge(apply(group, 1), &mut waiting, 3 * entry.weight());
+        assert!(matches!(batch, ApplierEvent::Apply { entries, .. } if entries.len() == 3));
+        assert_eq!(waiting.len(), 7);
     }
 }
