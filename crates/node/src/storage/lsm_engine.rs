@@ -12,6 +12,7 @@
 //!
 //! Not here: the meaning of keys (`store`), when to flush (`replica`).
 
+mod backpressure;
 mod checks;
 mod manifest;
 mod memtable;
@@ -28,6 +29,7 @@ pub(crate) use value_repair::ValueSource;
 use crate::storage::damage::DamageLog;
 use crate::storage::private_files::{close_to_others, create_directory};
 use crate::storage::write_behind;
+use backpressure::Relief;
 use bytes::Bytes;
 use clocks::GroupId;
 use lsm_tree::config::RestartIntervalPolicy;
@@ -78,7 +80,7 @@ impl Default for EngineLimits {
             cache_bytes: 128 << 20,
             buffer_bytes: 32 << 20,
             sealed_bytes: 128 << 20,
-            unmerged_tables: 24,
+            unmerged_tables: 48,
             value_file_bytes: 1 << 20,
             open_files: 512,
             reclaim_interval: Duration::from_secs(5),
@@ -102,10 +104,6 @@ const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 /// What a flush needs besides the changes themselves.
 const FLUSH_MARGIN: u64 = 1 << 20;
 
-/// Without room for a flush, sealed changes may take this many times their usual limit. Then each
-/// write waits for [`ROOM_INTERVAL`].
-const UNFLUSHED_FACTOR: u64 = 4;
-
 /// While damage prevents merges, writes go on up to so many unmerged tables. The tree's list of
 /// tables has room for 255.
 const UNMERGED_BESIDE_DAMAGE: usize = 200;
@@ -115,10 +113,11 @@ const DAMAGE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long tables may outlive the last snapshot that needed them.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The engine of one directory, and its background thread.
+/// The engine of one directory, and its threads.
 pub struct LsmEngine {
     shared: Arc<Shared>,
     background: Option<JoinHandle<()>>,
+    relief: Option<Relief>,
     /// Ranges of tombstones that scans hop over.
     gaps: Gaps,
 }
@@ -226,14 +225,9 @@ impl LsmEngine {
             chore_done: Condvar::new(),
             chore_wanted: Condvar::new(),
         });
-        let background = std::thread::Builder::new()
-            .name("engine".to_owned())
-            .spawn({
-                let shared = Arc::clone(&shared);
-                move || shared.run_chores()
-            })
-            .map_err(|error| EngineError(format!("cannot start a thread: {error}")))?;
-        Ok(LsmEngine { shared, background: Some(background), gaps: Gaps::default() })
+        let relief = Some(Relief::start(&shared)?);
+        let background = Some(shared.spawn("engine", Shared::run_chores)?);
+        Ok(LsmEngine { shared, background, relief, gaps: Gaps::default() })
     }
 
     fn open_snapshot(&self) -> LsmSnapshot {
@@ -250,6 +244,9 @@ impl Drop for LsmEngine {
     fn drop(&mut self) {
         lock(&self.shared.chores).stopping = true;
         self.shared.chore_wanted.notify_all();
+        if let Some(relief) = self.relief.take() {
+            relief.end();
+        }
         if let Some(background) = self.background.take() {
             // The panic hook reported it already.
             let _ = background.join();
@@ -276,6 +273,7 @@ impl Engine for LsmEngine {
             });
             if is_full {
                 shared.want_chores();
+                self.relief.iter().for_each(Relief::on_sealed);
             }
             Ok(())
         })
@@ -357,6 +355,25 @@ impl Engine for LsmEngine {
 }
 
 impl Shared {
+    fn spawn(
+        self: &Arc<Shared>,
+        name: &str,
+        work: impl FnOnce(&Shared) + Send + 'static,
+    ) -> Result<JoinHandle<()>, EngineError> {
+        let shared = Arc::clone(self);
+        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+            let _guard = ChoresGuard { shared: &shared };
+            work(&shared);
+        });
+        thread.map_err(|error| EngineError(format!("cannot start a thread: {error}")))
+    }
+
+    fn fail(&self, error: EngineError) {
+        tracing::error!("the storage engine stops taking writes: {error}");
+        lock(&self.chores).failure = Some(error);
+        self.chore_done.notify_all();
+    }
+
     fn memtable(&self) -> Arc<Memtable> {
         Arc::clone(&lock(&self.snapshots).memtable)
     }
@@ -439,38 +456,6 @@ impl Shared {
         lock(&self.chores).failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Backpressure: if a merge keeps the background thread busy, the writer flushes sealed changes
-    /// itself. It then waits until merges have caught up. On a full disk nothing catches up, and
-    /// only deletions and little else are written, so these go on.
-    fn wait_for_room(&self) -> Result<(), EngineError> {
-        let sealed = self.memtable().sealed_bytes();
-        if sealed > self.limits.sealed_bytes && lock(&self.chores).without_room.is_none() {
-            match self.written_behind(|| self.flush_sealed()) {
-                Err(Failure::Engine(error)) => return Err(error),
-                Err(Failure::NoRoom) => lock(&self.chores).without_room = Some(Instant::now()),
-                Ok(()) => {}
-            }
-        } else if sealed > self.limits.sealed_bytes.saturating_mul(UNFLUSHED_FACTOR) {
-            std::thread::sleep(ROOM_INTERVAL);
-        }
-        let mut chores = lock(&self.chores);
-        loop {
-            if let Some(failure) = &chores.failure {
-                return Err(failure.clone());
-            }
-            let is_merged = self.tree.l0_run_count() <= self.limits.unmerged_tables;
-            if is_merged || chores.without_room.is_some() {
-                return Ok(());
-            }
-            if chores.met_damage.is_some() {
-                return Ok(());
-            }
-            chores.wanted = true;
-            self.chore_wanted.notify_one();
-            chores = self.chore_done.wait(chores).unwrap_or_else(PoisonError::into_inner);
-        }
-    }
-
     fn written_behind<T>(&self, work: impl FnOnce() -> T) -> T {
         write_behind::written_behind(&self.tree.tree_config().path.join(TABLES), work)
     }
@@ -481,7 +466,6 @@ impl Shared {
     }
 
     fn run_chores(&self) {
-        let _guard = ChoresGuard { shared: self };
         loop {
             let mut chores = lock(&self.chores);
             if !chores.wanted && !chores.stopping {
@@ -502,18 +486,17 @@ impl Shared {
                 defragmented.into_iter().for_each(|done| done(reclaimed.sentence()));
                 Ok(())
             });
-            let mut chores = lock(&self.chores);
             if let Err(error) = result {
-                tracing::error!("the storage engine stops taking writes: {error}");
-                chores.failure = Some(error);
+                self.fail(error);
             }
-            drop(chores);
+            // Under the lock, so that no writer is between its look and its wait.
+            let _chores = lock(&self.chores);
             self.chore_done.notify_all();
         }
     }
 }
 
-/// Fails the engine if the background thread panics, so that writers do not wait for it.
+/// Fails the engine if one of its threads panics, so that writers do not wait for it.
 struct ChoresGuard<'a> {
     shared: &'a Shared,
 }

@@ -27,6 +27,15 @@ fn open(directory: &Path) -> LsmEngine {
     LsmEngine::open(directory, TINY).expect("the engine opens")
 }
 
+/// Its background thread does nothing, as during a merge that never ends.
+fn without_merges(directory: &Path, limits: EngineLimits) -> LsmEngine {
+    let mut engine = LsmEngine::open(directory, limits).expect("the engine opens");
+    lock(&engine.shared.chores).stopping = true;
+    engine.shared.chore_wanted.notify_all();
+    engine.background.take().expect("it runs").join().expect("and ends");
+    engine
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Write(Vec<(u8, Option<u8>)>),
@@ -284,11 +293,7 @@ fn what_is_being_written_as_a_table_takes_space_all_the_while() {
 fn writers_go_on_while_the_background_merges() {
     let directory = tempfile::tempdir().expect("a directory");
     let limits = EngineLimits { unmerged_tables: usize::MAX, ..TINY };
-    let mut engine = LsmEngine::open(directory.path(), limits).expect("the engine opens");
-    lock(&engine.shared.chores).stopping = true;
-    engine.shared.chore_wanted.notify_all();
-    let background = engine.background.take().expect("it runs");
-    background.join().expect("and ends");
+    let engine = without_merges(directory.path(), limits);
     let (written, done) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         for round in 0..200 {
@@ -299,6 +304,18 @@ fn writers_go_on_while_the_background_merges() {
     });
     let buffered = done.recv_timeout(Duration::from_secs(60)).expect("the merge delays nothing");
     assert!(buffered < 100 << 10, "{buffered} bytes are buffered");
+}
+
+#[test]
+fn beside_a_merge_changes_are_flushed_before_a_writer_has_to() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let limits = EngineLimits { sealed_bytes: 64 << 10, ..TINY };
+    let engine = without_merges(directory.path(), limits);
+    // Three quarters of the limit.
+    write_each(&engine, 0..300, true);
+    eventually(&engine, "flushed", || engine.memory().buffer_bytes < limits.sealed_bytes / 2);
+    assert!(table_bytes(directory.path()) > 0);
+    assert_eq!(everything(&*engine.snapshot()).len(), 300);
 }
 
 /// Bytes of the files that hold tables.

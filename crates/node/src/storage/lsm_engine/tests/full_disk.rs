@@ -96,10 +96,7 @@ fn nearly_full(directory: &Path) -> LsmEngine {
 fn deletions_meet_what_they_deleted_before_that_sinks() {
     let directory = tempfile::tempdir().expect("a directory");
     let limits = EngineLimits { unmerged_tables: usize::MAX, ..TINY };
-    let mut engine = LsmEngine::open(directory.path(), limits).expect("the engine opens");
-    lock(&engine.shared.chores).stopping = true;
-    engine.shared.chore_wanted.notify_all();
-    engine.background.take().expect("it runs").join().expect("and ends");
+    let engine = without_merges(directory.path(), limits);
     let shared = Arc::clone(&engine.shared);
     let sizes = || {
         let version = shared.tree.current_version();
