@@ -264,7 +264,11 @@ impl LocalCluster {
         let members = self.specs.iter().zip(&self.servers);
         for ((spec, server), process) in members.zip(&mut self.processes) {
             let Some(mut process) = process.take() else { continue };
-            complaints.extend(how_it_ended(spec, server, process.stop().await).err());
+            match process.stop().await {
+                // It was still starting, and did not listen for the signal yet.
+                Ok(status) if status.signal() == Some(Signal::TERM.as_raw()) => {}
+                ended => complaints.extend(how_it_ended(spec, server, ended).err()),
+            }
         }
         if complaints.is_empty() { Ok(()) } else { Err(complaints.join("; ")) }
     }
@@ -440,4 +444,28 @@ async fn is_ready(access: &ClientAccess, address: &str, running: usize) -> Resul
         return Err("it has not heard of every member yet".to_owned());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cluster_stops_without_complaint_while_a_member_starts() {
+        let root = std::env::temp_dir().join(format!("quorate-starting-{}", std::process::id()));
+        let binary = root.join("slow-start");
+        std::fs::create_dir_all(&root).expect("made");
+        std::fs::write(&binary, "#!/bin/sh\nexec sleep 60\n").expect("written");
+        std::fs::set_permissions(&binary, PermissionsExt::from_mode(0o700)).expect("executable");
+        let free = || "127.0.0.1:0".to_owned();
+        let addresses = MemberAddresses { clients: vec![free()], peer: free(), admin: free() };
+        let server = Server::Quorate { binary, options: Vec::new() };
+        let mut cluster = LocalCluster::new(server, vec![addresses], &root, Output::Inherited);
+        cluster.start_all().expect("started");
+        let stopped = cluster.stop().await;
+        std::fs::remove_dir_all(&root).expect("the test's own directory");
+        assert_eq!(stopped, Ok(()));
+    }
 }
