@@ -119,12 +119,16 @@ impl LogMachine {
         if is_late || is_behind {
             return;
         }
+        let is_new = log.settled_membership() != Some(&membership);
         log.copy.news = Some(GroupNews { committed, membership });
         // A founder without any entry takes itself for a member, too. And a damaged log is marked
         // until no group needs the mark.
         let has_rest = log.raft.last_position().index > 0 || log.applied > 0;
         if log.is_member() || has_rest || self.damaged.contains(&group) {
             self.give_up_copy(group);
+        }
+        if is_new {
+            self.connect_peers();
         }
     }
 

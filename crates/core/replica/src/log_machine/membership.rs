@@ -17,7 +17,7 @@ use crate::{ApplierEvent, LogEffect, PeerMessage, Reply, RequestError, RequestId
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use cluster::{Command, GroupTable, MemberTable, MembershipCommand, MembershipRefusal, Outcome};
-use consensus::{PeerProgress, ProposeError, Recovered, Role};
+use consensus::{Membership, PeerProgress, ProposeError, Recovered, Role};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -710,6 +710,10 @@ impl LogMachine {
         let groups = self.groups.values();
         let mut peers: BTreeSet<NodeId> =
             groups.flat_map(|log| log.raft.membership().members()).collect();
+        // Without a copy, only the leader's news names them. A removed member that is no peer is
+        // told to stop.
+        let named = self.groups.values().filter_map(GroupLog::settled_membership);
+        peers.extend(named.flat_map(Membership::members));
         let knows_nobody =
             |log: &GroupLog| !log.is_founded && log.raft.membership().voters.is_empty();
         if self.groups.values().any(knows_nobody) {

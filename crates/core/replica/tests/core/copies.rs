@@ -267,3 +267,36 @@ fn a_group_that_needs_the_vote_of_a_removed_member_gets_another_one() {
     cluster.wait_for(leader, request).expect("two of its voters are up");
     assert!(cluster.removed.contains(&removed));
 }
+
+/// The core's leader has restarted, so it does not know who votes in the group.
+#[test]
+fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
+    let mut cluster = founded();
+    let before = holders(&cluster);
+    cluster.deaf = before.iter().map(|id| (*id, GROUP)).collect();
+    cluster.run(5_000);
+    let is_other = |id: &NodeId| !before.contains(id);
+    let other = cluster.nodes.keys().copied().find(is_other).expect("two have no copy");
+    let stopped = cluster.stop(other);
+    cluster.restart(other, stopped.disk, stopped.engine, 5);
+    cluster.run(35_000);
+    let core = |cluster: &Cluster| cluster.nodes[&other].log.status().groups.remove(0);
+    let leader = core(&cluster).leader.expect("the core has one");
+    let request = cluster.ask_group(leader, CORE, Ask::TransferLeadership { to: Some(other) });
+    cluster.wait_for(leader, request).expect("it is in sync");
+
+    let id = *before.first().expect("three have copies");
+    let removal = Command::Membership(MembershipCommand::Remove { id });
+    cluster.ask_group(other, CORE, Ask::Write(removal.into()));
+    cluster.run(5_000);
+    assert!(!core(&cluster).membership.voters.contains(&id));
+    assert!(cluster.removed.is_empty(), "the group may need its vote");
+
+    cluster.deaf.clear();
+    cluster.run(20_000);
+    assert_eq!(cluster.removed, BTreeSet::from([id]));
+    assert_eq!(holders(&cluster).len(), 3);
+    cluster.sent.clear();
+    cluster.run(3_000);
+    assert!(cluster.sent.iter().all(|(_, to, _)| *to != id), "all have forgotten it");
+}

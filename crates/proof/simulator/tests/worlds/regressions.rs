@@ -131,3 +131,11 @@ fn a_lost_member_of_an_old_build_is_removed_in_the_end() {
     let report = run_seed(1_919_268_591, &Options::default());
     assert!(report.violation.is_none(), "{report}");
 }
+
+/// One of a group's two voters was removed while they were cut off from each other. A member
+/// without a copy told it to stop, and the group never had a majority again.
+#[test]
+fn a_member_without_a_copy_stops_no_voter_that_is_needed() {
+    let report = run_seed(209_479_621, &Options::default());
+    assert!(report.violation.is_none(), "{report}");
+}
