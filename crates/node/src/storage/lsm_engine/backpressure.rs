@@ -3,6 +3,7 @@
 //! While that thread merges, sealed changes gather. At half of their limit a *relief* thread
 //! flushes them. At the limit the writer does so itself, and its clients wait for seconds.
 //!
+//! Invariant: while the disk has room, a writer that finds too many sealed bytes waits for a flush.
 //! Not here: which tables are merged (`merges`).
 
 use super::room::Failure;
@@ -80,6 +81,7 @@ impl Shared {
         if sealed > self.limits.sealed_bytes && lock(&self.chores).without_room.is_none() {
             self.flush_above(self.limits.sealed_bytes)?;
         } else if sealed > self.limits.sealed_bytes.saturating_mul(UNFLUSHED_FACTOR) {
+            // A brake, not a wait for room: this write may be the deletion that makes it.
             std::thread::sleep(ROOM_INTERVAL);
         }
         let mut chores = lock(&self.chores);
