@@ -16,6 +16,7 @@ mod disk_space;
 mod last_copies;
 mod log_damage;
 mod membership;
+mod peers;
 mod placement;
 mod reads;
 mod requests;

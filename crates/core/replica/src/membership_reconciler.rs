@@ -66,6 +66,17 @@ pub(crate) enum OwnRead {
     Table { group: GroupId, term: Term },
     /// A change waits until this group has adopted it.
     Adoption { request: RequestId, group: GroupId },
+    /// This node needs the members of a group, now that so many were removed from the cluster.
+    Removals { group: GroupId, removed: usize },
+}
+
+/// How far the read of a group after a removal has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RemovalRead {
+    Asked,
+    /// This node has yet to learn that this index is committed.
+    Awaits(LogIndex),
+    Done,
 }
 
 /// A report from the leader of a group: the learners that hold nearly the whole log.
@@ -117,6 +128,8 @@ pub(crate) struct MembershipReconciler {
     pub(crate) founding: Option<Term>,
     /// Groups that this node tried to hand over because it will not be a voter, with the term.
     pub(crate) resigning: BTreeMap<GroupId, Term>,
+    /// The reads of groups since the last removal.
+    pub(crate) removal_reads: BTreeMap<GroupId, RemovalRead>,
     pub(crate) adoptions: Vec<Adoption>,
     pub(crate) hand_overs: Vec<HandOver>,
     pub(crate) reports: BTreeMap<GroupId, SyncReport>,
@@ -141,6 +154,11 @@ impl MembershipReconciler {
         };
         reconciler.place();
         reconciler
+    }
+
+    /// How many members were ever removed.
+    pub(crate) fn removed_count(&self) -> usize {
+        self.table.as_ref().map_or(0, |table| table.removed.len())
     }
 
     /// The cluster may speak another feature level now.

@@ -10,14 +10,14 @@ use crate::follower_reads::{Reader, WaitingRead};
 use crate::group_log::GroupLog;
 use crate::hosted_groups::HostedGroup;
 use crate::membership_reconciler::{
-    Adopted, Adoption, HandOver, OwnRead, SyncReport, WAITING_MAX, adopts, equals, is_active,
-    is_caught_up, is_in_sync, possible_step, shows,
+    Adopted, Adoption, HandOver, OwnRead, RemovalRead, SyncReport, WAITING_MAX, adopts, equals,
+    is_active, is_caught_up, is_in_sync, possible_step, shows,
 };
 use crate::{ApplierEvent, LogEffect, PeerMessage, Reply, RequestError, RequestId};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use cluster::{Command, GroupTable, MemberTable, MembershipCommand, MembershipRefusal, Outcome};
-use consensus::{Membership, PeerProgress, ProposeError, Recovered, Role};
+use consensus::{PeerProgress, ProposeError, Recovered, Role};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -438,7 +438,7 @@ impl LogMachine {
         candidates.max_by_key(|peer| peer.matched).map(|peer| peer.node)
     }
 
-    fn read_own(&mut self, group: GroupId, read: OwnRead) {
+    pub(super) fn read_own(&mut self, group: GroupId, read: OwnRead) {
         let read = WaitingRead { reader: Reader::Own(read), deadline: NEVER };
         self.log(group).reads.admit_own(read);
     }
@@ -452,6 +452,10 @@ impl LogMachine {
                     *known = Some(index);
                 }
             }
+            OwnRead::Removals { group, removed } if removed == self.reconciler.removed_count() => {
+                self.reconciler.removal_reads.insert(group, RemovalRead::Awaits(index));
+            }
+            OwnRead::Removals { .. } => {}
             OwnRead::Adoption { request, group } => {
                 let mut adoptions = self.reconciler.adoptions.iter_mut();
                 if let Some(adoption) = adoptions.find(|adoption| adoption.request == request) {
@@ -466,13 +470,12 @@ fn is_leader(log: &GroupLog) -> bool {
     log.raft.role() == Role::Leader
 }
 
-fn shows_all_members(log: &GroupLog) -> bool {
-    log.settled_membership().is_some_and(|membership| !membership.voters.is_empty())
-}
-
 /// At every member: following the tables, and answering requests.
 impl LogMachine {
     pub(super) fn on_member_table(&mut self, table: MemberTable) {
+        if table.removed.len() != self.reconciler.removed_count() {
+            self.reconciler.removal_reads.clear();
+        }
         self.reconciler.table = Some(table);
         self.reconciler.place();
         // Addresses may have changed.
@@ -702,56 +705,5 @@ impl LogMachine {
             }
         }
         done
-    }
-
-    /// Tells the host which peers to connect to: the members of every group. While a membership is
-    /// not committed, the earlier peers stay, since the group may fall back to them.
-    pub(super) fn connect_peers(&mut self) {
-        let groups = self.groups.values();
-        let mut peers: BTreeSet<NodeId> =
-            groups.flat_map(|log| log.raft.membership().members()).collect();
-        // Without a copy, only the leader's news names them. A removed member that is no peer is
-        // told to stop.
-        let named = self.groups.values().filter_map(GroupLog::settled_membership);
-        peers.extend(named.flat_map(Membership::members));
-        let knows_nobody =
-            |log: &GroupLog| !log.is_founded && log.raft.membership().voters.is_empty();
-        if self.groups.values().any(knows_nobody) {
-            peers.extend(&self.config.contacts);
-        }
-        let settled = self.knows_all_members();
-        if !settled {
-            peers.extend(&self.peers);
-        }
-        peers.remove(&self.config.node);
-        if peers != self.peers || self.peers_told != Some(settled) {
-            let members = peers.iter().copied().collect();
-            self.effects.push_back(LogEffect::Peers { members, settled });
-            let us = self.config.node;
-            self.shortages.retain(|member, _| *member == us || peers.contains(member));
-            self.absent.retain(|member| peers.contains(member));
-            for log in self.groups.values_mut().filter(|log| log.is_founded) {
-                log.raft.set_listeners(peers.clone());
-            }
-            self.peers = peers;
-        }
-        self.peers_told = Some(settled);
-    }
-
-    /// Whether the members of every group are known and committed.
-    fn knows_all_members(&self) -> bool {
-        self.groups.values().all(shows_all_members)
-    }
-
-    /// Whether to ignore a message because its sender was removed and no group needs it. Tells the
-    /// sender so.
-    pub(super) fn turn_away(&mut self, from: NodeId) -> bool {
-        let removed = self.reconciler.is_removed(from)
-            && !self.peers.contains(&from)
-            && self.knows_all_members();
-        if removed {
-            self.effects.push_back(LogEffect::Send { to: from, message: PeerMessage::Removed });
-        }
-        removed
     }
 }

@@ -280,16 +280,8 @@ fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
     let stopped = cluster.stop(other);
     cluster.restart(other, stopped.disk, stopped.engine, 5);
     cluster.run(35_000);
-    let core = |cluster: &Cluster| cluster.nodes[&other].log.status().groups.remove(0);
-    let leader = core(&cluster).leader.expect("the core has one");
-    let request = cluster.ask_group(leader, CORE, Ask::TransferLeadership { to: Some(other) });
-    cluster.wait_for(leader, request).expect("it is in sync");
-
     let id = *before.first().expect("three have copies");
-    let removal = Command::Membership(MembershipCommand::Remove { id });
-    cluster.ask_group(other, CORE, Ask::Write(removal.into()));
-    cluster.run(5_000);
-    assert!(!core(&cluster).membership.voters.contains(&id));
+    remove_from_core(&mut cluster, other, id);
     assert!(cluster.removed.is_empty(), "the group may need its vote");
 
     cluster.deaf.clear();
@@ -299,4 +291,43 @@ fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
     cluster.sent.clear();
     cluster.run(3_000);
     assert!(cluster.sent.iter().all(|(_, to, _)| *to != id), "all have forgotten it");
+}
+
+/// The core's leader last heard of the group before that member became one of its voters.
+#[test]
+fn old_news_of_a_group_stops_no_removed_voter() {
+    let mut cluster = founded();
+    let before = holders(&cluster);
+    let drained = *before.first().expect("three have copies");
+    let mut others = cluster.nodes.keys().copied().filter(|id| !before.contains(id));
+    let (unaware, id) = others.next().zip(others.next()).expect("two have no copy");
+    tell_core(&mut cluster, Command::DrainMember { id: unaware, drains: true });
+    cluster.deaf = vec![(unaware, GROUP)];
+    cluster.run(5_000);
+    tell_core(&mut cluster, Command::DrainMember { id: drained, drains: true });
+    cluster.run(8_000);
+    assert!(holders(&cluster).contains(&id));
+    assert_eq!(status(&cluster, unaware).membership.voters, before);
+
+    cluster.deaf = cluster.nodes.keys().map(|id| (*id, GROUP)).collect();
+    tell_core(&mut cluster, Command::DrainMember { id: unaware, drains: false });
+    cluster.run(40_000);
+    remove_from_core(&mut cluster, unaware, id);
+    assert!(cluster.removed.is_empty(), "the group may need its vote");
+
+    cluster.deaf.clear();
+    cluster.run(20_000);
+    assert_eq!(cluster.removed, BTreeSet::from([id]));
+}
+
+/// Makes `by` the core's leader, which removes `id` and lets it leave the core.
+fn remove_from_core(cluster: &mut Cluster, by: NodeId, id: NodeId) {
+    let core = |cluster: &Cluster| cluster.nodes[&by].log.status().groups.remove(0);
+    let leader = core(cluster).leader.expect("the core has one");
+    let request = cluster.ask_group(leader, CORE, Ask::TransferLeadership { to: Some(by) });
+    cluster.wait_for(leader, request).expect("it is in sync");
+    let removal = Command::Membership(MembershipCommand::Remove { id });
+    cluster.ask_group(by, CORE, Ask::Write(removal.into()));
+    cluster.run(5_000);
+    assert!(!core(cluster).membership.voters.contains(&id));
 }
