@@ -160,7 +160,7 @@ macro_rules! recorded {
             fn a_quorum_of_one_member_is_caught() =
                 Mutant::Core(Bug::OneCopy), 0, "a quorum view is linearizable";
             fn a_change_of_members_before_a_quorum_has_caught_up_is_caught() =
-                Mutant::Core(Bug::Unsettled), 1, "members change once a quorum has caught up";
+                Mutant::Core(Bug::Unsettled), 2, "members change once a quorum has caught up";
             fn a_late_answer_of_a_removed_member_is_caught() =
                 Mutant::Core(Bug::LateLeaver), 0, "changes come from members alone";
             fn an_edit_called_saved_before_its_sync_is_caught() =
@@ -212,7 +212,7 @@ macro_rules! recorded {
             fn a_shortage_that_never_ends_is_caught() = Mutant::Core(Bug::ShortageKept), 0, MOVES;
             fn a_full_disk_without_flushes_is_caught() = Mutant::Core(Bug::FullUnflushed), 0, MOVES;
             fn a_log_that_is_cut_before_a_copy_has_arrived_is_caught() =
-                Mutant::Core(Bug::LackingDropped), 3,
+                Mutant::Core(Bug::LackingDropped), 4,
                 MOVES;
             fn a_copy_that_does_not_fit_is_caught() =
                 Mutant::Core(Bug::CopyTooLarge), 0, "a copy leaves room on its disk";
