@@ -23,9 +23,9 @@ impl LogMachine {
         // told to stop.
         let named = self.groups.values().filter_map(GroupLog::settled_membership);
         peers.extend(named.flat_map(Membership::members));
-        let knows_nobody =
+        let has_no_known_voters =
             |log: &GroupLog| !log.is_founded && log.raft.membership().voters.is_empty();
-        if self.groups.values().any(knows_nobody) {
+        if self.groups.values().any(has_no_known_voters) {
             peers.extend(&self.config.contacts);
         }
         let settled = self.knows_all_members();
