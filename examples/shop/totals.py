@@ -14,23 +14,23 @@ from confluent_kafka import Consumer, KafkaException, Message
 from cluster import TOPIC, Cluster, repeated
 
 GROUP = "totals"
+SETTINGS = {
+    "group.id": GROUP,
+    "auto.offset.reset": "earliest",
+    "enable.auto.offset.store": False,
+    "auto.commit.interval.ms": 250,
+    "heartbeat.interval.ms": 500,
+    "session.timeout.ms": 6000,
+    # In a rebalance, a member waits this long for a coordinator that is lost.
+    "max.poll.interval.ms": 10000,
+    "socket.timeout.ms": 3000,
+    "reconnect.backoff.max.ms": 500,
+}
 
 
 def consume(cluster: Cluster, counted: Callable[[str], None], stop: threading.Event) -> None:
     """Runs one member of the group. `counted` hears of each order."""
-    consumer = Consumer(
-        cluster.kafka
-        | {
-            "group.id": GROUP,
-            "auto.offset.reset": "earliest",
-            "enable.auto.offset.store": False,
-            "auto.commit.interval.ms": 250,
-            "heartbeat.interval.ms": 500,
-            "session.timeout.ms": 6000,
-            "socket.timeout.ms": 3000,
-            "reconnect.backoff.max.ms": 500,
-        }
-    )
+    consumer = Consumer(cluster.kafka | SETTINGS)
     consumer.subscribe([TOPIC])
     while not stop.is_set():
         event = consumer.poll(0.2)

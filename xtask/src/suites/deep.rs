@@ -142,6 +142,7 @@ pub(super) const SHOP: &[Step] = &[
     ("faults", shop_steps::faults),
     ("two-writes", shop_steps::two_writes),
     ("region", shop_steps::region),
+    ("lost-coordinator", shop_steps::lost_coordinator),
     ("chaos-tables", chaos_steps::tables),
     ("chaos-workflows", chaos_steps::workflows),
     ("chaos-regions", chaos_steps::regions),

@@ -4,12 +4,15 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::Context;
-use super::client_suites::{bounded, python_environment};
+use super::client_suites::{bounded, python_environment, shared_modules, told};
 use super::shell::{Said, listen};
 use super::tally::Tally;
 
 /// Away from a cluster that a developer keeps, and below the ports of outgoing connections.
 const OFFSET: &str = "3600";
+const FIRST_PORT: &str = "5700";
+
+const FOLDER: &str = "examples/shop";
 
 const SEEDS: [&str; 5] = ["1", "2", "3", "4", "5"];
 
@@ -59,6 +62,20 @@ pub(super) fn region(context: &Context, tally: &mut Tally) {
     });
 }
 
+pub(super) fn lost_coordinator(context: &Context, tally: &mut Tally) {
+    let result = python(context).and_then(|python| {
+        let modules = std::env::join_paths([shared_modules(context), context.root.join(FOLDER)]);
+        let mut checks = bounded(&python);
+        checks.env("PYTHONPATH", modules.map_err(|error| error.to_string())?).arg("-B");
+        checks.arg(context.root.join("xtask/clients/shop/lost_coordinator.py"));
+        checks.arg(context.binary()).arg(context.scratch("shop-coordinator")?).arg(FIRST_PORT);
+        told(tally, "shop", &mut checks)
+    });
+    if let Err(why) = result {
+        tally.fail("shop: the check of a lost coordinator runs to its end", &why);
+    }
+}
+
 /// Returns what the run has printed.
 fn stays_whole(context: &Context, name: &str, options: &[&str]) -> Result<String, String> {
     let said = chaos(context, name, options)?;
@@ -77,11 +94,14 @@ fn heard(command: &mut Command) -> Result<Said, String> {
     listen(command, "").inspect(|said| print!("{}", said.stdout))
 }
 
+fn python(context: &Context) -> Result<PathBuf, String> {
+    python_environment(context, "shop", &context.root.join(FOLDER).join("requirements.txt"))
+}
+
 fn shop(context: &Context, first: &[&str]) -> Result<Command, String> {
-    let folder = context.root.join("examples/shop");
-    let python = python_environment(context, "shop", &folder.join("requirements.txt"))?;
+    let python = python(context)?;
     let mut command = bounded(&python);
-    command.arg(folder.join("run.py")).args(first).args(["--offset", OFFSET]);
+    command.arg(context.root.join(FOLDER).join("run.py")).args(first).args(["--offset", OFFSET]);
     command.arg("--python").arg(python).arg("--quorate").arg(context.binary());
     Ok(command)
 }
