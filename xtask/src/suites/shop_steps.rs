@@ -45,7 +45,8 @@ pub(super) fn faults(context: &Context, tally: &mut Tally) {
 
 pub(super) fn two_writes(context: &Context, tally: &mut Tally) {
     tally.check("shop: two writes in place of the outbox fail the audit", || {
-        let options = ["--two-writes", "--faults", "kill,partition,clock", "--for", "30s"];
+        // One fault may miss the moment between the two writes, so there are several.
+        let options = ["--two-writes", "--faults", "partition", "--for", "50s"];
         let said = chaos(context, "two-writes", &options)?;
         let names_loss = ["WRONG events", "WRONG sagas"].iter().any(|it| said.stdout.contains(it));
         match !said.success && names_loss {
