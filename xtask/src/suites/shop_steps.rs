@@ -10,7 +10,7 @@ use super::tally::Tally;
 
 /// Away from a cluster that a developer keeps, and below the ports of outgoing connections.
 const OFFSET: &str = "3600";
-const FIRST_PORT: &str = "5700";
+const FIRST_PORT: &str = "5600";
 
 const FOLDER: &str = "examples/shop";
 
