@@ -103,8 +103,12 @@ impl SegmentedLog {
             Next::None => 0,
             Next::Allocating { len, .. } | Next::Ready { len, .. } => len,
         };
-        let live: u64 = self.segments.values().map(|segment| segment.len).sum();
-        live + next + self.recycled.len() as u64 * self.segment_bytes
+        self.live_bytes() + next + self.recycled.len() as u64 * self.segment_bytes
+    }
+
+    /// Bytes of the segments that hold batches.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        self.segments.values().map(|segment| segment.len).sum()
     }
 
     /// Whether the last allocation failed because the disk was full.

@@ -102,6 +102,13 @@ impl Wal {
         self.segmented.disk_bytes()
     }
 
+    /// Bytes of the files that hold batches. Unlike [`Wal::disk_bytes`], this falls whenever a
+    /// segment is released.
+    #[must_use]
+    pub fn live_bytes(&self) -> u64 {
+        self.segmented.live_bytes()
+    }
+
     /// Whether the disk has no space for the next segment.
     #[must_use]
     pub fn is_full(&self) -> bool {

@@ -158,11 +158,11 @@ impl LogMachine {
     }
 
     /// Whether the log's files take too much space. Small batches and many restarts make the files
-    /// larger than the entries in them.
+    /// larger than the entries in them. Spare segments do not count: no flush would free them.
     fn log_is_too_large(&self) -> bool {
         let limits = &self.config.limits;
         let is_away = |peer| !self.present.contains(peer);
         let away_log_bytes = if self.peers.iter().any(is_away) { limits.away_log_bytes } else { 0 };
-        self.wal.disk_bytes() > limits.retained_log_bytes.max(away_log_bytes)
+        self.wal.live_bytes() > limits.retained_log_bytes.max(away_log_bytes)
     }
 }

@@ -36,6 +36,30 @@ fn while_space_is_short_the_engine_is_flushed_again_and_again() {
     assert_eq!(flushes_in_a_minute(Shortage::None), 0);
 }
 
+/// Trap: spare segments counted as log, so after one burst the engine was flushed for good.
+#[test]
+fn spare_segments_cause_no_flushes_after_a_burst() {
+    const SEGMENT: u64 = 64 << 10;
+    let (id, mut cluster) = (NodeId(1), Cluster::of(1));
+    let limits = ReplicaLimits {
+        retained_log_bytes: 8 * SEGMENT,
+        retained_entries: 0,
+        ..ReplicaLimits::default()
+    };
+    let mut config = config(id, 1, limits);
+    (config.wal.segment_bytes, config.wal.recycled_segments) = (SEGMENT, 16);
+    let node = TestNode::start(&config, MemoryDisk::default(), Default::default(), cluster.now);
+    cluster.nodes.insert(id, node);
+    let value = "v".repeat(16 << 10);
+    (0..80).for_each(|_| drop(cluster.put(id, "key", &value).expect("it leads")));
+    cluster.run(20_000);
+    assert!(cluster.nodes[&id].log.status().log_bytes > 8 * SEGMENT, "the spares are there");
+    cluster.stalled_appliers.insert(id, Vec::new());
+    cluster.run(20_000);
+    let is_flush = |event: &ApplierEvent| matches!(event, ApplierEvent::FlushSoon);
+    assert!(!cluster.stalled_appliers[&id].iter().any(is_flush));
+}
+
 #[test]
 fn while_space_is_short_the_log_keeps_nothing_for_members_that_may_come_back() {
     let mut cluster = Cluster::with(1, ReplicaLimits::default());
