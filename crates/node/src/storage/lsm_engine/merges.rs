@@ -2,6 +2,10 @@
 //! data.
 //!
 //! Usually a merge takes all new tables and those below them, beside which the result must fit.
+//! All services share the tree, so a few small writes can span all of its keys. New tables that are
+//! far smaller than those below are therefore merged only with each other, as in Pebble's and
+//! RocksDB's intra-L0 compactions.
+//!
 //! With less room, tables *sink*: new ones are cut into narrow ones, and each is merged alone with
 //! the part of the last level that it covers. There deletions meet what they deleted.
 //!
@@ -14,7 +18,7 @@ use super::room::{Failure, held_back, small_bytes};
 use super::{DAMAGE_INTERVAL, Shared, TABLES, failed, lock};
 use crate::storage::damage::{FileKind, tells_of_damage, without_damage};
 use lsm_tree::AbstractTree;
-use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
+use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled, PullDown};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -22,6 +26,9 @@ use store::EngineError;
 
 /// Size of the tables that merges make.
 const TABLE_BYTES: u64 = 64 << 20;
+
+/// New tables go down once they change at least one part in so many of what is rewritten for them.
+const REWRITE_FACTOR_MAX: u64 = 10;
 
 /// Smallest size of the tables that sink.
 const NARROW_TABLE_BYTES: u64 = 4 << 10;
@@ -115,7 +122,10 @@ impl Shared {
             let before = self.tree.current_version().id();
             let usual = Leveled::default();
             if self.has_room_for(&usual)? {
-                self.merge_by(usual)?;
+                match self.rewrites_too_much(&usual) {
+                    true => self.merge_new_tables()?,
+                    false => self.merge_by(usual)?,
+                }
             } else {
                 let sinking = self.sinking();
                 if !self.has_room_for(&sinking)? {
@@ -142,6 +152,34 @@ impl Shared {
         let needed: u64 = merge.table_ids.iter().map(bytes).sum();
         let room = self.free_bytes()?.saturating_sub(self.limits.reserve_bytes);
         Ok(needed <= room.max(small_bytes(&self.limits)))
+    }
+
+    /// Whether the next merge takes new tables down, and would mostly rewrite unchanged data.
+    fn rewrites_too_much(&self, strategy: &Leveled) -> bool {
+        let version = self.tree.current_version();
+        let (Choice::Merge(merge), Some(new)) = (self.next_merge(strategy), version.level(0))
+        else {
+            return false;
+        };
+        let new_ids = new.list_ids();
+        let merged = version.iter_tables().filter(|table| merge.table_ids.contains(&table.id()));
+        let (new_tables, below): (Vec<_>, Vec<_>) =
+            merged.partition(|table| new_ids.contains(&table.id()));
+        let below_bytes: u64 = below.iter().map(|table| table.metadata.file_size).sum();
+        let below_items: u64 = below.iter().map(|table| table.metadata.item_count).sum();
+        // A deletion counts with the bytes that it is likely to free.
+        let deletions: u64 = new_tables.iter().map(|table| table.tombstone_count()).sum();
+        let changed = new.size() + deletions * (below_bytes / below_items.max(1));
+        // The result must be a single table, or the same merge would be due again.
+        let is_small = new_tables.len() > 1 && new.size() < TABLE_BYTES / 2;
+        is_small && changed * REWRITE_FACTOR_MAX < below_bytes
+    }
+
+    /// Merges the new tables with each other. Their deletions stay.
+    fn merge_new_tables(&self) -> Result<(), Failure> {
+        // The result counts as the newest table, so no flush may end meanwhile.
+        let _flushing = self.tree.get_flush_lock();
+        self.merging(|| self.tree.compact(Arc::new(PullDown(0, 0)), self.oldest_needed()))
     }
 
     fn next_merge(&self, strategy: &Leveled) -> Choice {

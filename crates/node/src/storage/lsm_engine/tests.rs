@@ -10,6 +10,7 @@ use store::MemEngine;
 
 mod damage;
 mod full_disk;
+mod merges;
 
 /// Small on purpose, so that buffers are sealed and tables merge.
 const TINY: EngineLimits = EngineLimits {

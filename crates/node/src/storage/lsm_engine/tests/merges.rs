@@ -1,0 +1,69 @@
+//! What merges rewrite.
+
+use super::*;
+use std::collections::BTreeSet;
+
+const RESTING: u32 = 8_000;
+const ROOMY: EngineLimits =
+    EngineLimits { buffer_bytes: 64 << 20, sealed_bytes: 64 << 20, unmerged_tables: 64, ..TINY };
+
+fn numbered(number: u32) -> Bytes {
+    Bytes::from(number.to_be_bytes().to_vec())
+}
+
+/// Writes a table and runs the merges that are due. `None` deletes a key.
+fn change(engine: &LsmEngine, changes: impl IntoIterator<Item = (u32, Option<Bytes>)>) {
+    let mut batch = WriteBatch::default();
+    for (number, value) in changes {
+        match value {
+            Some(value) => batch.put(numbered(number), value),
+            None => batch.delete(numbered(number)),
+        }
+    }
+    engine.write(batch).expect("write");
+    engine.shared.change_memtable(Memtable::seal);
+    engine.shared.merge_tables(false).expect("merge");
+}
+
+/// An engine with a few megabytes in its last level, and the tables that hold them.
+fn resting(directory: &Path) -> (LsmEngine, BTreeSet<u64>) {
+    let engine = without_merges(directory, ROOMY);
+    change(&engine, (0..RESTING).map(|number| (number, Some(vec![7; 400].into()))));
+    let tables = tables(&engine);
+    (engine, tables)
+}
+
+fn tables(engine: &LsmEngine) -> BTreeSet<u64> {
+    engine.shared.tree.current_version().iter_tables().map(|table| table.id()).collect()
+}
+
+#[test]
+fn small_writes_at_both_ends_rewrite_no_resting_data() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, before) = resting(directory.path());
+    for round in 1..=20 {
+        let value = || Some(numbered(round));
+        change(&engine, [(0, value()), (round, None), (RESTING - 1, value())]);
+        assert!(engine.shared.tree.l0_run_count() < 4, "new tables are merged with each other");
+    }
+    assert!(tables(&engine).is_superset(&before));
+    drop(engine);
+    let snapshot = open(directory.path()).snapshot();
+    let get = |number| snapshot.get(&numbered(number)).expect("get");
+    assert_eq!((get(0), get(RESTING - 1)), (Some(numbered(20)), Some(numbered(20))));
+    assert_eq!((get(1), get(20)), (None, None));
+    assert_eq!(everything(&*snapshot).len(), RESTING as usize - 20);
+}
+
+#[test]
+fn many_writes_or_deletions_go_down() {
+    for value in [Some(Bytes::from(vec![8; 400])), None] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (engine, before) = resting(directory.path());
+        for round in 0..4 {
+            let numbers = (round..RESTING).step_by(20);
+            change(&engine, numbers.map(|number| (number, value.clone())));
+        }
+        assert!(tables(&engine).is_disjoint(&before));
+    }
+}
