@@ -140,6 +140,12 @@ impl NodeHandle {
         self.shared.log.push(LogEvent::AvailableSettled { changed_at, voters }.into());
     }
 
+    /// Tells the core that this member's copy is damaged, and cannot show that a quorum has caught
+    /// up. Members may change without that.
+    pub fn tell_leaderless_damaged(&self) {
+        self.shared.log.push(LogEvent::AvailableDamaged.into());
+    }
+
     /// Call it before a member is removed: it takes no more changes that it would make alone, and
     /// others get what only it has.
     pub async fn release_member(&self, member: NodeId) -> Release {

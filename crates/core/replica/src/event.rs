@@ -121,6 +121,9 @@ pub enum LogEvent {
         /// The voters that had started.
         voters: BTreeSet<NodeId>,
     },
+    /// From the host: this node's copy of the available databases is damaged. It holds up no change
+    /// of members, since there may be no other copy to wait for.
+    AvailableDamaged,
     /// From the applier: the groups that were created while the cluster ran.
     GroupTable {
         table: GroupTable,

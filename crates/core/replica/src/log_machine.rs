@@ -29,7 +29,7 @@ pub(crate) use decisions::Undecided;
 use crate::forwarded_writes::Ticket;
 use crate::group_log::GroupLog;
 use crate::group_logs::GroupLogs;
-use crate::membership_reconciler::MembershipReconciler;
+use crate::membership_reconciler::{AvailableQuorum, MembershipReconciler};
 use crate::request_waiting_list::Expecting;
 use crate::{
     AppliedState, ApplierEvent, COMMAND_BYTES, CoreConfig, LogEffect, LogEvent, LogMarks,
@@ -267,8 +267,9 @@ impl LogMachine {
             LogEvent::MemberTable(table) => self.on_member_table(table),
             LogEvent::LatestStarts(latest) => self.latest_starts = latest,
             LogEvent::AvailableSettled { changed_at, voters } => {
-                self.reconciler.available = Some((changed_at, voters));
+                self.reconciler.available = AvailableQuorum::Settled { changed_at, voters };
             }
+            LogEvent::AvailableDamaged => self.reconciler.available = AvailableQuorum::Damaged,
             LogEvent::GroupTable { table, durable } => {
                 self.on_group_table(table, durable, now);
                 self.resume_discarded(now);

@@ -17,7 +17,7 @@ use crate::placement::{GROUP_VOTERS, table_of};
 use crate::{Reply, RequestId};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use cluster::{GroupTable, MemberTable, MembershipCommand};
-use consensus::{Membership, MembershipChange, PeerProgress, ProgressState};
+use consensus::{Membership, MembershipChange, PeerProgress, ProgressState, TERMS_SKIPPED};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -74,9 +74,37 @@ pub(crate) enum OwnRead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RemovalRead {
     Asked,
-    /// This node has yet to learn that this index is committed.
-    Awaits(LogIndex),
+    /// This node has yet to learn that the index is committed.
+    Awaits {
+        index: LogIndex,
+        /// The group's term at the answer.
+        term: Term,
+    },
     Done,
+}
+
+impl RemovalRead {
+    /// The state of the read, given what this node knows of the group now. `None`: read again. A
+    /// group that was revived from an older copy may never reach the index.
+    pub(crate) fn advanced(self, committed: LogIndex, now: Term) -> Option<RemovalRead> {
+        match self {
+            RemovalRead::Awaits { term, .. } if now.0 >= term.0 + TERMS_SKIPPED => None,
+            RemovalRead::Awaits { index, .. } if index <= committed => Some(RemovalRead::Done),
+            unchanged => Some(unchanged),
+        }
+    }
+}
+
+/// What the host has said about a quorum of the available databases.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum AvailableQuorum {
+    /// Nothing since this process started.
+    #[default]
+    Unknown,
+    /// See `LogEvent::AvailableDamaged`.
+    Damaged,
+    /// See `LogEvent::AvailableSettled`.
+    Settled { changed_at: LogIndex, voters: BTreeSet<NodeId> },
 }
 
 /// A report from the leader of a group: the learners that hold nearly the whole log.
@@ -133,8 +161,7 @@ pub(crate) struct MembershipReconciler {
     pub(crate) adoptions: Vec<Adoption>,
     pub(crate) hand_overs: Vec<HandOver>,
     pub(crate) reports: BTreeMap<GroupId, SyncReport>,
-    /// See `LogEvent::AvailableSettled`.
-    pub(crate) available: Option<(LogIndex, BTreeSet<NodeId>)>,
+    pub(crate) available: AvailableQuorum,
 }
 
 impl MembershipReconciler {
@@ -202,12 +229,16 @@ impl MembershipReconciler {
     /// Whether the available databases allow this change. Two changes one after the other could
     /// leave two quorums without a common member, unless a quorum has caught up in between.
     pub(crate) fn allows_available(&self, change: &MembershipCommand) -> bool {
-        let (Some((changed_at, voters)), Some(table)) = (&self.available, &self.table) else {
-            return true;
-        };
+        let Some(table) = &self.table else { return true };
         let never_counted = matches!(change, MembershipCommand::Remove { id }
             if !table.started.contains(id) || !table.voters.contains(id));
-        let is_settled = *changed_at == table.changed_at && *voters == table.voters;
+        let is_settled = match &self.available {
+            AvailableQuorum::Unknown => !table.has_available_databases,
+            AvailableQuorum::Damaged => true,
+            AvailableQuorum::Settled { changed_at, voters } => {
+                *changed_at == table.changed_at && *voters == table.voters
+            }
+        };
         never_counted || is_settled
     }
 
@@ -434,13 +465,36 @@ mod tests {
         reconciler.table = Some(four);
         let remove = |id| MembershipCommand::Remove { id: NodeId(id) };
         assert!(reconciler.allows_available(&remove(1)), "there are no such databases");
-        reconciler.available = Some((9, nodes(&[1, 2, 3])));
+        reconciler.available =
+            AvailableQuorum::Settled { changed_at: 9, voters: nodes(&[1, 2, 3]) };
         assert!(!reconciler.allows_available(&remove(1)), "4 has not started");
         assert!(reconciler.allows_available(&remove(4)), "it never had a vote");
-        reconciler.available = Some((9, nodes(&[1, 2, 3, 4])));
+        reconciler.available =
+            AvailableQuorum::Settled { changed_at: 9, voters: nodes(&[1, 2, 3, 4]) };
         assert!(reconciler.allows_available(&remove(1)));
-        reconciler.available = Some((8, nodes(&[1, 2, 3, 4])));
+        reconciler.available =
+            AvailableQuorum::Settled { changed_at: 8, voters: nodes(&[1, 2, 3, 4]) };
         assert!(!reconciler.allows_available(&remove(1)), "that was before the last change");
+    }
+
+    #[test]
+    fn a_starting_node_allows_no_change_before_it_has_opened_available_databases() {
+        let started = nodes(&[1, 2, 3]);
+        let table =
+            MemberTable { started, has_available_databases: true, ..table(&[1, 2, 3], &[]) };
+        let mut reconciler = MembershipReconciler { table: Some(table), ..Default::default() };
+        let remove = MembershipCommand::Remove { id: NodeId(1) };
+        assert!(!reconciler.allows_available(&remove));
+        reconciler.available = AvailableQuorum::Damaged;
+        assert!(reconciler.allows_available(&remove), "there may be no copy to wait for");
+    }
+
+    #[test]
+    fn a_group_that_is_revived_during_a_read_is_read_again() {
+        let read = RemovalRead::Awaits { index: 50, term: Term(3) };
+        assert_eq!(read.advanced(49, Term(4)), Some(read));
+        assert_eq!(read.advanced(50, Term(4)), Some(RemovalRead::Done));
+        assert_eq!(read.advanced(20, Term(3 + TERMS_SKIPPED)), None);
     }
 
     #[test]

@@ -34,9 +34,12 @@ pub trait Host {
     /// Sends a question. Its answer comes as [`Input::Told`](crate::Input::Told).
     fn ask(&mut self, question: Urgent);
 
-    /// A quorum of these voters has caught up with the change of members at this index. Without
-    /// voters: none is known to have caught up.
+    /// A quorum of these voters has caught up with the change of members at this index.
     fn settled(&mut self, changed_at: LogIndex, voters: &BTreeSet<NodeId>);
+
+    /// This member's keys are damaged, so it holds up no change of members: there may be no other
+    /// copy to wait for.
+    fn allow_member_changes(&mut self);
 
     /// Whether readers have to wait, since writes that they have seen here are being salvaged.
     fn set_mending(&mut self, is_mending: bool);

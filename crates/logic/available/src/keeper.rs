@@ -138,7 +138,9 @@ impl<H: Host> Keeper<H> {
             is_tidying: false,
         };
         keeper.note_members(electorate);
-        keeper.hold_members();
+        if keeper.salvage.is_copying {
+            keeper.host.allow_member_changes();
+        }
         while keeper.merge_salvaged()? {
             keeper.turn()?;
         }

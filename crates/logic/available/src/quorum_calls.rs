@@ -49,15 +49,6 @@ impl<H: Host> Keeper<H> {
         self.views.calls.begin(Work::Run { program, ran, done }, scope, until);
     }
 
-    /// Lets no change of members begin until a quorum has caught up: this process does not know
-    /// whether one has since the last change. A member whose keys are damaged holds none up, since
-    /// there may be no other copy to wait for.
-    pub(crate) fn hold_members(&mut self) {
-        if !self.salvage.is_copying {
-            self.host.settled(0, &BTreeSet::new());
-        }
-    }
-
     /// Has a quorum catch up if the members have changed.
     pub(crate) fn settle_members(&mut self) {
         self.views.calls.ask_anew();

@@ -51,6 +51,8 @@ impl Host for QuietHost {
 
     fn settled(&mut self, _: LogIndex, _: &BTreeSet<NodeId>) {}
 
+    fn allow_member_changes(&mut self) {}
+
     fn set_mending(&mut self, _: bool) {}
 
     fn end_copying(&mut self) -> bool {

@@ -22,7 +22,7 @@ use crate::member::{
     RACK, REGION, get_addresses, get_face_addresses, get_member, put_addresses, put_member,
     weigh_addresses,
 };
-use crate::{FaceAddress, Member};
+use crate::{FaceAddress, Member, available_databases};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -158,6 +158,8 @@ pub struct MemberTable {
     pub racks: BTreeMap<NodeId, String>,
     /// The region of each member that has said it.
     pub regions: BTreeMap<NodeId, String>,
+    /// Whether an available database is declared. Its quorums restrict changes of members.
+    pub has_available_databases: bool,
 }
 
 /// The record of the table in the engine, besides those of its members. It exists once the table
@@ -463,6 +465,7 @@ pub(crate) fn read_table(
         faces,
         racks,
         regions,
+        has_available_databases: !available_databases::read(snapshot, layout)?.is_empty(),
     }))
 }
 

@@ -376,9 +376,12 @@ impl LogMachine {
         // This node may no longer receive news of groups that it has left. But it knows whether it
         // leads one.
         let leads = self.groups.iter().any(|(other, log)| *other != CORE && is_leader(log));
+        // Old news of a group may lack one of its voters. A member that is down does not stay for
+        // that reason, since it would only weaken the majority here.
+        let has_old_news = self.unread_groups().next().is_some();
         let waits = |id: &NodeId| match *id == self.config.node {
             true => leads,
-            false => busy.contains(id),
+            false => busy.contains(id) || has_old_news && self.present.contains(id),
         };
         let leaving = |id: &&NodeId| wanted.removed.contains(id) && waits(id);
         let voters: Vec<NodeId> = core.voters.iter().filter(leaving).copied().collect();
@@ -453,7 +456,8 @@ impl LogMachine {
                 }
             }
             OwnRead::Removals { group, removed } if removed == self.reconciler.removed_count() => {
-                self.reconciler.removal_reads.insert(group, RemovalRead::Awaits(index));
+                let term = self.groups[&group].raft.term();
+                self.reconciler.removal_reads.insert(group, RemovalRead::Awaits { index, term });
             }
             OwnRead::Removals { .. } => {}
             OwnRead::Adoption { request, group } => {

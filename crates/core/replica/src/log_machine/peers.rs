@@ -54,7 +54,7 @@ impl LogMachine {
 
     /// The groups of which this node may know only what held before the last removal. The
     /// consistent core is none of them, since the removal is in its log.
-    fn unread_groups(&self) -> impl Iterator<Item = GroupId> {
+    pub(super) fn unread_groups(&self) -> impl Iterator<Item = GroupId> {
         let reads = &self.reconciler.removal_reads;
         self.groups.keys().copied().filter(move |group| {
             self.reconciler.removed_count() > 0
@@ -66,16 +66,14 @@ impl LogMachine {
     /// Begins or completes a linearizable read of each unread group.
     fn read_after_removals(&mut self) {
         for group in self.unread_groups().collect::<Vec<_>>() {
-            let known = self.groups[&group].known_committed();
-            let next = match self.reconciler.removal_reads.get(&group) {
-                None => {
-                    let removed = self.reconciler.removed_count();
-                    self.read_own(group, OwnRead::Removals { group, removed });
-                    RemovalRead::Asked
-                }
-                Some(&RemovalRead::Awaits(index)) if index <= known => RemovalRead::Done,
-                Some(_) => continue,
-            };
+            let log = &self.groups[&group];
+            let read = self.reconciler.removal_reads.get(&group);
+            let next = read.and_then(|read| read.advanced(log.known_committed(), log.raft.term()));
+            let next = next.unwrap_or_else(|| {
+                let removed = self.reconciler.removed_count();
+                self.read_own(group, OwnRead::Removals { group, removed });
+                RemovalRead::Asked
+            });
             self.reconciler.removal_reads.insert(group, next);
         }
     }

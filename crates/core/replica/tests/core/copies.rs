@@ -281,7 +281,7 @@ fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
     cluster.restart(other, stopped.disk, stopped.engine, 5);
     cluster.run(35_000);
     let id = *before.first().expect("three have copies");
-    remove_from_core(&mut cluster, other, id);
+    remove_at(&mut cluster, other, id);
     assert!(cluster.removed.is_empty(), "the group may need its vote");
 
     cluster.deaf.clear();
@@ -312,7 +312,7 @@ fn old_news_of_a_group_stops_no_removed_voter() {
     cluster.deaf = cluster.nodes.keys().map(|id| (*id, GROUP)).collect();
     tell_core(&mut cluster, Command::DrainMember { id: unaware, drains: false });
     cluster.run(40_000);
-    remove_from_core(&mut cluster, unaware, id);
+    remove_at(&mut cluster, unaware, id);
     assert!(cluster.removed.is_empty(), "the group may need its vote");
 
     cluster.deaf.clear();
@@ -320,14 +320,35 @@ fn old_news_of_a_group_stops_no_removed_voter() {
     assert_eq!(cluster.removed, BTreeSet::from([id]));
 }
 
-/// Makes `by` the core's leader, which removes `id` and lets it leave the core.
-fn remove_from_core(cluster: &mut Cluster, by: NodeId, id: NodeId) {
+#[test]
+fn a_second_removal_during_the_read_of_a_group_stops_both_members_afterwards() {
+    let mut cluster = founded();
+    let before = holders(&cluster);
+    let others: Vec<NodeId> =
+        cluster.nodes.keys().copied().filter(|id| !before.contains(id)).collect();
+    cluster.deaf = cluster.nodes.keys().map(|id| (*id, GROUP)).collect();
+    cluster.run(40_000);
+    let by = *before.first().expect("three have copies");
+    others.iter().for_each(|id| remove_at(&mut cluster, by, *id));
+    assert!(cluster.removed.is_empty(), "the group's members are not known");
+
+    cluster.deaf.clear();
+    cluster.run(20_000);
+    assert_eq!(cluster.removed, others.into_iter().collect());
+}
+
+/// Makes `by` the core's leader, which removes `id` while it cannot read the group.
+fn remove_at(cluster: &mut Cluster, by: NodeId, id: NodeId) {
     let core = |cluster: &Cluster| cluster.nodes[&by].log.status().groups.remove(0);
     let leader = core(cluster).leader.expect("the core has one");
     let request = cluster.ask_group(leader, CORE, Ask::TransferLeadership { to: Some(by) });
     cluster.wait_for(leader, request).expect("it is in sync");
+    let node = cluster.nodes.get_mut(&by).expect("it runs");
+    node.log.handle(LogEvent::Connected(id), cluster.now, &mut node.disk);
     let removal = Command::Membership(MembershipCommand::Remove { id });
     cluster.ask_group(by, CORE, Ask::Write(removal.into()));
     cluster.run(5_000);
-    assert!(!core(cluster).membership.voters.contains(&id));
+    let table = cluster.nodes[&by].core().member_table().expect("memory works");
+    assert!(table.is_some_and(|table| table.removed.contains(&id)));
+    assert!(core(cluster).membership.voters.contains(&id), "a group may still need it");
 }

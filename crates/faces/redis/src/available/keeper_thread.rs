@@ -204,6 +204,10 @@ impl Host for NodeHost {
         self.node.tell_settled(changed_at, voters.clone());
     }
 
+    fn allow_member_changes(&mut self) {
+        self.node.tell_leaderless_damaged();
+    }
+
     fn set_mending(&mut self, is_mending: bool) {
         self.available.is_mending.store(is_mending, Ordering::Release);
     }

@@ -324,6 +324,10 @@ impl available::Host for KeeperHost {
         self.settled.push(LogEvent::AvailableSettled { changed_at, voters: voters.clone() });
     }
 
+    fn allow_member_changes(&mut self) {
+        self.settled.push(LogEvent::AvailableDamaged);
+    }
+
     fn set_mending(&mut self, is_mending: bool) {
         assert!(!is_mending, "no journal is damaged");
     }
