@@ -102,6 +102,20 @@ fn the_directory_of_15caa472_opens_whole() {
     });
 }
 
+#[test]
+fn the_directory_of_b1fc0fd3_opens_whole() {
+    opens_whole("b1fc0fd3", KEYS + 1, ["v001", "v059"], |member| {
+        has_level_5(&member.postgres, &member.redis);
+    });
+}
+
+/// What came with `b1fc0fd3`: altered tables, ranks in large sorted sets, and strings in pieces.
+fn has_level_5(postgres: &str, redis: &str) {
+    assert_eq!(ask_postgres(postgres, "select sum(legs) from pets"), ["8000"]);
+    assert_eq!(ask_redis(redis, "zrank ranks m1700"), "1700");
+    assert_eq!(ask_redis(redis, "getrange long 199999 200007"), "xchangedx");
+}
+
 fn port_of(address: &str) -> u16 {
     address.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port")
 }
@@ -176,6 +190,13 @@ fn the_backup_of_853ce32_is_restored_whole() {
 fn the_backup_of_15caa472_is_restored_whole() {
     let (node, _scratch) = restored("15caa472", KEYS + 1, "v059", 27420);
     has_level_4("127.0.0.1:27423", "127.0.0.1:27424", "127.0.0.1:27425");
+    ends(node);
+}
+
+#[test]
+fn the_backup_of_b1fc0fd3_is_restored_whole() {
+    let (node, _scratch) = restored("b1fc0fd3", KEYS + 1, "v059", 27430);
+    has_level_5("127.0.0.1:27433", "127.0.0.1:27434");
     ends(node);
 }
 
