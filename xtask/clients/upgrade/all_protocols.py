@@ -308,4 +308,5 @@ def an_upgrade_under_load_loses_nothing():
             create(cluster)
 
 
-run([an_upgrade_under_load_loses_nothing])
+if __name__ == "__main__":
+    run([an_upgrade_under_load_loses_nothing])

@@ -1,4 +1,4 @@
-"""The last release is upgraded under the shop's load, and then serves all that it lacked.
+"""A release of level 4 is upgraded under the shop's load, and then serves all that it lacked.
 
 Usage: with_shop.py OLD NEW DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`.
 """

@@ -17,6 +17,7 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("level-3", |context, tally| run(context, tally, "all_protocols", "853ce32")),
     ("level-4", |context, tally| run(context, tally, "all_protocols", "15caa472")),
     ("shop", |context, tally| run(context, tally, "with_shop", "15caa472")),
+    ("rollback", |context, tally| run(context, tally, "rollback", "b1fc0fd3")),
 ];
 
 /// Each node takes ten ports, below those that the system hands out.
