@@ -97,6 +97,8 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// Finalize an upgrade as soon as all members run the new version.
+    pub auto_finalize: Option<bool>,
     /// MiB that all uploads of files at this node may have under way.
     pub files_window_mib: Option<u32>,
     /// Whether backups that are taken at this node hold the files.
@@ -301,6 +303,8 @@ pub struct NodeConfig {
     pub enable_faults: bool,
     /// Highest feature level that this node uses; lower than the build's only in tests.
     pub feature_level: u32,
+    /// Whether this member registers that level without `quorate upgrade finalize`.
+    pub auto_finalize: bool,
     /// Limits on client requests.
     pub requests: RequestLimits,
     /// Logging and tracing of requests.
@@ -396,7 +400,7 @@ impl Settings {
             peer_cert_allowed_cn peer_cert_allowed_hostname peer_auto_tls
             peer_skip_client_san_verification
             self_signed_cert_validity tls_min_version tls_max_version cipher_suites
-            force_new_cluster drop_missing_groups
+            force_new_cluster drop_missing_groups auto_finalize
             quota_backend_bytes auto_compaction_mode auto_compaction_retention
             watch_progress_notify_interval
             test_power_loss test_no_sync test_free_space_file test_feature_level
@@ -477,6 +481,7 @@ impl Settings {
             free_space_file: self.test_free_space_file,
             enable_faults: self.enable_faults.unwrap_or(false),
             feature_level: self.test_feature_level.unwrap_or(FEATURE_LEVEL).min(FEATURE_LEVEL),
+            auto_finalize: self.auto_finalize.unwrap_or(false),
             log_level: self.log_level.as_deref().map(log_level).transpose()?,
             notes: [self.notes, listeners.notes].concat(),
         };

@@ -49,6 +49,7 @@ impl DetachedNode {
     ) -> DetachedNode {
         let (copies, _) = DistantCopies::new(Arc::clone(&engine));
         let shared = Shared {
+            supported_level: crate::config::FEATURE_LEVEL,
             identity,
             timings,
             services: services.into(),

@@ -87,6 +87,8 @@ pub struct Timings {
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) timings: Timings,
+    /// The highest feature level of this build.
+    pub(crate) supported_level: u32,
     /// Without their faces, which may hold a handle.
     pub(crate) services: Arc<[Service]>,
     pub(crate) log: UpdateQueue<LogInput>,

@@ -23,6 +23,7 @@ mod runtime;
 mod service;
 mod storage;
 mod task_host;
+mod upgrade;
 
 pub use backup::backup_file::{
     BackupDescription, BackupFile, BackupWriter, GroupSnapshot, Opening,
@@ -78,6 +79,7 @@ pub use storage::journal::{Earlier, Journal, Journals, MayBeBatch};
 pub use storage::log_disk::{LogDisk, OnCompletion, SyncForm};
 pub use storage::lsm_engine::{EngineLimits, LsmEngine, readable_pairs};
 pub use tasks::{DecidedGroup, Pending};
+pub use upgrade::{FinalizeError, Finalized};
 
 use replica::LogEvent;
 use tokio::sync::OwnedSemaphorePermit;

@@ -23,6 +23,8 @@ pub(crate) type Answering = Box<dyn Fn(SharedHost, Bytes) -> Pending<Option<Byte
 pub(crate) enum CallKind {
     /// A question of the console.
     Report = 128,
+    /// A step of finalizing an upgrade.
+    Upgrade = 129,
 }
 
 impl NodeHandle {
@@ -39,6 +41,9 @@ impl NodeHandle {
     pub(crate) fn called(&self, content: Bytes) -> Pending<Option<Bytes>> {
         match (content.split_first(), self.shared.answering.get()) {
             (Some((kind, rest)), _) if *kind == CallKind::Report as u8 => self.on_report_call(rest),
+            (Some((kind, rest)), _) if *kind == CallKind::Upgrade as u8 => {
+                self.on_upgrade_call(rest)
+            }
             (_, Some(answering)) => answering(Arc::new(self.clone()), content),
             (_, None) => Box::pin(async { None }),
         }

@@ -30,6 +30,7 @@ mod snapshot;
 mod start;
 mod status;
 mod topics;
+mod upgrade;
 mod user;
 mod workflows;
 
@@ -159,6 +160,7 @@ fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
         Task::Slots(options) => slots::run(&options),
         Task::Drain(options) => shards::drain(&options),
         Task::Revive(options) => shards::revive(&options),
+        Task::Upgrade(options) => upgrade::run(&options),
         Task::Server(options) => server::run(options),
         Task::Sequence(options) => sequence::run(&options),
         Task::Bench(options) => bench::run(&options),

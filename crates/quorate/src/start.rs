@@ -217,6 +217,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
+        auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,
         backup_files: options.backup_files,
         heartbeat_ms: options.heartbeat_ms,

@@ -1,5 +1,5 @@
-//! The Shards service: which members keep which groups, draining a member, moving a partition, and
-//! reviving a group.
+//! The Shards service: which members keep which groups, draining a member, moving a partition,
+//! reviving a group, and finalizing an upgrade.
 
 use super::admission::Admitted;
 use super::deadline::Deadline;
@@ -11,10 +11,10 @@ use cluster::{
 use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
-    MovePartitionRequest, MovePartitionResponse, ReplicationGroup, ReviveGroupRequest,
-    ReviveGroupResponse,
+    FinalizeUpgradeRequest, FinalizeUpgradeResponse, MovePartitionRequest, MovePartitionResponse,
+    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
 };
-use node::NodeHandle;
+use node::{FinalizeError, Finalized, NodeHandle};
 use replica::{GroupRevival, GroupStatus, RequestError};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -143,6 +143,22 @@ impl Shards for ShardService {
             }
             refused => Err(no_revival(group, refused)),
         }
+    }
+
+    async fn finalize_upgrade(
+        &self,
+        request: Request<FinalizeUpgradeRequest>,
+    ) -> Result<Response<FinalizeUpgradeResponse>, Status> {
+        let admitted = Admitted::of(&request);
+        let deadline = Deadline::of(request.metadata(), &self.handle);
+        let deadline = admitted.require_root_now(&self.handle, deadline).await?;
+        let finalized = self.handle.finalize_upgrade(deadline.timeout).await;
+        let Finalized { before, after } = finalized.map_err(|error| match error {
+            FinalizeError::Request(error) => refusal::status(deadline.explain(error)),
+            FinalizeError::NotUpgraded { .. } => Status::failed_precondition(error.to_string()),
+            FinalizeError::Unfinished { .. } => Status::aborted(error.to_string()),
+        })?;
+        Ok(Response::new(FinalizeUpgradeResponse { level: after, previous_level: before }))
     }
 }
 

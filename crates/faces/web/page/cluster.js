@@ -44,6 +44,7 @@ import { bytes, count, duration, percent, plural, quoted, rate, sentence } from 
  * @property {Restart[]} restarts
  * @property {string} verdict
  * @property {number} feature_level
+ * @property {{advice: string} | null} upgrade
  */
 
 /** A word for each kind of finding. @type {Record<string, string>} */
@@ -115,12 +116,13 @@ function noteOf({ problem, cause, remedy }) {
 }
 
 /** @type {(cluster: State, node: string, endpoint: string | undefined) => HTMLElement} */
-function headline({ verdict: said, feature_level }, node, endpoint) {
+function headline({ verdict: said, feature_level, upgrade }, node, endpoint) {
   const leader = said.match(/, leader ([^\s,;]+)/)?.[1];
   const leads = leader ? ` ${leader} leads the group of keys; each group has its own leader.` : "";
   const tone = said.startsWith("healthy") ? "well" : said.startsWith("no ") ? "bad" : "warn";
+  const level = upgrade ? `Upgrade: ${upgrade.advice}.` : `Feature level ${feature_level}.`;
   return verdict(tone, sentence(said), {
-    detail: `As ${node} sees it.${leads} Feature level ${feature_level}.`,
+    detail: `As ${node} sees it.${leads} ${level}`,
     command: endpoint && `quorate status --endpoints ${quoted(endpoint)}`,
   });
 }

@@ -15,13 +15,15 @@ mod groups;
 mod member;
 mod report;
 mod restart;
+mod upgrade;
 mod verdict;
 
 pub use findings::{Finding, Problem};
 pub use groups::{AVAILABLE, GroupState, Lag};
 pub use member::{Answer, Contact, Member};
-pub use report::{AvailableReport, GroupReport, Progress, Report, Shortage};
+pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
 pub use restart::{MayRestart, Restart};
+pub use upgrade::PendingUpgrade;
 pub use verdict::lost_majority;
 
 use serde::Serialize;
@@ -37,6 +39,8 @@ pub struct Diagnosis {
     pub restarts: Vec<Restart>,
     /// Whether writes are possible and what to do, in one sentence.
     pub verdict: String,
+    /// `None` unless an upgrade waits to be finalized.
+    pub upgrade: Option<PendingUpgrade>,
 }
 
 impl Diagnosis {
@@ -47,6 +51,6 @@ impl Diagnosis {
         let findings = findings::of(members, &groups);
         let restarts = members.iter().map(|member| restart::of(member, members, &groups)).collect();
         let verdict = verdict::of(members, &findings);
-        Diagnosis { groups, findings, restarts, verdict }
+        Diagnosis { groups, findings, restarts, verdict, upgrade: upgrade::of(members) }
     }
 }

@@ -18,6 +18,17 @@ pub struct Report {
     pub is_damaged: bool,
     /// Whether it is a new member that does not yet vote in all groups that need it.
     pub is_joining: bool,
+    /// `None` from builds of feature level 5 and below.
+    pub feature_levels: Option<FeatureLevels>,
+}
+
+/// The versions of formats that a member uses and could use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeatureLevels {
+    /// The cluster's level, as the member has applied it.
+    pub in_force: u32,
+    /// The highest level of its build.
+    pub supported: u32,
 }
 
 /// One group, as the reporting member knows it.

@@ -7,7 +7,7 @@
 use crate::NodeHandle;
 use crate::metrics::readiness::votes_everywhere;
 use clocks::{GroupId, NodeId};
-use diagnosis::{GroupReport, Progress, Report, Shortage};
+use diagnosis::{FeatureLevels, GroupReport, Progress, Report, Shortage};
 use replica::{GroupStatus, NodeStatus, RequestError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -81,7 +81,12 @@ impl NodeHandle {
         let is_damaged = !damage.open().is_empty()
             || damage.stall().is_some()
             || damage.is_copying.load(Ordering::Acquire);
+        let in_force = self.shared.member_list.borrow().feature_level;
         Ok(Report {
+            feature_levels: Some(FeatureLevels {
+                in_force,
+                supported: self.shared.supported_level,
+            }),
             id: self.member_id().to_string(),
             groups: groups.collect(),
             available,

@@ -18,7 +18,7 @@ use crate::storage::directory_identity::{DirectoryIdentity, KnownMember};
 use crate::storage::free_space;
 use crate::storage::lsm_engine::LsmEngine;
 use crate::storage::repair::{Others, Renewal};
-use crate::wall_now;
+use crate::{upgrade, wall_now};
 use clocks::{ClockBound, NodeId};
 use cluster::Member;
 use replica::{AppliedState, Applier, ApplierScope, CoreConfig, LogEvent, ReplicaLimits};
@@ -70,11 +70,18 @@ impl OpenState {
             let log = Arc::clone(&damage);
             let (shared, asked) =
                 shared_parts::shared(config, identity, addresses, services, &state, log);
-            let core = core_config(config, identity, &shared.identity, services, buffers);
+            let mut core = core_config(config, identity, &shared.identity, services, buffers);
             let opened = open_appliers(&core, &state);
             // Names the file, if a read has failed.
             engine.locate_damage(&mut |_| true);
             let (appliers, applied) = opened?;
+            let start = upgrade::Start {
+                supported: config.feature_level,
+                in_force: applied.feature_level,
+                knows_history: !core.founders.is_empty() && !directory.is_copying(),
+                finalizes: config.auto_finalize,
+            };
+            core.member.feature_level = start.registered_level();
             Ok(OpenState { engine, shared, asked, core, appliers, applied })
         };
         let leaderless = leaderless(services);

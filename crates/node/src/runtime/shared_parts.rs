@@ -54,6 +54,7 @@ pub(super) fn shared(
             peer_scheme: if config.tls.members.is_some() { "https" } else { "http" },
             founders: identity.founders(),
         },
+        supported_level: config.feature_level,
         timings: Timings {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,

@@ -35,4 +35,5 @@ mod status;
 mod terminal;
 mod topics;
 mod traces;
+mod upgrades;
 mod users_after_crash;

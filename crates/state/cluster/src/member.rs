@@ -19,7 +19,8 @@ pub struct Member {
     /// Identity of the data directory. Zero until the member has started once. Later the member is
     /// refused if it has another directory.
     pub directory_id: u128,
-    /// The highest feature level that the member supports.
+    /// The highest feature level that the member accepts. Until an upgrade is finalized, that is
+    /// less than its build supports.
     pub feature_level: u32,
 }
 

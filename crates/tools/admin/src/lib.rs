@@ -26,6 +26,7 @@ pub mod topic_changes;
 pub mod topic_contact;
 pub mod topic_lists;
 pub mod topic_reader;
+pub mod upgrades;
 pub mod workflow_lists;
 
 mod member_names;

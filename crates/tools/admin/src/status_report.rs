@@ -9,7 +9,9 @@ use std::time::Duration;
 use clients::client_access::{ClientAccess, ConnectError};
 use clients::first_answering::first_answering;
 use clients::member_client::MemberClient;
-use diagnosis::{Answer, Contact, Diagnosis, Finding, GroupState, Problem, Report, Restart};
+use diagnosis::{
+    Answer, Contact, Diagnosis, Finding, GroupState, PendingUpgrade, Problem, Report, Restart,
+};
 use etcd_api::etcdserverpb::Member;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -321,9 +323,10 @@ impl StatusReport {
             groups: Vec<GroupState>,
             findings: Vec<Finding>,
             restarts: Vec<Restart>,
+            upgrade: Option<PendingUpgrade>,
         }
-        let Diagnosis { groups, findings, restarts, verdict } = self.diagnosis();
-        let whole = Whole { members: &self.members, verdict, groups, findings, restarts };
+        let Diagnosis { groups, findings, restarts, verdict, upgrade } = self.diagnosis();
+        let whole = Whole { members: &self.members, verdict, groups, findings, restarts, upgrade };
         serde_json::to_string(&whole).expect("numbers and strings are always JSON")
     }
 }
@@ -341,6 +344,9 @@ impl fmt::Display for StatusReport {
             writeln!(f, "{}: {}", member.name, member.complaint)?;
         }
         status_diagnosis::findings(f, &diagnosis.findings)?;
+        if let Some(upgrade) = &diagnosis.upgrade {
+            writeln!(f, "upgrade: {}", upgrade.advice)?;
+        }
         status_diagnosis::restarts(f, &diagnosis.restarts)?;
         writeln!(f, "{}", diagnosis.verdict)
     }

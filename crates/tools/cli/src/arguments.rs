@@ -23,6 +23,7 @@ mod start_options;
 mod status_options;
 mod tls_options;
 mod topic_options;
+mod upgrade_options;
 mod user_options;
 mod workflow_options;
 
@@ -50,6 +51,7 @@ pub use tls_options::TlsOptions;
 pub use topic_options::{
     AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, ProduceOptions,
 };
+pub use upgrade_options::{UpgradeOptions, UpgradeTask};
 pub use user_options::{AuthOptions, AuthTask, UserOptions, UserTask};
 pub use workflow_options::{QueueOptions, QueueTask, TemporalContact, WorkflowOptions};
 
@@ -141,6 +143,8 @@ pub enum Task {
     /// Let a replication group that has lost its majority for good go on with the copy that is
     /// left. Remove the lost members first. What only they had is lost.
     Revive(ReviveOptions),
+    /// Finalize a rolling upgrade. Until then it can be rolled back.
+    Upgrade(UpgradeOptions),
     /// Print the next number of a sequence. No other caller gets the same number.
     Sequence(SequenceOptions),
     /// Measure a Quorate or etcd cluster under load.

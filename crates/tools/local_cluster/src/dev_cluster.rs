@@ -111,7 +111,7 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
     regions::record(&directory, plan.regions).map_err(|error| error.to_string())?;
     layout.left_out.iter().for_each(|sentence| complain(sentence));
     let members = specs.len();
-    let mut cluster = LocalCluster::of(plan.server.clone(), specs, Output::LogFile);
+    let mut cluster = LocalCluster::of(finalizing(&plan.server), specs, Output::LogFile);
     let tls = directory.join(DEV_DIRECTORY);
     if matches!(plan.server, Server::Etcd { .. }) {
         // Otherwise the member would keep its ports if this process were killed.
@@ -141,6 +141,15 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
         dev.say_goodbye(&directory);
     }
     result.and(stopped)
+}
+
+/// A cluster for trying things out uses all features of its build, also on older data.
+fn finalizing(server: &Server) -> Server {
+    let mut server = server.clone();
+    if let Server::Quorate { options, .. } = &mut server {
+        options.push("--auto-finalize=true".to_owned());
+    }
+    server
 }
 
 /// Moves protocols other than etcd to free ports, or leaves them out, if other processes use

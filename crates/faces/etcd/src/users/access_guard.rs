@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 69] = [
+pub(crate) const GUARDS: [(&str, Guard); 70] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -81,6 +81,7 @@ pub(crate) const GUARDS: [(&str, Guard); 69] = [
     ("/quorate.Shards/Drain", Guard::Root),
     ("/quorate.Shards/MovePartition", Guard::Root),
     ("/quorate.Shards/ReviveGroup", Guard::Root),
+    ("/quorate.Shards/FinalizeUpgrade", Guard::Root),
     ("/v3lockpb.Lock/Lock", Guard::User),
     ("/v3lockpb.Lock/Unlock", Guard::User),
     ("/v3electionpb.Election/Campaign", Guard::User),

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, KEYS, TOPICS, id};
 use diagnosis::Progress::{Behind, Unconfirmed};
-use diagnosis::{Contact, Problem, Shortage, lost_majority};
+use diagnosis::{Contact, FeatureLevels, Problem, Shortage, lost_majority};
 
 fn three() -> Cluster {
     Cluster::of(3)
@@ -151,4 +151,22 @@ fn a_write_fails_for_lack_of_a_majority_of_voters() {
     let cause = lost_majority(&learning.0);
     assert_eq!(cause.as_deref(), Some("no majority: 0 of 2 members answer; start n1, n2"));
     assert_eq!(lost_majority(&three().down(1).contact(3, Contact::Refused).0), None);
+}
+
+#[test]
+fn an_upgrade_can_be_finalized_once_all_members_report_the_level() {
+    let upgraded = |cluster: Cluster, number| {
+        let levels = FeatureLevels { in_force: 5, supported: 6 };
+        cluster.report(number, |report| report.feature_levels = Some(levels))
+    };
+    assert_eq!(three().diagnosis().upgrade, None);
+    let half = upgraded(three(), 1).diagnosis().upgrade.expect("it has begun");
+    assert!(!half.can_finalize && half.advice.contains("needs n2, n3 up"), "{half:?}");
+    let all = || (1..=3).fold(three(), upgraded);
+    assert!(all().diagnosis().upgrade.is_some_and(|upgrade| upgrade.can_finalize));
+    check(all(), "yyy", "healthy: 3 of 3, leader n2");
+    assert!(all().down(3).diagnosis().upgrade.is_some_and(|upgrade| !upgrade.can_finalize));
+    let finalized = Some(FeatureLevels { in_force: 6, supported: 6 });
+    let finalized = all().report(2, |report| report.feature_levels = finalized);
+    assert_eq!(finalized.diagnosis().upgrade, None);
 }

@@ -77,6 +77,10 @@ pub struct StartOptions {
     /// [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// Finalize an upgrade as soon as all members run the new version with this setting. There is
+    /// no rollback then [default: false].
+    #[arg(long, value_name = "BOOL")]
+    pub auto_finalize: Option<bool>,
     /// MiB that all uploads of files may have under way. Other writes wait behind them
     /// [default: 2].
     #[arg(long, value_name = "MIB")]
