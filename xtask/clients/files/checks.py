@@ -13,7 +13,7 @@ from typing import Any
 import report
 from botocore.exceptions import ClientError
 from file_cluster import MIB, FileCluster, client, noise, read, refused
-from raw_requests import RawRequest
+from raw_requests import Answer, RawRequest
 from report import equal
 
 BINARY, DIRECTORY, FIRST_PORT = sys.argv[1:]
@@ -210,6 +210,28 @@ def presigned_urls_of_both_versions_work_until_they_expire() -> None:
         equal(connection.getresponse().status, 403)
 
 
+def a_bucket_in_the_host_is_the_only_one_that_a_request_reaches() -> None:
+    def at(host: str, method: str, target: str, body: bytes = b"") -> Answer:
+        return raw(method, target, {"host": f"{host}:9000"}).send(body)
+
+    equal(at("web.s3.localhost", "PUT", "/").status, 200)
+    equal(at("web.s3.localhost", "PUT", "/lake/framed", b"new").status, 200)
+    equal(read(s3, "web", "lake/framed"), b"new")
+    assert b"<Key>lake/framed</Key>" in at("web.localhost", "GET", "/").body
+    older = s3.generate_presigned_url("get_object", {"Bucket": "web", "Key": "lake/framed"})
+    for host, status in (("web.s3.localhost", 200), (AT, 403)):
+        connection = http.client.HTTPConnection(AT, timeout=60)
+        connection.request("GET", older.removeprefix(f"http://{AT}/web"), headers={"host": host})
+        equal(connection.getresponse().status, status)
+    for host, code in (("web.s3.localhost", ""), ("none.s3.localhost", "NoSuchBucket"),
+                       ("web.localhost", "InvalidRequest"), ("web.s3.example", "InvalidRequest")):
+        equal(at(host, "DELETE", "/lake/framed").code(), code)
+    refused("NoSuchKey", s3.get_object, Bucket="web", Key="lake/framed")
+    for host in ("s3.localhost", "proxy.localhost", "eu1.s3.example", "web.example"):
+        equal(at(host, "GET", "/lake/framed").body, b"abcde")
+    equal(at("web.s3.localhost", "DELETE", "/").status, 204)
+
+
 def every_call_needs_its_right() -> None:
     for right, allowed in (("read", READS + EITHER), ("write", WRITES + EITHER)):
         key = cluster.user_with(right, ("bucket:rights", right))
@@ -287,6 +309,7 @@ with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4") as cl
         odd_names_are_signed_and_stored_as_sent,
         forged_requests_and_old_keys_are_refused,
         presigned_urls_of_both_versions_work_until_they_expire,
+        a_bucket_in_the_host_is_the_only_one_that_a_request_reaches,
         every_call_needs_its_right,
         what_is_not_built_is_refused,
         a_quota_refuses_what_does_not_fit,

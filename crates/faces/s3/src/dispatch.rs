@@ -8,6 +8,7 @@ use crate::login::Login;
 use crate::operations::{Operation, Right, Row};
 use crate::outgoing::{Reply, ReplyBody};
 use crate::refusal::{Result, refuse};
+use crate::virtual_host::Addressing;
 use crate::wire::head::Head;
 use crate::wire::signature::{ChunkSigner, Claim};
 use crate::{bucket_service, download_service, listing_service, object_service, upload_service};
@@ -57,17 +58,22 @@ async fn serve(
     name: &mut &'static str,
 ) -> Result<Reply> {
     let mut head = Head::of(parts)?;
+    let addressing = connection.shared.hosts.resolve(connection, &mut head).await?;
     let claim = Claim::take(&mut head, wall_now().0 / 1000)?;
     let row = Row::of(&head)?;
     *name = row.name;
-    let (login, signer) = match admit(connection, &head, claim.as_ref(), row.right) {
+    let admit = || admit(connection, &head, &addressing, claim.as_ref(), row.right);
+    let (login, signer) = match admit() {
         // The key or the right may be newer than what this member has applied.
         Err(refusal) if claim.is_some() && refusal.code != "SignatureDoesNotMatch" => {
             let _ = connection.node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await;
-            admit(connection, &head, claim.as_ref(), row.right)
+            admit()
         }
         admitted => admitted,
     }?;
+    if let Addressing::Ambiguous(refusal) = addressing {
+        return Err(refusal);
+    }
     row.check(&head)?;
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
         check_path(&head.bucket, &head.name)?;
@@ -78,6 +84,7 @@ async fn serve(
 fn admit(
     connection: &Connection,
     head: &Head,
+    addressing: &Addressing,
     claim: Option<&Claim>,
     right: Right,
 ) -> Result<(Login, Option<ChunkSigner>)> {
@@ -93,8 +100,14 @@ fn admit(
             || head.headers.contains_key("origin")
             || head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
         let is_local = is_browser || connection.from.ip().is_loopback();
-        let advertised = connection.shared.advertised.as_slice();
-        let around = Surroundings { is_local, is_guarded: false, advertised };
+        let advertised = match addressing {
+            Addressing::Host(host) if connection.shared.hosts.is_below_domain(host) => {
+                Some(format!("http://{host}"))
+            }
+            _ => connection.shared.advertised.clone(),
+        };
+        let around =
+            Surroundings { is_local, is_guarded: false, advertised: advertised.as_slice() };
         if let Some(objection) = foreign_page_objection(&head.headers, &head.uri, &around) {
             return refuse("AccessDenied", objection);
         }

@@ -5,6 +5,7 @@ use crate::file_metrics::{self, FileMeters};
 use crate::limits::{CLOSING_TIME, CONNECTION_BUFFER_BYTES, MEMORY_PARTS, SILENCE, STREAMS_MAX};
 use crate::operations::OPERATIONS;
 use crate::refusal::{Refusal, Result};
+use crate::virtual_host::VirtualHosts;
 use crate::{console, dispatch};
 use file_tasks::{FileStore, Limits, SharedStore};
 use hyper::service::service_fn;
@@ -33,6 +34,7 @@ pub(crate) struct S3Face {
 pub(crate) struct Shared {
     /// The URL of `advertise-s3`.
     pub(crate) advertised: Option<String>,
+    pub(crate) hosts: VirtualHosts,
     store: SharedStore,
     /// This face's part of the clients' memory.
     memory: OnceLock<Arc<Pool>>,
@@ -60,6 +62,7 @@ impl S3Face {
     pub(crate) fn new(limits: Limits, advertised: Option<&str>) -> S3Face {
         let shared = Shared {
             advertised: advertised.map(|address| format!("http://{address}")),
+            hosts: VirtualHosts::new(advertised),
             store: SharedStore::new(limits),
             memory: OnceLock::new(),
             calls: Arc::new(CallMeters::new(FACE, OPERATIONS.iter().map(|row| row.name))),

@@ -27,6 +27,7 @@ mod outgoing;
 mod refusal;
 mod service;
 mod upload_service;
+mod virtual_host;
 mod wire;
 
 pub use service::{LONG_CALLS, PROTOCOLS, service, without_face};

@@ -109,7 +109,8 @@ pub(crate) async fn complete(call: &mut Call<'_>) -> Result<Reply> {
     let file = call.decide(exchange::Call::Complete(complete)).await?.file.unwrap_or_default();
     let (bucket, name) = (&call.head.bucket, &call.head.name);
     Reply::xml(call.connection, "CompleteMultipartUploadResult", |xml| {
-        xml.text("Location", format_args!("/{bucket}/{}", escape_path(name)));
+        let folder = if call.head.is_virtual_hosted { String::new() } else { format!("/{bucket}") };
+        xml.text("Location", format_args!("{folder}/{}", escape_path(name)));
         xml.text("Bucket", bucket).text("Key", name).etag(&file.etag);
         xml.checksum(file.checksum.as_ref()).checksum_type(file.checksum.as_ref());
     })

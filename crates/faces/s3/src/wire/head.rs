@@ -26,6 +26,8 @@ pub(crate) struct Head {
     pub(crate) bucket: String,
     /// Empty in a request on a bucket.
     pub(crate) name: String,
+    /// Whether the host names the bucket, so that the whole path is the name.
+    pub(crate) is_virtual_hosted: bool,
     pub(crate) query: BTreeMap<String, String>,
     pub(crate) headers: HeaderMap,
 }
@@ -61,7 +63,13 @@ impl Head {
                 return refuse("InvalidArgument", format!("the parameter {name:.100} is repeated"));
             }
         }
-        Ok(Head { method, uri, bucket, name, query, headers })
+        Ok(Head { method, uri, bucket, name, is_virtual_hosted: false, query, headers })
+    }
+
+    pub(crate) fn use_bucket_of_host(&mut self, bucket: String) -> Result<()> {
+        self.name = decode(self.uri.path().strip_prefix('/').unwrap_or(self.uri.path()))?;
+        (self.bucket, self.is_virtual_hosted) = (bucket, true);
+        Ok(())
     }
 
     /// A header's value. One that is not UTF-8 reads as a text that no check accepts.

@@ -247,7 +247,9 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
             (if query.is_empty() { '?' } else { '&' }, ["=", ""][usize::from(value.is_empty())]);
         query.push_str(&format!("{before}{name}{between}{value}"));
     }
-    let mut paths = vec![head.uri.path().to_owned()];
+    // Version 2 does not sign the host, so the path that it signs always has the bucket.
+    let bucket = if head.is_virtual_hosted { format!("/{}", head.bucket) } else { String::new() };
+    let mut paths = vec![format!("{bucket}{}", head.uri.path())];
     paths.extend(head.name.is_empty().then(|| format!("/{}/", escape(&head.bucket))));
     let texts = paths.iter().map(|path| [&first, path.as_bytes(), query.as_bytes()].concat());
     let signature = BASE64_STANDARD.decode(signature.replace(' ', "+")).unwrap_or_default();
