@@ -255,6 +255,23 @@ def every_call_needs_its_right() -> None:
     raise AssertionError("a request without a key is served")
 
 
+def a_grant_on_a_prefix_covers_only_its_files() -> None:
+    user = client(AT, cluster.user_with("part", ("bucket:lake/up/*", "readwrite"),
+                                        ("bucket:lake/p", "read")))
+    user.put_object(**LAKE, Key="up/a", Body=b"a")
+    user.copy_object(**LAKE, Key="up/b", CopySource="lake/up/a")
+    equal([read(user, "lake", name) for name in ("up/b", "p")], [b"a", b""])
+    equal([one["Name"] for one in user.list_buckets()["Buckets"]], ["lake"])
+    for call, more in ((user.get_object, {"Key": "framed"}), (user.put_object, {"Key": "upper"}),
+                       (user.copy_object, {"Key": "up/c", "CopySource": "lake/framed"}),
+                       (user.delete_objects, {"Delete": {"Objects": [{"Key": "up/a"}, {"Key": "p"}]}}),
+                       (user.list_objects_v2, {}), (user.list_objects_v2, {"Prefix": "up"}),
+                       (user.list_objects_v2, {"Prefix": "p"}), (user.delete_bucket, {})):
+        refused("AccessDenied", call, **LAKE, **more)
+    user.delete_objects(**LAKE, Delete={"Objects": [{"Key": "up/b"}]})
+    equal([one["Key"] for one in user.list_objects_v2(**LAKE, Prefix="up/")["Contents"]], ["up/a"])
+
+
 def what_is_not_built_is_refused() -> None:
     at = {**LAKE, "Key": "framed"}
     refused("NotImplemented", s3.put_object_acl, **at, ACL="private")
@@ -311,6 +328,7 @@ with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4") as cl
         presigned_urls_of_both_versions_work_until_they_expire,
         a_bucket_in_the_host_is_the_only_one_that_a_request_reaches,
         every_call_needs_its_right,
+        a_grant_on_a_prefix_covers_only_its_files,
         what_is_not_built_is_refused,
         a_quota_refuses_what_does_not_fit,
         files_and_keys_survive_a_kill,

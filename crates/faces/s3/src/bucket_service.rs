@@ -3,6 +3,7 @@
 use crate::call::Call;
 use crate::download_service::MEMBER;
 use crate::incoming::Payload;
+use crate::login::{Permission, Scope};
 use crate::operations::Right;
 use crate::outgoing::Reply;
 use crate::refusal::{Result, refuse};
@@ -18,9 +19,10 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
     let count = call.head.number("max-buckets")?.unwrap_or(usize::MAX).max(1);
     let mut buckets = call.store().read_all(Reader::buckets).await?.unwrap_or_default();
     buckets.retain(|Bucket { name, .. }| {
+        let (scope, right) = (Scope::AnyFiles, Right::Either);
         name.starts_with(prefix.unwrap_or_default())
             && after.is_none_or(|after| name.as_str() > after)
-            && call.check(name, Right::Either).is_ok()
+            && call.check(&Permission { bucket: name.clone(), scope, right }).is_ok()
     });
     let next = (buckets.len() > count).then(|| &buckets[count - 1].name);
     let reply = Reply::xml(call.connection, "ListAllMyBucketsResult", |xml| {
@@ -48,7 +50,7 @@ pub(crate) async fn create(call: &mut Call<'_>) -> Result<Reply> {
             .takes_only(|name| name == "LocationConstraint"),
     });
     configured.await?;
-    call.check(&call.head.bucket, Right::Write)?;
+    call.check_again()?;
     call.store().create_bucket(&call.head.bucket).await?;
     Ok(Reply::empty().with("location", format!("/{}", call.head.bucket)))
 }

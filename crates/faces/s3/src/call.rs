@@ -3,7 +3,7 @@
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::{FILE_HEADER_BYTES_MAX, METADATA_BYTES_MAX};
-use crate::login::Login;
+use crate::login::{Login, Permission};
 use crate::operations::{COPY_SOURCE, Right, check_version};
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::dates;
@@ -29,6 +29,8 @@ pub(crate) struct Call<'a> {
     pub(crate) head: Head,
     pub(crate) body: &'a mut RequestBody,
     pub(crate) login: Login,
+    /// What the call was admitted with.
+    pub(crate) permission: Permission,
     pub(crate) signer: Option<ChunkSigner>,
 }
 
@@ -41,13 +43,18 @@ impl Call<'_> {
         Path { bucket: self.head.bucket.clone(), name: self.head.name.clone() }
     }
 
-    pub(crate) fn check(&self, bucket: &str, right: Right) -> Result<()> {
-        self.login.check(&self.connection.node, bucket, right)
+    pub(crate) fn check(&self, permission: &Permission) -> Result<()> {
+        self.login.check(&self.connection.node, permission)
+    }
+
+    /// Fails if the user has lost the right with which the call was admitted.
+    pub(crate) fn check_again(&self) -> Result<()> {
+        self.check(&self.permission)
     }
 
     /// Has the leader decide a write. The right is checked again, since a body can take long.
     pub(crate) async fn decide(&self, call: exchange::Call) -> Result<Answer> {
-        self.check(&self.head.bucket, Right::Write)?;
+        self.check_again()?;
         Ok(self.store().decide(&self.head.bucket, call).await?)
     }
 
@@ -86,7 +93,7 @@ impl Call<'_> {
         let path = decode(path.unwrap_or(text))?;
         let parts = path.strip_prefix('/').unwrap_or(&path).split_once('/');
         let (bucket, name) = parts.ok_or_else(|| Refusal::invalid(COPY_SOURCE, text))?;
-        self.check(bucket, Right::Read)?;
+        self.check(&Permission::on_file(bucket, name, Right::Read))?;
         check_path(bucket, name)?;
         let source = Path { bucket: bucket.to_owned(), name: name.to_owned() };
         Ok((source, self.read_condition("x-amz-copy-source-")))

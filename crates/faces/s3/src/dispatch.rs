@@ -4,8 +4,8 @@ use crate::call::{Call, check_path};
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::ACCOUNTS_TIMEOUT;
-use crate::login::Login;
-use crate::operations::{Operation, Right, Row};
+use crate::login::{Login, Permission};
+use crate::operations::{Operation, Row};
 use crate::outgoing::{Reply, ReplyBody};
 use crate::refusal::{Result, refuse};
 use crate::virtual_host::Addressing;
@@ -62,7 +62,8 @@ async fn serve(
     let claim = Claim::take(&mut head, wall_now().0 / 1000)?;
     let row = Row::of(&head)?;
     *name = row.name;
-    let admit = || admit(connection, &head, &addressing, claim.as_ref(), row.right);
+    let permission = row.permission(&head);
+    let admit = || admit(connection, &head, &addressing, claim.as_ref(), &permission);
     let (login, signer) = match admit() {
         // The key or the right may be newer than what this member has applied.
         Err(refusal) if claim.is_some() && refusal.code != "SignatureDoesNotMatch" => {
@@ -78,7 +79,7 @@ async fn serve(
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
         check_path(&head.bucket, &head.name)?;
     }
-    run(row.operation, &mut Call { connection, head, body, login, signer }).await
+    run(row.operation, &mut Call { connection, head, body, login, permission, signer }).await
 }
 
 fn admit(
@@ -86,7 +87,7 @@ fn admit(
     head: &Head,
     addressing: &Addressing,
     claim: Option<&Claim>,
-    right: Right,
+    permission: &Permission,
 ) -> Result<(Login, Option<ChunkSigner>)> {
     let node = &connection.node;
     // With authentication on, a page needs a signature like any other client.
@@ -113,7 +114,7 @@ fn admit(
         }
     }
     let (login, signer) = Login::of(node, claim)?;
-    login.check(node, &head.bucket, right)?;
+    login.check(node, permission)?;
     Ok((login, signer))
 }
 

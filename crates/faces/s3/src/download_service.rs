@@ -3,7 +3,6 @@
 use crate::call::{Call, FILE_HEADERS};
 use crate::limits::{DOWNLOAD_BYTES, SMALL_REPLY_BYTES};
 use crate::listing_service::page_length;
-use crate::operations::Right;
 use crate::outgoing::{Outflow, Reply, ReplyBody};
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::dates;
@@ -133,20 +132,21 @@ async fn body(call: &Call<'_>, file: &File, range: Range<u64>) -> Result<ReplyBo
         return Ok(ReplyBody::whole(blocks.bytes.concat().into()));
     }
     let (outflow, body) = Outflow::new(&connection, bytes, memory);
-    let (login, bucket) = (call.login.clone(), call.head.bucket.clone());
+    let (login, permission) = (call.login.clone(), call.permission.clone());
     tokio::spawn(async move {
         loop {
             connection.shared.meters.count_read(&blocks);
             if !outflow.send(blocks.bytes).await {
                 return;
             }
-            if login.check(&connection.node, &bucket, Right::Read).is_err() {
+            if login.check(&connection.node, &permission).is_err() {
                 break;
             }
             blocks = match download.next().await {
                 Ok(Some(blocks)) => blocks,
                 Ok(None) => break,
                 Err(error) => {
+                    let bucket = &permission.bucket;
                     tracing::warn!(%bucket, %error, "a download was broken off");
                     break;
                 }

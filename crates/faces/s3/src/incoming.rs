@@ -7,7 +7,6 @@ use crate::call::Call;
 use crate::limits::{
     DRAIN_TIME, FRAMING_BYTES_MIN, HASHED_AT_ONCE, INLINE_BYTES, SILENCE, XML_BYTES_MAX, XML_GROWTH,
 };
-use crate::operations::Right;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::checksums;
 use crate::wire::chunked_body::ChunkedBody;
@@ -262,7 +261,7 @@ impl Payload {
         writer: &mut Writer,
     ) -> Result<Digests> {
         while let Some(pieces) = self.next(call.body).await? {
-            call.check(&call.head.bucket, Right::Write)?;
+            call.check_again()?;
             for piece in pieces {
                 writer.write(&piece).await?;
                 call.connection.shared.meters.written.add(piece.len() as u64);
@@ -270,7 +269,7 @@ impl Payload {
         }
         let digests = self.finish()?;
         writer.flush().await?;
-        call.check(&call.head.bucket, Right::Write).map(|()| digests)
+        call.check_again().map(|()| digests)
     }
 
     /// Reads a payload that is empty or XML, and parses it while its memory is counted.

@@ -14,6 +14,31 @@ pub(crate) struct Login {
     key_id: Option<String>,
 }
 
+/// A right that a call needs.
+#[derive(Clone)]
+pub(crate) struct Permission {
+    pub(crate) bucket: String,
+    pub(crate) scope: Scope,
+    pub(crate) right: Right,
+}
+
+/// The part of a bucket that a call is about. A grant on the bucket covers every part, and one
+/// such as `bucket:web/uploads/*` the files with that prefix.
+#[derive(Clone)]
+pub(crate) enum Scope {
+    Bucket,
+    /// The call reveals only that the bucket exists, or checks each of its files later.
+    AnyFiles,
+    File(String),
+    Prefix(String),
+}
+
+impl Permission {
+    pub(crate) fn on_file(bucket: &str, name: &str, right: Right) -> Permission {
+        Permission { bucket: bucket.to_owned(), scope: Scope::File(name.to_owned()), right }
+    }
+}
+
 impl Login {
     /// Checks the signature.
     pub(crate) fn of(
@@ -30,14 +55,27 @@ impl Login {
         Ok((Login { key_id: Some(claim.key_id.clone()) }, signer))
     }
 
-    pub(crate) fn check(&self, node: &NodeHandle, bucket: &str, right: Right) -> Result<()> {
+    pub(crate) fn check(&self, node: &NodeHandle, permission: &Permission) -> Result<()> {
+        let Permission { bucket, scope, right } = permission;
         let accounts = node.accounts();
         if !accounts.is_enabled() {
             return Ok(());
         }
         let key = accounts.access_key(self.key_id.as_ref().ok_or_else(unsigned)?);
         let caller = node.proved(&key.ok_or_else(unknown_key)?.user, accounts.revision());
-        let may = |kind| node.may_use(Some(&caller), &format!("bucket:{bucket}"), kind).is_ok();
+        let whole = format!("bucket:{bucket}");
+        let has = |resource: &str, kind| node.may_use(Some(&caller), resource, kind).is_ok();
+        let may_use_part = |kind| match scope {
+            Scope::Bucket => false,
+            Scope::AnyFiles => {
+                !node.has_old_rights()
+                    && accounts.may_use_some(Some(&caller), &format!("{whole}/")).is_ok()
+            }
+            Scope::File(name) => has(&format!("{whole}/{name}"), kind),
+            // With the star, the grant of a single file does not match.
+            Scope::Prefix(prefix) => has(&format!("{whole}/{prefix}*"), kind),
+        };
+        let may = |kind| has(&whole, kind) || may_use_part(kind);
         let (is_allowed, verb) = match right {
             Right::Login => (true, ""),
             Right::Either => (may(PermissionKind::Read) || may(PermissionKind::Write), "use"),

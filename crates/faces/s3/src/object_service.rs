@@ -3,6 +3,7 @@
 use crate::call::Call;
 use crate::incoming::{Digester, Digests, Payload};
 use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
+use crate::login::Permission;
 use crate::operations::{Right, check_version};
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
@@ -65,7 +66,7 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
             let mut download = call.store().download(&file, 0..file.bytes);
             while let Some(blocks) = download.next().await? {
                 digester.feed(blocks.bytes).await?;
-                call.check(&source.bucket, Right::Read)?;
+                call.check(&Permission::on_file(&source.bucket, &source.name, Right::Read))?;
             }
             (checksum, summed) = (digester.finish().checksum, file.content);
         }
@@ -100,6 +101,9 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
 /// All files go in one decision.
 pub(crate) async fn delete_many(call: &mut Call<'_>) -> Result<Reply> {
     let (files, is_quiet) = Payload::of(call)?.parse(call, |body, _| deletions(body)).await?;
+    for Deletion { name, .. } in &files {
+        call.check(&Permission::on_file(&call.head.bucket, name, Right::Write))?;
+    }
     let delete = Delete { bucket: call.head.bucket.clone(), files: files.clone() };
     let kept = call.decide(exchange::Call::Delete(delete)).await?.kept;
     Reply::xml(call.connection, "DeleteResult", |xml| {

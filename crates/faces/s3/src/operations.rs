@@ -1,5 +1,6 @@
 //! The table of all calls: how a request selects each, what it may carry, and the right it needs.
 
+use crate::login::{Permission, Scope};
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::checksums;
 use crate::wire::head::Head;
@@ -31,7 +32,7 @@ pub(crate) struct Row {
     level: Level,
     /// Parameters, or [`COPY_SOURCE`].
     selectors: &'static [&'static str],
-    pub(crate) right: Right,
+    right: Right,
     /// Its other parameters, and its `x-amz-` and `if-` headers. A final `*` matches the rest.
     takes: &'static [&'static [&'static str]],
 }
@@ -153,6 +154,17 @@ impl Row {
                 format!("{:.20} means nothing here", head.method.as_str()),
             ),
         }
+    }
+
+    /// What a user needs for this call.
+    pub(crate) fn permission(&self, head: &Head) -> Permission {
+        let scope = match (self.level, self.operation, self.right) {
+            (Object, ..) => Scope::File(head.name.clone()),
+            (_, Operation::DeleteObjects, _) | (_, _, Either) => Scope::AnyFiles,
+            (_, _, Read) => Scope::Prefix(head.parameter("prefix").unwrap_or_default().to_owned()),
+            _ => Scope::Bucket,
+        };
+        Permission { bucket: head.bucket.clone(), scope, right: self.right }
     }
 
     /// Refuses what the call would ignore. It runs before the call, since an unknown parameter may

@@ -3,6 +3,7 @@
 use crate::call::Call;
 use crate::incoming::{Digester, Digests, Payload};
 use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
+use crate::login::Permission;
 use crate::operations::Right;
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
@@ -60,7 +61,7 @@ pub(crate) async fn put_part(call: &mut Call<'_>) -> Result<Reply> {
 /// Unlike the copy of a file, this writes the bytes again: a part needs an MD5 of its own.
 pub(crate) async fn copy_part(call: &Call<'_>) -> Result<Reply> {
     let (source, condition) = call.source()?;
-    let bucket = source.bucket.clone();
+    let to_read = Permission::on_file(&source.bucket, &source.name, Right::Read);
     let file = call.read(move |names| names.file(&source)).await?;
     condition.require(&file)?;
     let range = call.head.header("x-amz-copy-source-range");
@@ -73,7 +74,7 @@ pub(crate) async fn copy_part(call: &Call<'_>) -> Result<Reply> {
         for block in digester.feed(blocks.bytes).await? {
             writer.write(&block).await?;
         }
-        call.check(&bucket, Right::Read)?;
+        call.check(&to_read)?;
     }
     let part = commit_part(call, writer, digester.finish()).await?;
     Reply::xml(call.connection, "CopyPartResult", |xml| {
@@ -135,7 +136,7 @@ async fn open_part(call: &Call<'_>, bytes: u64) -> Result<Writer> {
 }
 
 async fn commit_part(call: &Call<'_>, writer: Writer, digests: Digests) -> Result<Part> {
-    call.check(&call.head.bucket, Right::Write)?;
+    call.check_again()?;
     let (Digests { md5, checksum }, number) = (digests, part_number(call)?);
     let part = Part { number, content: writer.content(), md5, checksum, ..Part::default() };
     let put = PutPart { upload: upload_path(call)?, part: part.clone() };
