@@ -4,7 +4,7 @@ use crate::call::{Call, check_path};
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::ACCOUNTS_TIMEOUT;
-use crate::login::{Login, Permission};
+use crate::login::{Login, Permission, warn_of_failed_login};
 use crate::operations::{Operation, Row};
 use crate::outgoing::{Reply, ReplyBody};
 use crate::refusal::{Result, refuse};
@@ -71,7 +71,8 @@ async fn serve(
             admit()
         }
         admitted => admitted,
-    }?;
+    }
+    .inspect_err(|refusal| warn_of_failed_login(refusal, claim.as_ref(), connection.from))?;
     if let Addressing::Ambiguous(refusal) = addressing {
         return Err(refusal);
     }

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// A request's line and headers, and what a connection reads at once.
 pub(crate) const CONNECTION_BUFFER_BYTES: usize = 128 << 10;
 
+/// A longer id of an access key is not logged: its client may have swapped id and secret.
+pub(crate) const LOGGED_KEY_BYTES_MAX: usize = 24;
+
 /// Calls at a time on one connection with HTTP/2.
 pub(crate) const STREAMS_MAX: u32 = 32;
 
