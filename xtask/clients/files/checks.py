@@ -276,9 +276,12 @@ def a_grant_on_a_prefix_covers_only_its_files() -> None:
 def what_is_not_built_is_refused() -> None:
     at = {**LAKE, "Key": "framed"}
     refused("NotImplemented", s3.put_object_acl, **at, ACL="private")
-    for more in ({"ServerSideEncryption": "AES256"}, {"ACL": "public-read"}, {"Tagging": "a=b"}):
+    for more in ({"ServerSideEncryption": "AES256"}, {"ACL": "public-read"}, {"Tagging": "a=b"},
+                 {"Metadata": {"Snowball-Auto-Extract": "true"}}):
         refused("NotImplemented", s3.put_object, **at, Body=b"other", **more)
     equal(raw("PUT", "/lake/framed", {"content-range": "bytes 1-1/5"}).send(b"x").status, 501)
+    for method, header in (("GET", "x-minio-extract"), ("DELETE", "x-minio-force-delete")):
+        equal(raw(method, "/lake/framed", {header: "true"}).send().status, 501)
     refused("NotImplemented", s3.delete_bucket_policy, **LAKE)
     equal(read(s3, "lake", "framed"), b"abcde")
 

@@ -131,6 +131,22 @@ const PLAIN_VALUES: [(&str, &[&str]); 8] = [
     ("x-amz-checksum-mode", &["ENABLED"]),
 ];
 
+/// MinIO's headers that give a call another meaning unless they are `false`.
+const MINIO_SWITCHES: [(Operation, &str); 7] = [
+    // Stores the files in an archive, and not the archive.
+    (Operation::PutObject, SNOWBALL),
+    (Operation::CreateMultipartUpload, SNOWBALL),
+    // Reads within a zip file.
+    (Operation::GetObject, EXTRACT),
+    (Operation::HeadObject, EXTRACT),
+    (Operation::ListObjects, EXTRACT),
+    (Operation::ListObjectsV2, EXTRACT),
+    // Deletes all files with the prefix.
+    (Operation::DeleteObject, "x-minio-force-delete"),
+];
+const SNOWBALL: &str = "x-amz-meta-snowball-auto-extract";
+const EXTRACT: &str = "x-minio-extract";
+
 impl Row {
     pub(crate) fn of(head: &Head) -> Result<&'static Row> {
         let level = match (head.bucket.is_empty(), head.name.is_empty()) {
@@ -191,6 +207,11 @@ impl Row {
             };
             if let Some(value) = head.header(name).filter(|value| !is_plain(value)) {
                 return Err(Refusal::unbuilt(&format!("{name}: {value}")));
+            }
+        }
+        for (_, name) in MINIO_SWITCHES.iter().filter(|(call, _)| *call == self.operation) {
+            if head.header(name).is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
+                return Err(Refusal::unbuilt(&format!("the header {name} in {}", self.name)));
             }
         }
         check_version(head.parameter("versionId"))
