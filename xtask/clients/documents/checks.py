@@ -187,6 +187,26 @@ def a_typed_document_takes_at_most_twice_the_bytes_of_its_encoding() -> None:
         equal(stored_text(node, "notes"), ann.text())
 
 
+def content_of_every_kind_comes_back_as_yjs_wrote_it() -> None:
+    with Scene(*PLACE, 1) as scene, JavaScript(FOLDER) as script:
+        node, = scene.nodes
+        ann, returning = script.editor("hocuspocus"), script.editor("y-websocket")
+        for seed in (1, 2):
+            ann.connect(node, "notes").wait_until_saved()
+            ann.call("editContent", seed, 300)
+            ann.wait_until_saved()
+            written = ann.call("content")
+            ann.disconnect()
+            eventually(lambda: [name[:2] for name in scene.keys(node).hkeys("doc:notes")], [b"m:"],
+                       "the document is not rebuilt")
+            # One lacks everything, and the other only the last edits.
+            for reader in (script.editor("y-websocket"), returning):
+                reader.connect(node, "notes")
+                eventually(lambda it=reader: it.state("synced"), True, "a reader does not sync")
+                assert reader.call("content") == written, "the content has changed"
+                reader.disconnect()
+
+
 def a_full_document_reaches_other_nodes_and_stays_readable() -> None:
     with Scene(*PLACE, 2) as scene, JavaScript(FOLDER) as script:
         first, second = scene.nodes
@@ -209,6 +229,7 @@ CHECKS = {
     "copies": an_edit_is_saved_only_with_its_copies,
     "tickets": stock_clients_show_tickets_and_readers_change_nothing,
     "keystrokes": a_typed_document_takes_at_most_twice_the_bytes_of_its_encoding,
+    "content": content_of_every_kind_comes_back_as_yjs_wrote_it,
     "full": a_full_document_reaches_other_nodes_and_stays_readable,
 }
 

@@ -2,6 +2,7 @@
 // is a call in JSON, and gets one line with its result.
 
 import { createInterface } from "node:readline";
+import { inspect } from "node:util";
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from "@hocuspocus/provider";
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
@@ -36,7 +37,61 @@ function hocuspocus(editor, { base, database, name, ticket, beside }) {
   return provider;
 }
 
+// A value with all that a client can tell of it: the order of keys, the types of numbers.
+function shown(value) {
+  if (value instanceof Y.Doc) return [value.guid, value.meta, value.autoLoad, value.gc];
+  if (value instanceof Y.Text) return value.toDelta().map(({ insert, attributes }) => [shown(insert), sorted(attributes)]);
+  if (value instanceof Y.Map) return sorted(Object.fromEntries(value.entries()));
+  if (value instanceof Y.XmlElement) return [value.nodeName, sorted(value.getAttributes()), value.toArray().map(shown)];
+  if (value instanceof Y.Array || value instanceof Y.XmlFragment) return value.toArray().map(shown);
+  return value;
+}
+
+// Yjs itself gives the keys of shared maps and attributes no order.
+const sorted = (object = {}) => Object.keys(object).sort().map((key) => [key, shown(object[key])]);
+
+const OBJECT = { name: "", street: { z: 1, y: [{ c: 1, b: 2, a: 3 }] }, zip: 1e21, city: null, 7: 0.1 };
+const VALUES = [
+  () => OBJECT,
+  () => [-0, 5n, 2n ** 62n, NaN, -Infinity, 2 ** 40, undefined, new Uint8Array([116, 1])],
+  () => -0,
+  () => 2 ** 31,
+  () => -7,
+  () => "é😀",
+  () => true,
+  () => new Uint8Array([5, 0, 255]),
+  () => new Y.Doc({ meta: OBJECT, autoLoad: true, gc: false }),
+  () => new Y.Map([["inner", OBJECT]]),
+  () => Y.Array.from([OBJECT, 1]),
+  () => new Y.Text("inner"),
+];
+
 const calls = {
+  // Inserts, replaces and deletes content of every kind.
+  editContent({ doc }, seed, edits) {
+    const below = (bound) => (seed = (seed * 48271) % 2147483647) % bound;
+    const value = () => VALUES[below(VALUES.length)]();
+    const [map, array, rich, xml] = [doc.getMap("map"), doc.getArray("array"), doc.getText("rich"), doc.getXmlFragment("xml")];
+    const remove = (list) => list.length && list.delete(below(list.length), 1);
+    const changes = [
+      () => map.set(`key${below(20)}`, value()),
+      () => array.insert(below(array.length + 1), [value(), value(), value()]),
+      () => rich.insert(below(rich.length + 1), "text", { link: OBJECT }),
+      () => rich.insertEmbed(below(rich.length + 1), OBJECT, {}),
+      () => {
+        const element = new Y.XmlElement("p");
+        xml.insert(below(xml.length + 1), [element]);
+        element.setAttribute("data", OBJECT);
+        element.push([new Y.XmlText("inner")]);
+      },
+      () => remove([array, rich, xml][below(3)]),
+    ];
+    for (let edit = 0; edit < edits; edit++) changes[below(changes.length)]();
+  },
+  content({ doc }) {
+    const roots = [doc.getMap("map"), doc.getArray("array"), doc.getText("rich"), doc.getXmlFragment("xml")];
+    return inspect(roots.map(shown), { depth: null, maxArrayLength: null, breakLength: Infinity });
+  },
   connect(editor, options) {
     editor.provider = (options.kind === "hocuspocus" ? hocuspocus : yWebsocket)(editor, options);
     if (options.user) editor.provider.awareness.setLocalState({ user: options.user });

@@ -15,7 +15,7 @@ use available_tasks::{Clock, Databases};
 use children::Children;
 use clocks::{Monotonic, NodeId};
 use documents::limits::Sizes;
-use documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms};
+use documents::{DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms};
 use memory::Pool;
 use node::{CallMeters, Counter, LabelledGauge, LogThrottle, NodeHandle, Pending, monotonic_now};
 use std::fmt::Write;
@@ -123,7 +123,12 @@ impl Host for RoomHost {
         });
     }
 
-    fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>> {
+    fn run(&self, mut job: Job) -> Pending<Result<JobOutput, JobFailure>> {
+        // One misread update would make the whole document unreadable for an older member.
+        let has_level_6 = || self.node.cluster().is_ok_and(|core| core.feature_level() >= 6);
+        if job.kind == JobKind::Check && !has_level_6() {
+            job.kind = JobKind::CheckAtLevel5;
+        }
         let shared = Arc::clone(&self.shared);
         Box::pin(async move { shared.children.run(job).await })
     }

@@ -15,9 +15,19 @@ pub enum JobKind {
     Rebuild,
     /// The state vector of the updates, and then what each of the vectors lacks.
     Difference,
+    /// As [`JobKind::Check`], and also finds those that members of feature level 5 would misread.
+    CheckAtLevel5,
 }
 
-const KINDS: [JobKind; 4] = [JobKind::Check, JobKind::Join, JobKind::Rebuild, JobKind::Difference];
+impl JobKind {
+    #[must_use]
+    pub fn is_check(self) -> bool {
+        matches!(self, JobKind::Check | JobKind::CheckAtLevel5)
+    }
+}
+
+const KINDS: [JobKind; 5] =
+    [JobKind::Check, JobKind::Join, JobKind::Rebuild, JobKind::Difference, JobKind::CheckAtLevel5];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {

@@ -1,11 +1,16 @@
-//! What jobs compute. The only file that uses `yrs`.
+//! What jobs compute. The only module that uses `yrs`.
 //!
 //! Bad input can overflow the stack in `yrs`, panic there, or have it ask for gigabytes. So a
 //! member never calls this in its own process.
+//!
+//! Invariant: `yrs` reads only wrapped updates (`opaque_content`), so content keeps its bytes.
+
+mod opaque_content;
 
 use crate::job::{Job, JobKind, JobOutput};
 use bytes::Bytes;
 use mutants::{Bug, planted};
+use opaque_content::{unwrap, wrap};
 use yrs::updates::decoder::Decode;
 use yrs::updates::encoder::Encode;
 use yrs::{ClientID, Doc, OffsetKind, Options, ReadTxn, StateVector, Transact, Update};
@@ -22,25 +27,35 @@ impl Job {
     pub fn run(&self) -> JobOutput {
         let (mut output, mut updates) = (JobOutput::default(), Vec::new());
         for (place, update) in self.updates.iter().enumerate() {
-            match Update::decode_v1(update) {
+            match read(update, self.kind) {
                 // Whatever is stored has to be written again.
-                Ok(update) if self.kind == JobKind::Check => drop(update.encode_v1()),
-                Ok(update) => updates.push(update),
-                Err(_) => output.unreadable.push(place),
+                Some(update) if self.kind.is_check() => drop(write(&update)),
+                Some(update) => updates.push(update),
+                None => output.unreadable.push(place),
             }
         }
         let results = match self.kind {
-            JobKind::Check => Vec::new(),
-            JobKind::Join => vec![join(updates).encode_v1()],
+            JobKind::Check | JobKind::CheckAtLevel5 => Vec::new(),
+            JobKind::Join => vec![write(&join(updates))],
             JobKind::Rebuild => {
                 let joined = join(updates);
-                let plain = joined.encode_v1();
+                let plain = write(&joined);
                 vec![rebuild(joined).filter(|new| new.len() <= plain.len()).unwrap_or(plain)]
             }
             JobKind::Difference => differences(&join(updates), &self.vectors),
         };
         JobOutput { results: results.into_iter().map(Bytes::from).collect(), ..output }
     }
+}
+
+fn read(update: &[u8], kind: JobKind) -> Option<Update> {
+    let wrapped = wrap(update).ok()?;
+    let is_too_new = wrapped.needs_level_6 && kind == JobKind::CheckAtLevel5;
+    Update::decode_v1(&wrapped.update).ok().filter(|_| !is_too_new)
+}
+
+fn write(update: &Update) -> Vec<u8> {
+    unwrap(&update.encode_v1())
 }
 
 /// Merges in a tree, in n log n steps.
@@ -66,12 +81,12 @@ fn rebuild(joined: Update) -> Option<Vec<u8>> {
     });
     document.transact_mut().apply_update(joined).ok()?;
     let state = document.transact();
-    let rebuilt = state.encode_diff_v1(&StateVector::default());
+    let rebuilt = unwrap(&state.encode_diff_v1(&StateVector::default()));
     if planted(Bug::WaitingUpdatesDropped) {
         return Some(rebuilt);
     }
     // Insertions behind a gap of their own client do not count as waiting, and are lost too.
-    let kept = Update::decode_v1(&rebuilt).ok()?;
+    let kept = read(&rebuilt, JobKind::Rebuild)?;
     let is_whole = !state.has_missing_updates()
         && inserted.diff(&kept.insertions(true)).is_empty()
         && deleted.diff(kept.delete_set()).is_empty();
@@ -79,11 +94,15 @@ fn rebuild(joined: Update) -> Option<Vec<u8>> {
 }
 
 fn differences(joined: &Update, vectors: &[Bytes]) -> Vec<Vec<u8>> {
-    let whole = joined.encode_v1();
+    let whole = write(joined);
+    let difference = |vector: &Bytes| {
+        let lacking = yrs::diff_updates_v1(&wrap(&whole).ok()?.update, vector).ok()?;
+        Some(unwrap(&lacking))
+    };
     let lacking = |vector: &Bytes| match vector[..] {
         [0] => whole.clone(),
         // More than is lacking does no harm.
-        _ => yrs::diff_updates_v1(&whole, vector).unwrap_or_else(|_| whole.clone()),
+        _ => difference(vector).unwrap_or_else(|| whole.clone()),
     };
     std::iter::once(joined.state_vector().encode_v1()).chain(vectors.iter().map(lacking)).collect()
 }

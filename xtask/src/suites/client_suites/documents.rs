@@ -19,6 +19,7 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("copies", |context, tally| check(context, tally, "copies")),
     ("tickets", |context, tally| check(context, tally, "tickets")),
     ("keystrokes", |context, tally| check(context, tally, "keystrokes")),
+    ("content", |context, tally| check(context, tally, "content")),
     ("full", |context, tally| check(context, tally, "full")),
     ("browser", browser),
     ("django", django),

@@ -44,7 +44,7 @@ impl Children {
     pub(super) async fn run(&self, job: Job) -> Result<JobOutput, JobFailure> {
         // Both together leave most of a container's memory to the node.
         let (place, share) = match job.kind {
-            JobKind::Check => (&self.checker, 8),
+            JobKind::Check | JobKind::CheckAtLevel5 => (&self.checker, 8),
             _ => (&self.merger, 4),
         };
         let mut place = place.lock().await;
@@ -65,7 +65,7 @@ impl Children {
                 _ => format!("gave no output: {error}"),
             },
             // The machine may have stood still. An update must not count as bad for that.
-            Err(_) if job.kind == JobKind::Check => return Err(self.not_run("is too slow")),
+            Err(_) if job.kind.is_check() => return Err(self.not_run("is too slow")),
             Err(_) => format!("took more than {} s", JOB_TIME.as_secs()),
         };
         self.fatal.increment();

@@ -2,7 +2,7 @@
 //! until that ends.
 
 use crate::limits::{CHECK_STACK_BYTES, JOB_BYTES_MAX, MERGE_STACK_BYTES};
-use documents::{Job, JobKind};
+use documents::Job;
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, Signal, set_dumpable_behavior,
     set_parent_process_death_signal, setrlimit,
@@ -21,7 +21,7 @@ pub fn run_jobs(memory_bytes: u64) -> Result<(), String> {
     let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
     while let Some(job) = read_job(&mut input).map_err(|error| format!("no job: {error}"))? {
         // Whatever passes a check is far from overflowing the stack of a merge.
-        let stack = if job.kind == JobKind::Check { CHECK_STACK_BYTES } else { MERGE_STACK_BYTES };
+        let stack = if job.kind.is_check() { CHECK_STACK_BYTES } else { MERGE_STACK_BYTES };
         let thread = std::thread::Builder::new().stack_size(stack).spawn(move || job.run());
         let done = thread.map_err(|error| format!("cannot start a thread: {error}"))?.join();
         let frame = done.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).encode();

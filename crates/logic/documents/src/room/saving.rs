@@ -127,7 +127,9 @@ impl Room {
             // Every client sends all deletions when it connects, and deletions make room.
             let most = if only_deletes(&edit.update) { DELETIONS_FACTOR * limit } else { limit };
             let refusal = if unreadable.contains(&place) {
-                Reason::Malformed.because("an update is not one of Yjs, or is nested too deeply")
+                Reason::Malformed.because(
+                    "an update is not one of Yjs, is nested too deeply, or needs feature level 6",
+                )
             } else if edit.seat().is_closed() {
                 continue;
             } else if bytes + edit.update.len() > most && edit.update != EMPTY_UPDATE {

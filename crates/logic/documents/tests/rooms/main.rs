@@ -3,6 +3,7 @@
 //! Not here: several members (the simulator), and stock clients (`cargo xtask deep documents`).
 
 mod client;
+mod content;
 mod member;
 
 use bytes::Bytes;
