@@ -141,12 +141,14 @@ def stock_clients_show_tickets_and_readers_change_nothing() -> None:
         node.call("auth/enable")
         login = json.loads(post(node.at["web"], "/api/login", {"name": "root", "password": "root"})[1])
 
-        def editor(kind: str, access: str, seconds: int = 600):
+        def ticket(access: str, seconds: int) -> str:
             request = {"database": DATABASE, "document": "notes", "access": access, "seconds": seconds}
-            answer = post(node.at["web"], "/api/tickets", request, login["token"])[1]
+            return json.loads(post(node.at["web"], "/api/tickets", request, login["token"])[1])["ticket"]
+
+        def editor(kind: str, access: str, seconds: int = 600):
             made = script.editor(kind)
             made.insert(0, access[0])
-            return made.connect(node, "notes", json.loads(answer)["ticket"])
+            return made.connect(node, "notes", ticket(access, seconds))
 
         kinds = ("y-websocket", "hocuspocus")
         writers, readers = ([editor(kind, access) for kind in kinds] for access in ("write", "read"))
@@ -155,9 +157,16 @@ def stock_clients_show_tickets_and_readers_change_nothing() -> None:
             equal(reader.state("closings"), [])
         equal([writers[1].state("scope"), readers[1].state("scope")], ["read-write", "readonly"])
         equal(agree(writers), "ww")
-        for kind in kinds:
+        for kind, refusal in zip(kinds, (4401, "the ticket has expired"), strict=True):
             short = editor(kind, "read", 5)
-            eventually(lambda it=short: it.state("closings")[:1], [4401], "a ticket does not expire")
+            eventually(lambda it=short: it.state("closings")[:2], [1013, refusal],
+                       "a ticket does not expire")
+        renewed = editor("y-websocket", "write", 5)
+        eventually(lambda: renewed.state("synced"), True, "a writer does not sync")
+        renewed.call("renew", ticket("write", 600))
+        eventually(lambda: renewed.state("closings"), [1013], "a ticket does not expire")
+        renewed.insert(0, "later")
+        eventually(lambda: "later" in writers[0].text(), True, "a new ticket is not used")
         stranger = script.editor("hocuspocus").connect(node, "notes")
         eventually(lambda: stranger.state("closings")[:1], ["a ticket of this cluster is needed"],
                    "a stranger is not refused")

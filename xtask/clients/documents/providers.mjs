@@ -97,6 +97,9 @@ const calls = {
     if (options.user) editor.provider.awareness.setLocalState({ user: options.user });
     else editor.provider.awareness.setLocalState(null);
   },
+  renew({ provider }, ticket) {
+    provider.params.ticket = ticket;
+  },
   disconnect(editor) {
     editor.provider.awareness.destroy();
     editor.provider.destroy();

@@ -154,6 +154,8 @@ def a_ticket_opens_one_document_while_it_and_its_user_hold() -> None:
         socket.send(b"\0\0\1\0")
         assert socket.recv(PATIENCE).startswith(b"\0\0")
     short = ask_for_ticket("reader", access="read", seconds=1)[1]
+    # A slow machine connects only after the ticket has expired.
+    assert closing(plain_socket(url(node, "notes", short)))[0] in (1013, 4401)
     for name, shown, code in [("notes", "", 4401), ("notes", ticket[1:], 4401),
                               ("other", ticket, 4403), ("notes", short, 4401)]:
         equal(closing(plain_socket(url(node, name, shown)))[0], code)

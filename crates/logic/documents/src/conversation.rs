@@ -138,7 +138,9 @@ impl Conversation {
                     open.access = access;
                     self.next_tick = self.next_tick.min(now.after(time_left.min(RECHECK)));
                 }
-                Err(closing) => open.seat.expel(closing),
+                // A refusal is final for clients, though they may have a new ticket by now. They
+                // show it when they connect again, and only that refusal ends their sync.
+                Err(closing) => open.seat.expel(Reason::TryAgain.because(closing.sentence)),
             }
         }
         self.open.retain(|_, open| !open.seat.is_closed());

@@ -162,7 +162,7 @@ impl Seat {
 
     /// Closes the connection. Hocuspocus' other documents go on, unless it has to reconnect.
     pub(crate) fn close(&self, closing: Closing) {
-        if self.route.is_none() || matches!(closing.reason, Reason::TryAgain | Reason::NoTicket) {
+        if self.route.is_none() || closing.reason == Reason::TryAgain {
             self.outbox.close(closing);
         } else {
             self.send(Message::Close(closing.sentence));

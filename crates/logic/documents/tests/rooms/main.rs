@@ -11,10 +11,11 @@ use client::{Client, NAME, PlainTickets, saved};
 use commands::Answer;
 use documents::limits::Sizes;
 use documents::wire::{Access, EMPTY_UPDATE, Message};
-use documents::{Conversation, DocumentId, JobKind, Reason, Rooms};
+use documents::{Admission, Closing, Conversation, DocumentId, Gate, JobKind, Reason, Rooms};
 use member::{DATABASE, Member};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use yrs::{Doc, ReadTxn, StateVector, Transact};
 
 type Scene = (Member, Arc<Rooms>);
@@ -329,6 +330,27 @@ fn a_connection_has_64_documents_and_15_seconds_for_a_ticket() {
         scene.0.pass(seconds);
         silent.conversation.tick();
         assert_eq!((silent.hear(), silent.closed), (vec![], closed));
+    }
+}
+
+#[test]
+fn a_client_whose_ticket_ends_is_told_to_connect_again() {
+    struct OneUse(Reason, AtomicBool);
+    impl Gate for OneUse {
+        fn admit(&self, document: &DocumentId, ticket: &str) -> Result<Admission, Closing> {
+            match self.1.swap(true, Ordering::Relaxed) {
+                true => Err(self.0.because("the ticket has ended")),
+                false => PlainTickets.admit(document, ticket),
+            }
+        }
+    }
+    for reason in [Reason::NoTicket, Reason::Forbidden] {
+        let (scene, gate) = (scene(), Box::new(OneUse(reason, AtomicBool::new(false))));
+        let mut ann = Client::new(&scene, Doc::new());
+        ann.conversation = Conversation::hocuspocus(Arc::clone(&scene.1), gate, DATABASE);
+        ann.open("write");
+        ann.conversation.tick();
+        assert_eq!((ann.hear(), ann.closed), (vec![], Some(Reason::TryAgain)));
     }
 }
 
