@@ -68,7 +68,7 @@ function connect() {
     disableBc: true,
   });
   provider.on("sync", (isSynced) => (isSynced ? show("synced", `Connected to ${node}`) : waiting()));
-  provider.on("closed", ({ reason }) => show("refused", `Refused by ${node}: ${reason}`));
+  provider.on("closed", ({ reason }) => show("refused", `Not saved. Refused by ${node}: ${reason}`));
 }
 
 function introduce() {

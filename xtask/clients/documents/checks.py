@@ -227,6 +227,14 @@ def a_full_document_reaches_other_nodes_and_stays_readable() -> None:
         ann.insert(0, "y" * 10_000)
         eventually(lambda: ann.state("closings"), [4413], "a full document takes more")
         assert stored_text(second, "notes") == bob.text() and "y" not in bob.text()
+        assert 'the document "notes" in database 8 would be too large' in first.log.read_text()
+        for name, bytes_more in (("notes", 10_000), ("pasted", 9 * MIB)):
+            cy = script.editor("hocuspocus").connect(first, name)
+            cy.wait_until_saved()
+            cy.insert(0, "z" * bytes_more)
+            eventually(lambda it=cy: "edits are no longer saved" in str(it.state("closings")), True,
+                       "Hocuspocus is not told")
+            cy.disconnect()
         code, _ = closing(plain_socket(url(first, "other")), update_message(bytes(9 * MIB)))
         assert code in (4413, 1006), code
         first.check_runs()

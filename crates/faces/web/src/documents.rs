@@ -136,6 +136,14 @@ impl Host for RoomHost {
     fn report(&self, DocumentId { database, name }: &DocumentId, event: Event<'_>) {
         match event {
             Event::Call { name, took, has_failed } => self.shared.calls.add(name, took, has_failed),
+            Event::TooLarge => {
+                if self.shared.throttle.may_log() {
+                    tracing::warn!(
+                        "a client's edits are not saved: the document {name:?} in database \
+                         {database} would be too large"
+                    );
+                }
+            }
             Event::Skipped { field } => {
                 self.shared.skipped.increment();
                 if self.shared.throttle.may_log() {

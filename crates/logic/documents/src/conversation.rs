@@ -121,6 +121,16 @@ impl Conversation {
         }
     }
 
+    /// Closes the connection after a message that was too long to read. Any of its documents may
+    /// have been meant.
+    pub fn refuse_oversized(&mut self, closing: Closing) {
+        for OpenDocument { room, seat, .. } in self.open.values() {
+            seat.drop_unsent();
+            room.deny_too_large(seat, &closing);
+        }
+        self.outbox.close(closing);
+    }
+
     /// When [`Conversation::tick`] is due. A message may change that.
     #[must_use]
     pub fn next_tick(&self) -> Monotonic {

@@ -38,6 +38,8 @@ pub enum Event<'a> {
     Call { name: &'static str, took: Duration, has_failed: bool },
     /// A field holds no update, and is left as it is.
     Skipped { field: &'a [u8] },
+    /// An edit does not fit. Later edits of its client build on it, so they are not saved either.
+    TooLarge,
 }
 
 impl Event<'_> {

@@ -172,8 +172,12 @@ impl Seat {
 
     /// Closes it without what is queued, which the client may no longer read.
     pub(crate) fn expel(&self, closing: Closing) {
-        self.outbox.queues().drop_route(self.route.as_deref());
+        self.drop_unsent();
         self.close(closing);
+    }
+
+    pub(crate) fn drop_unsent(&self) {
+        self.outbox.queues().drop_route(self.route.as_deref());
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -25,7 +25,7 @@ pub enum Message {
     Update(Bytes),
     Awareness(Bytes),
     AwarenessQuery,
-    /// This one and the next four are Hocuspocus' own.
+    /// This one and the next four are Hocuspocus' own. y-websocket knows a denial too.
     Ticket(String),
     Denied(String),
     Admitted(Access),
@@ -91,7 +91,11 @@ impl Message {
     /// With a route for Hocuspocus, and without one for y-websocket.
     #[must_use]
     pub fn encode(&self, route: Option<&str>) -> Bytes {
-        let (numbers, content) = self.parts();
+        let (numbers, content) = match (self, route) {
+            // y-protocols has only this step of a login, under the number of Hocuspocus' ticket.
+            (Message::Denied(why), None) => (&[AUTH, 0][..], Some(why.as_bytes())),
+            _ => self.parts(),
+        };
         let mut out = Vec::with_capacity(16 + route.map_or(0, str::len) + self.weight());
         route.into_iter().for_each(|route| put_bytes(&mut out, route.as_bytes()));
         numbers.iter().for_each(|number| put_number(&mut out, *number));
@@ -150,7 +154,6 @@ mod tests {
             Message::Awareness(content),
             Message::AwarenessQuery,
             Message::Ticket("ticket".into()),
-            Message::Denied("why".into()),
             Message::Admitted(Access::Read),
             Message::Admitted(Access::Write),
             Message::Saved(true),
@@ -163,6 +166,13 @@ mod tests {
             let routed = Message::decode_routed(message.encode(Some("notes\0one")));
             assert_eq!(routed, Ok(("notes\0one".to_owned(), message)));
         }
+    }
+
+    #[test]
+    fn each_protocol_has_its_own_number_for_a_denial() {
+        let denied = Message::Denied("no".into());
+        assert_eq!(denied.encode(None), b"\x02\x00\x02no"[..]);
+        assert_eq!(Message::decode_routed(denied.encode(Some("a"))), Ok(("a".into(), denied)));
     }
 
     #[test]

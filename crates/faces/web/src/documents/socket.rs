@@ -13,7 +13,7 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::http::request::Parts;
 use axum::response::Response;
 use documents::limits::MESSAGE_BYTES_MAX;
-use documents::{Closing, Conversation, DocumentId, Reason};
+use documents::{Closing, Conversation, DocumentId, Outbox, Reason};
 use node::{Access, monotonic_now};
 use std::error::Error;
 use std::io;
@@ -111,10 +111,29 @@ async fn converse(visit: &Visit, address: Address, socket: &mut WebSocket) -> Op
                     Ok(Message::Ping(_) | Message::Pong(_)) => return malformed("too many pings"),
                     Ok(Message::Text(_)) => return malformed("messages are binary"),
                     Ok(Message::Close(_)) => return None,
-                    Err(error) => return closing_for(&error),
+                    Err(error) => {
+                        let closing = closing_for(&error)?;
+                        if closing.reason != Reason::TooLarge {
+                            return Some(closing);
+                        }
+                        conversation.refuse_oversized(closing);
+                        return send_rest(&outbox, socket).await;
+                    }
                 }
             }
             () = sleep(until_tick) => {}
+        }
+    }
+}
+
+/// Sends what is queued in a closed outbox, and returns why it is closed.
+async fn send_rest(outbox: &Outbox, socket: &mut WebSocket) -> Option<Closing> {
+    loop {
+        match outbox.next().await {
+            Ok(message) => {
+                timeout(REQUEST_TIMEOUT, socket.send(Message::Binary(message))).await.ok()?.ok()?
+            }
+            Err(closing) => return Some(closing),
         }
     }
 }
@@ -149,9 +168,9 @@ fn closing_for(error: &axum::Error) -> Option<Closing> {
             Some(Reason::TryAgain.because(cause.to_string()))
         }
         Some(_) => None,
-        None if error.to_string().contains("too long") => Some(
-            Reason::TooLarge.because(format!("a message has at most {MESSAGE_BYTES_MAX} bytes")),
-        ),
+        None if error.to_string().contains("too long") => Some(Reason::TooLarge.because(format!(
+            "edits are no longer saved: a message has at most {MESSAGE_BYTES_MAX} bytes"
+        ))),
         None => Some(Reason::Malformed.because(error.to_string())),
     }
 }

@@ -11,7 +11,7 @@ use crate::host::Event;
 use crate::job::JobFailure;
 use crate::limits::{BATCH_UPDATES_MAX, DELETIONS_FACTOR};
 use crate::outbox::{Seat, Waiting};
-use crate::wire::{EMPTY_UPDATE, only_deletes};
+use crate::wire::{EMPTY_UPDATE, Message, only_deletes};
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use std::collections::VecDeque;
@@ -67,6 +67,13 @@ impl Room {
         self.state().saving.edits.push_back(Edit { update, waiting });
         self.wake.saving.notify_one();
         Ok(())
+    }
+
+    /// Tells the operator and the client that its edits are not saved. Applications take a closed
+    /// document for a lost connection, but show a denial.
+    pub(crate) fn deny_too_large(&self, seat: &Seat, closing: &Closing) {
+        self.host().report(&self.document, Event::TooLarge);
+        seat.send(Message::Denied(closing.sentence.clone()));
     }
 
     pub(super) async fn save_updates(&self) {
@@ -133,7 +140,9 @@ impl Room {
             } else if edit.seat().is_closed() {
                 continue;
             } else if bytes + edit.update.len() > most && edit.update != EMPTY_UPDATE {
-                Reason::TooLarge.because(format!("the document would exceed {limit} bytes"))
+                Reason::TooLarge.because(format!(
+                    "edits are no longer saved: the document would exceed {limit} bytes"
+                ))
             } else {
                 bytes += edit.update.len();
                 edits.push(edit);
@@ -143,6 +152,9 @@ impl Room {
             let sends_all = edit.seat().sends_all.load(Ordering::Relaxed);
             let refusal = if sends_all { JobFailure::Fatal.into() } else { refusal };
             self.report_call(Event::SAVE, began, &Err::<(), _>(&refusal));
+            if refusal.reason == Reason::TooLarge {
+                self.deny_too_large(edit.seat(), &refusal);
+            }
             edit.refuse(refusal);
         }
         Ok(())

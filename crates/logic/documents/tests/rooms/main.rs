@@ -280,7 +280,10 @@ fn a_waiting_update_does_not_keep_its_message() {
 fn a_full_document_takes_only_deletions_and_stays_readable() {
     let scene = Member::start(Sizes { document_bytes: 1000, ..Sizes::default() });
     let (mut ann, long) = (writer(&scene, 1), "x".repeat(600));
-    assert_eq!([ann.save(ann.insert(0, &long)), ann.save(ann.insert(0, &long))], [[true], [false]]);
+    assert_eq!(ann.save(ann.insert(0, &long)), [true]);
+    ann.send(&Message::Update(ann.insert(0, &long)));
+    let why = || "edits are no longer saved: the document would exceed 1000 bytes".to_owned();
+    assert_eq!(ann.hear(), [Message::Denied(why()), Message::Saved(false), Message::Close(why())]);
     let mut bob = writer(&scene, 2);
     assert_eq!(bob.text(), long);
     assert_eq!([bob.save(bob.delete(0, 600)), bob.save(bob.insert(0, &long))], [[true]; 2]);
