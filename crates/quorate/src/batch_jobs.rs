@@ -162,7 +162,7 @@ fn store(at: &BatchContact) -> Option<PathBuf> {
 fn job_options(run: &RunOptions) -> JobOptions {
     let rules = Rules {
         environment: run.env.iter().cloned().collect(),
-        task_timeout_s: run.task_timeout.map(|limit| limit.as_secs()),
+        task_timeout_s: run.task_timeout.map(|limit| limit.as_secs_f64().ceil() as u64),
         has_backups: !run.no_backups,
     };
     JobOptions { files: run.files.clone(), rules, split_bytes: run.split_bytes }

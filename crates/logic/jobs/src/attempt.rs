@@ -56,6 +56,9 @@ pub struct Report {
     pub checksum: u32,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub counters: Counters,
+    /// The last lines that its commands wrote to standard error.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub standard_error: String,
     /// What [`Work::List`] has found.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<InputFile>,

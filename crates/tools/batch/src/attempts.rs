@@ -165,14 +165,20 @@ impl Attempt<'_> {
         for input in inputs(task, &order.work)? {
             let (mut lines, file) = (WholeLines::new(&mut products), input.file());
             let feed = &|out: &mut dyn Write| self.read(input, stored, task, &locality, out);
-            let ran = shell.run(stage.command.as_deref(), file.as_deref(), feed, &mut lines);
+            let ran = match input {
+                Input::Partition(_) => {
+                    shell.run_reducer(stage.command.as_deref(), feed, &mut lines)
+                }
+                _ => shell.run(stage.command.as_deref(), file.as_deref(), feed, &mut lines),
+            };
             let subject = |error| about(input.describe(stored, task), &error);
             ran.and_then(|()| lines.finish()).map_err(subject)?;
         }
         let report = products.finish()?;
-        let mut counters = shell.into_counters();
+        let heard = shell.into_heard();
+        let (standard_error, mut counters) = (heard.excerpt(), heard.counters);
         counters.extend(locality.counters());
-        Ok(Report { counters, ..report })
+        Ok(Report { counters, standard_error, ..report })
     }
 
     fn read(

@@ -44,9 +44,13 @@ fn note(line: impl Display) {
 /// Text that may hold names of files or words of commands. A terminal would obey its control
 /// characters, and its further lines are indented so that they pass for no message of ours.
 fn printable(text: &str) -> String {
-    let clean = |line: &str| line.replace(|it: char| it.is_control() && it != '\t', "\u{fffd}");
-    let lines = text.split('\n').map(|line| clean(line.strip_prefix("  ").unwrap_or(line)));
+    let lines =
+        text.split('\n').map(|line| without_controls(line.strip_prefix("  ").unwrap_or(line)));
     lines.collect::<Vec<_>>().join("\n  ")
+}
+
+fn without_controls(line: &str) -> String {
+    line.replace(|it: char| it.is_control() && it != '\t', "\u{fffd}")
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -51,6 +51,22 @@ fn files_as_people_have_them_pass_unchanged() {
 }
 
 #[test]
+fn a_shipped_script_is_found_its_standard_error_is_shown_and_empty_reducers_add_nothing() {
+    let folder = JobFolder::new("streaming");
+    folder.write("in", "DE\nDE\n");
+    folder.write("scripts/map.sh", "#!/bin/sh\n(cat; no-such-program) | sort");
+    let said = folder.done(
+        "quorate mapreduce --input in --file scripts/map.sh --mapper map.sh --reducer 'wc -l' \
+         --partitions 3 --output out --workers 1 2>&1",
+    );
+    assert!(
+        said.contains("standard error of map 0:") && said.contains("no-such-program"),
+        "{said}"
+    );
+    assert_eq!(folder.done("cat out/part-*"), "2\n");
+}
+
+#[test]
 fn one_key_larger_than_memory_arrives_in_order() {
     let folder = JobFolder::new("large-key");
     let line = |n: u64| format!("key\t{:020}\n", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));

@@ -4,18 +4,19 @@
 //! blocks it. Invariant: a command succeeds only if its input was read without an error.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
-
-use jobs::attempt::Counters;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::cancellation::Cancellation;
-use super::standard_error::{self, Listener};
+use super::standard_error::{Heard, Listener};
 use crate::limits::CHUNK_BYTES;
+
+/// For a worker that has no `PATH`.
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Writes the input of a command.
 pub(super) type Feed<'a> = &'a (dyn Fn(&mut dyn Write) -> io::Result<()> + Sync);
@@ -25,7 +26,8 @@ pub(super) struct Shell<'a> {
     directory: &'a Path,
     environment: BTreeMap<String, String>,
     cancellation: &'a Cancellation,
-    counters: Mutex<Counters>,
+    /// Of the commands that have succeeded.
+    heard: Mutex<Heard>,
 }
 
 impl<'a> Shell<'a> {
@@ -34,7 +36,7 @@ impl<'a> Shell<'a> {
         environment: BTreeMap<String, String>,
         cancellation: &'a Cancellation,
     ) -> Shell<'a> {
-        Shell { directory, environment, cancellation, counters: Mutex::default() }
+        Shell { directory, environment, cancellation, heard: Mutex::default() }
     }
 
     /// Without a command, the lines pass unchanged.
@@ -74,26 +76,69 @@ impl<'a> Shell<'a> {
         if !status.success() {
             return Err(with_words(format!("`{text}` {}", ending(status))));
         }
-        let mut counters = self.counters.lock().unwrap_or_else(PoisonError::into_inner);
-        for (name, amount) in heard.counters {
-            standard_error::count(&mut counters, name, amount);
-        }
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner).append(heard);
         Ok(())
     }
 
-    pub(super) fn into_counters(self) -> Counters {
-        self.counters.into_inner().unwrap_or_else(PoisonError::into_inner)
+    /// As in Hadoop, a reducer without input runs, but its lines are dropped: the usual one prints
+    /// its last key at the end.
+    pub(super) fn run_reducer(
+        &self,
+        command: Option<&str>,
+        feed: Feed<'_>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let has_input = OnceLock::new();
+        let feed = |input: &mut dyn Write| {
+            let fed = feed(&mut WriteWith(|bytes: &[u8]| {
+                has_input.get_or_init(|| true);
+                input.write_all(bytes)
+            }));
+            has_input.get_or_init(|| false);
+            fed
+        };
+        // The command may print before its first line has come.
+        let keep = |bytes: &[u8]| if *has_input.wait() { out.write_all(bytes) } else { Ok(()) };
+        self.run(command, None, &feed, &mut WriteWith(keep))
+    }
+
+    pub(super) fn into_heard(self) -> Heard {
+        self.heard.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// It gets none of the worker's variables but `PATH`, since they may hold credentials.
     fn command(&self, text: &str, input_file: Option<&OsStr>) -> Command {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", text]).current_dir(self.directory).env_clear().env("LC_ALL", "C");
-        command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        command.envs(&self.environment);
+        command.envs(&self.environment).env("PATH", self.search_path());
         command.envs(input_file.map(|file| ("mapreduce_map_input_file", file)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
+    }
+
+    /// The shipped files come last, so none of them hides a program of the system.
+    fn search_path(&self) -> OsString {
+        let given = self.environment.get("PATH").map(OsString::from);
+        let mut path = given.or_else(|| std::env::var_os("PATH")).unwrap_or(DEFAULT_PATH.into());
+        // `PATH` cannot hold a name with a colon.
+        let own = std::path::absolute(self.directory).ok();
+        let own = own.and_then(|directory| std::env::join_paths([directory]).ok());
+        path.push(":");
+        path.push(own.unwrap_or(".".into()));
+        path
+    }
+}
+
+/// Passes each write that has bytes to a function.
+struct WriteWith<F>(F);
+
+impl<F: FnMut(&[u8]) -> io::Result<()>> Write for WriteWith<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if bytes.is_empty() { Ok(0) } else { self.0(bytes).map(|()| bytes.len()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -144,6 +189,34 @@ mod tests {
     fn a_command_that_floods_both_outputs_before_it_reads_does_not_block() {
         let flood = "head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2; cat";
         assert_eq!(run(flood, &many_lines).unwrap().len(), 1_300_000);
+    }
+
+    #[test]
+    fn a_reducer_without_input_prints_nothing_though_it_prints_first() {
+        let cancellation = Cancellation::default();
+        let shell = Shell::new(Path::new("/"), BTreeMap::new(), &cancellation);
+        for (input, printed) in [("", ""), ("a\n", "title\n1\n")] {
+            let (feed, mut out) = (|to: &mut dyn Write| to.write_all(input.as_bytes()), Vec::new());
+            shell.run_reducer(Some("echo title; wc -l"), &feed, &mut out).unwrap();
+            assert_eq!(out, printed.as_bytes());
+        }
+    }
+
+    #[test]
+    fn commands_that_succeed_leave_the_end_of_their_standard_error() {
+        let excerpt = |commands: &[&str]| {
+            let cancellation = Cancellation::default();
+            let shell = Shell::new(Path::new("/"), BTreeMap::new(), &cancellation);
+            for command in commands {
+                shell.run(Some(command), None, &|_| Ok(()), &mut io::sink()).unwrap();
+            }
+            shell.into_heard().excerpt()
+        };
+        assert_eq!(excerpt(&["echo reporter:counter:a,b,1 >&2"]), "");
+        assert_eq!(excerpt(&["echo one >&2", "true", "echo two >&2"]), "one\ntwo");
+        assert!(excerpt(&["seq 25 >&2"]).starts_with("(earlier lines left out: 5)\n6\n"));
+        let long = excerpt(&["printf '%0400d\\n' $(seq 9) >&2"]);
+        assert!(long.starts_with("(earlier lines left out: 4)") && long.ends_with('9'), "{long}");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::input_files::{path_of, raw};
 use crate::limits::SHIPPED_BYTES_MAX;
 use crate::named_file::NamedFile;
 pub use crate::stored_job::Rules;
-use crate::{BatchError, digest};
+use crate::{BatchError, digest, note, printable};
 
 /// Longest part of a job's id that comes from its name.
 const NAME_CHARACTERS: usize = 40;
@@ -97,9 +97,15 @@ impl Definition {
         }
         let commands = stages.iter().flat_map(|stage| stage.command.iter().chain(&stage.combiner));
         for name in commands.flat_map(|command| named_files(command, base)) {
-            if let Ok(content) = shipped(&base.join(&name)) {
-                files.entry(raw(&name)).or_insert(content);
+            match shipped(&base.join(&name)) {
+                Ok(content) => _ = files.entry(raw(&name)).or_insert(content),
+                // The word may mean something else than the file.
+                Err(why) => note(printable(&format!("warning: a file is not shipped: {why}"))),
             }
+        }
+        for (name, _) in files.iter().filter(|(_, content)| is_script_with_crlf(content)) {
+            let why = "has CRLF line ends, so the interpreter in its first line is not found";
+            note(printable(&format!("warning: the script {name} {why}")));
         }
         let stem = namesake.file_stem().unwrap_or_default().to_string_lossy();
         let name = stem.replace(|it: char| !it.is_ascii_alphanumeric() && it != '_', "-");
@@ -146,6 +152,11 @@ fn named_files(command: &str, base: &Path) -> Vec<PathBuf> {
         parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
     };
     words.filter_map(relative).filter(|name: &PathBuf| base.join(name).is_file()).collect()
+}
+
+fn is_script_with_crlf(content: &[u8]) -> bool {
+    let first_line = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    first_line.starts_with(b"#!") && first_line.ends_with(b"\r")
 }
 
 fn shipped(path: &Path) -> Result<Vec<u8>, BatchError> {

@@ -2,10 +2,11 @@
 //!
 //! A terminal gets one line that is rewritten. Other readers get a line every few seconds.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use jobs::job_state::{Ending, JobState, Repetition};
+use jobs::job_state::{Ending, JobState, Repetition, Winner};
 use jobs::outline::TaskKind;
 use jobs::plan::{Plan, Source};
 use temporal_api::workflowservice::v1::GetWorkflowExecutionHistoryRequest;
@@ -47,7 +48,10 @@ impl Progress {
     }
 
     pub(super) async fn follow(client: &TemporalClient, job: &str) -> Result<Self, BatchError> {
-        Progress::fold(client, job, Reading::Aloud).await?.ok_or_else(|| unknown(job))
+        let progress = Progress::fold(client, job, Reading::Aloud).await?;
+        let progress = progress.ok_or_else(|| unknown(job))?;
+        progress.remarks().iter().for_each(|remark| note(printable(remark)));
+        Ok(progress)
     }
 
     pub(super) fn ending(&self) -> Option<&Ending> {
@@ -96,6 +100,24 @@ impl Progress {
             }
         }
         Ok(lines.join("\n"))
+    }
+
+    /// What the tasks that succeeded have to say. Equal texts are shown once.
+    fn remarks(&self) -> Vec<String> {
+        let mut errors = BTreeMap::<&str, Vec<usize>>::new();
+        for (task, state) in self.state.tasks.iter().enumerate() {
+            let Some(Winner { report, .. }) = &state.winner else { continue };
+            if !report.standard_error.is_empty() {
+                errors.entry(&report.standard_error).or_default().push(task);
+            }
+        }
+        let mut errors = Vec::from_iter(errors);
+        errors.sort_by_key(|(_, tasks)| tasks[0]);
+        let errors = errors.into_iter().map(|(text, tasks)| {
+            let (first, text) = (self.state.task_name(tasks[0]), text.replace('\n', "\n  "));
+            format!("standard error of {first}{}:\n  {text}", more_tasks(tasks.len() - 1))
+        });
+        errors.collect()
     }
 
     async fn fold(
@@ -219,6 +241,10 @@ pub(super) fn size(plan: &Plan) -> String {
         _ => format!("{} and {}", amount(bytes), counted(offsets as usize, "offset")),
     };
     format!("{read} in {}, {}", counted(splits, "split"), counted(partitions, "partition"))
+}
+
+fn more_tasks(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(" and {}", counted(count, "more task")) }
 }
 
 fn amount(bytes: u64) -> String {
