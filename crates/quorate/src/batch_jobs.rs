@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use batch::BatchError;
 use batch::cluster::{Addresses, Cluster};
-use batch::submission::definition::{Definition, JobOptions, MapReduce, Rules};
+use batch::submission::definition::{Definition, JobOptions, MapReduce, Rules, TextOptions};
 use batch::submission::local::{self, Crew, JobDirectory, PrivateNode};
 use batch::submission::{self, attach, cancel, init};
 use batch::worker::{Private, WorkerSettings};
@@ -35,9 +35,11 @@ impl From<BatchError> for Failure {
 }
 
 pub(crate) fn mapreduce(options: MapReduceOptions) -> Result<(), Failure> {
-    let MapReduceOptions { inputs, mapper, reducer, combiner, partitions, output, run, at } =
+    let text =
+        TextOptions { normalizes: options.normalize_text, skips_header: options.skip_header };
+    let MapReduceOptions { inputs, mapper, reducer, combiner, partitions, output, run, at, .. } =
         options;
-    let job = MapReduce { inputs, mapper, combiner, reducer, partitions, output };
+    let job = MapReduce { inputs, text, mapper, combiner, reducer, partitions, output };
     run_job(&Definition::of_mapreduce(job, job_options(&run))?, &run, &at)
 }
 

@@ -59,6 +59,9 @@ pub struct Report {
     /// The last lines that its commands wrote to standard error.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub standard_error: String,
+    /// Each warning about its input, with the first file that caused it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub warnings: BTreeMap<String, String>,
     /// What [`Work::List`] has found.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<InputFile>,

@@ -23,6 +23,25 @@ pub struct Stage<Need = usize> {
     /// Runs on its sorted lines, before a grouped stage gets them.
     pub combiner: Option<String>,
     pub output: Option<Location>,
+    #[serde(default, skip_serializing_if = "TextOptions::is_plain")]
+    pub text: TextOptions,
+}
+
+/// How a stage reads the files among its inputs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TextOptions {
+    /// CRLF and CR become LF, and a byte order mark of UTF-8 is dropped.
+    pub normalizes: bool,
+    /// The first line of each file is dropped.
+    pub skips_header: bool,
+}
+
+impl TextOptions {
+    /// Whether lines pass unchanged.
+    pub fn is_plain(&self) -> bool {
+        *self == TextOptions::default()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -82,13 +101,19 @@ impl Graph {
     fn add(&mut self, stage: Stage<String>, mut needs: Vec<usize>) {
         let Stage { name, mut inputs, is_grouped, partitions, command, combiner, output, .. } =
             stage;
+        let mut text = stage.text;
         if is_grouped && !inputs.is_empty() {
             needs.push(self.stages.len());
             let (name, inputs) = (format!("{name}/read"), std::mem::take(&mut inputs));
-            self.stages.push(Stage { name, inputs, ..Stage::default() });
+            self.stages.push(Stage {
+                name,
+                inputs,
+                text: std::mem::take(&mut text),
+                ..Stage::default()
+            });
         }
         let stage =
-            Stage { name, inputs, needs, is_grouped, partitions, command, combiner, output };
+            Stage { name, inputs, needs, is_grouped, partitions, command, combiner, output, text };
         self.stages.push(stage);
     }
 }
@@ -108,6 +133,7 @@ fn check(stage: &Stage<String>, all: &[Stage<String>]) -> Result<(), GraphError>
         return Err(GraphError::UnknownNeed { stage: stage.name.clone(), need: need.clone() });
     }
     let readers = || all.iter().filter(|other| other.needs.contains(&stage.name));
+    let is_files = |input: &Location| matches!(input, Location::Files(_));
     const _: () = assert!(NAME_BYTES_MAX == 64 && PARTITIONS_MAX == 256, "the texts name them");
     let problem = if !is_name(&stage.name) || stage.name.len() > NAME_BYTES_MAX {
         "needs a name of at most 64 letters, digits, dots, dashes and underscores"
@@ -125,6 +151,8 @@ fn check(stage: &Stage<String>, all: &[Stage<String>]) -> Result<(), GraphError>
         "can have 1 to 256 partitions"
     } else if stage.combiner.is_some() && !readers().any(|reader| reader.is_grouped) {
         "has a combiner, but no grouped stage needs it"
+    } else if !stage.text.is_plain() && !stage.inputs.iter().any(is_files) {
+        "is to skip headers or normalize text, but reads no files"
     } else if stage.command.iter().chain(&stage.combiner).any(|text| text.trim().is_empty()) {
         "has an empty command"
     } else {
@@ -209,6 +237,11 @@ mod tests {
         Graph::new(vec![stage("a", &[], Some("r2")), stage("b", &[], Some("r"))]).unwrap();
         refused(&[stage("$(a)", &[], Some("out"))], "needs a name");
         refused(&[stage("a", &[], None), stage("b", &["a", "a"], Some("out"))], "a stage twice");
+        let (text, inputs) = (
+            TextOptions { normalizes: false, skips_header: true },
+            vec![Location::Topic("t".into())],
+        );
+        refused(&[Stage { text, inputs, ..stage("a", &[], Some("out")) }], "reads no files");
         refused(&[Stage { partitions: Some(2), ..stage("a", &[], Some("out")) }], "not grouped");
         refused(
             &[Stage { combiner: Some("cat".into()), ..stage("a", &[], Some("o")) }],

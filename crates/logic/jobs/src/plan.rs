@@ -6,7 +6,7 @@ use crate::graph::{Graph, GraphError, Stage};
 use crate::limits::{PARTITIONS_MAX, TASKS_MAX};
 use crate::location::Location;
 use crate::outline::{Outline, StageOutline, TaskKind};
-use crate::splits::{self, Extent, Records, Sizes, Split};
+use crate::splits::{self, Compression, Extent, Records, Sizes, Split};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -86,6 +86,18 @@ impl Plan {
                 Err(_) => bytes_min = bytes_min.saturating_mul(2).max(1),
             }
         }
+    }
+
+    /// Whether workers of feature level 5 know all its options and compressions.
+    pub fn suits_level_5(&self) -> bool {
+        let is_known = |split: &Split| {
+            matches!(split.file.compression, None | Some(Compression::Gzip | Compression::Zstd))
+        };
+        self.stages.iter().all(|stage| stage.text.is_plain())
+            && self.tasks.iter().all(|task| match &task.source {
+                Source::Splits { splits, .. } => splits.iter().all(is_known),
+                _ => true,
+            })
     }
 
     pub fn products(&self, stage: usize) -> Products {

@@ -52,6 +52,20 @@ pub struct ObjectVersion {
 pub enum Compression {
     Gzip,
     Zstd,
+    Bzip2,
+    Xz,
+    /// The frame formats of these two.
+    Lz4,
+    Snappy,
+    /// The blocks of Hadoop's `SnappyCodec`.
+    HadoopSnappy,
+}
+
+impl InputFile {
+    /// Whether it is a user's file, and not the copy of a table.
+    pub fn is_outside_store(&self) -> bool {
+        self.version.is_some() || self.object.is_some()
+    }
 }
 
 /// Tells a file that was changed from one that only grew.

@@ -4,17 +4,21 @@
 
 pub(crate) mod cancellation;
 mod copy_text;
+mod decompression;
 pub(crate) mod delivery;
+mod line_filter;
 mod process;
 mod products;
 mod split_reader;
 mod standard_error;
 mod topic_records;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use jobs::attempt::{AttemptError, AttemptId, Counters, Order, Part, Report, Work};
 use jobs::commit::{self, Commit, Draft, Progress, Store};
@@ -35,6 +39,7 @@ use crate::named_file::{Spills, at};
 use crate::stored_job::StoredJob;
 use cancellation::Cancellation;
 use delivery::Delivery;
+use line_filter::Warning;
 use process::Shell;
 use products::Products;
 
@@ -161,24 +166,35 @@ impl Attempt<'_> {
         let (spills, wanted) = (Spills(self.scratch), stored.plan.products(task.stage));
         let combiner = stage.combiner.as_deref().map(|command| (&shell, command));
         let mut products = Products::create(self, order.attempt, &wanted, &spills, combiner)?;
-        let locality = Locality::default();
+        let (locality, mut warnings) = (Locality::default(), BTreeMap::new());
         for input in inputs(task, &order.work)? {
             let (mut lines, file) = (WholeLines::new(&mut products), input.file());
-            let feed = &|out: &mut dyn Write| self.read(input, stored, task, &locality, out);
+            let noticed = Mutex::new(BTreeSet::new());
+            let feed = &|out: &mut dyn Write| {
+                let noticed = &mut noticed.lock().unwrap_or_else(PoisonError::into_inner);
+                self.read(input, stored, task, &locality, noticed, out)
+            };
             let ran = match input {
                 Input::Partition(_) => {
                     shell.run_reducer(stage.command.as_deref(), feed, &mut lines)
                 }
                 _ => shell.run(stage.command.as_deref(), file.as_deref(), feed, &mut lines),
             };
-            let subject = |error| about(input.describe(stored, task), &error);
-            ran.and_then(|()| lines.finish()).map_err(subject)?;
+            let noticed = noticed.into_inner().unwrap_or_else(PoisonError::into_inner);
+            // One of them may be why the command has failed.
+            let hints = noticed.iter().map(|warning| format!(" ({})", warning.text()));
+            let subject = input.describe(stored, task) + &hints.collect::<Vec<_>>().concat();
+            ran.and_then(|()| lines.finish()).map_err(|error| about(subject, &error))?;
+            for warning in noticed {
+                let name = file.as_deref().unwrap_or_default().to_string_lossy();
+                warnings.entry(warning.text()).or_insert_with(|| name.into_owned());
+            }
         }
         let report = products.finish()?;
         let heard = shell.into_heard();
         let (standard_error, mut counters) = (heard.excerpt(), heard.counters);
         counters.extend(locality.counters());
-        Ok(Report { counters, standard_error, ..report })
+        Ok(Report { counters, standard_error, warnings, ..report })
     }
 
     fn read(
@@ -187,13 +203,15 @@ impl Attempt<'_> {
         stored: &StoredJob,
         task: &Task,
         locality: &Locality,
+        warnings: &mut BTreeSet<Warning>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let storage = self.cluster.storage();
         match input {
             Input::Split(split) => {
                 let mut file = storage.open_input(&split.file, self.store)?;
-                let copied = split_reader::copy(split, &mut file, out);
+                let options = stored.plan.stages[task.stage].text;
+                let copied = split_reader::copy(split, options, &mut file, out, warnings);
                 locality.count(file.was_local().filter(|_| split.file.object.is_some()));
                 copied
             }

@@ -11,9 +11,10 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use jobs::location::RawPath;
-use jobs::splits::{Compression, FileVersion, InputFile};
+use jobs::splits::{FileVersion, InputFile};
 
 use crate::error::permanent;
+use crate::file_format::{HEAD_BYTES, compression};
 use crate::named_file::at;
 use crate::submission::local::is_job_state;
 
@@ -159,20 +160,11 @@ fn first_matches(pattern: &[char], character: char) -> Option<usize> {
 fn describe(path: &Path) -> io::Result<InputFile> {
     let file = File::open(path)?;
     let bytes = file.metadata()?.len();
-    let mut magic = [0; 4];
-    file.read_exact_at(&mut magic[..bytes.min(4) as usize], 0)?;
-    let compression = compression(magic);
+    let mut head = vec![0; bytes.min(HEAD_BYTES as u64) as usize];
+    file.read_exact_at(&mut head, 0)?;
+    let compression = compression(path.as_os_str().as_bytes(), &head)?;
     let version = Some(version(&file, bytes)?);
     Ok(InputFile { path: raw(path), name: raw(path), bytes, compression, version, object: None })
-}
-
-/// By the first bytes of a file.
-pub(crate) fn compression(magic: [u8; 4]) -> Option<Compression> {
-    match magic {
-        [0x1f, 0x8b, 0x08, _] => Some(Compression::Gzip),
-        [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(Compression::Zstd),
-        _ => None,
-    }
 }
 
 fn version(file: &File, bytes: u64) -> io::Result<FileVersion> {

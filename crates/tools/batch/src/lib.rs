@@ -19,6 +19,7 @@ mod attempts;
 mod buckets;
 pub mod cluster;
 mod error;
+mod file_format;
 mod input_files;
 mod job_store;
 pub mod limits;

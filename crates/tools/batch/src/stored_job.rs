@@ -22,6 +22,16 @@ use crate::storage::Storage;
 
 pub(crate) const PLAN: &str = "plan.json";
 
+const NEEDS_UPGRADE: &str = "this job's options or compressed inputs need a newer worker";
+
+/// Holds a job that workers of feature level 5 must not run: they would ignore its unknown fields.
+/// They fail at the text in place of a plan, and their error quotes it.
+#[derive(Serialize, Deserialize)]
+struct Envelope<Job> {
+    plan: String,
+    job: Job,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StoredJob {
     pub(crate) plan: Plan,
@@ -60,7 +70,7 @@ pub struct Rules {
 impl StoredJob {
     /// The plan appears last and at once, so a job that has one is whole. Returns its digest.
     pub(crate) fn save(&self, directory: &Path) -> io::Result<String> {
-        let (draft, bytes) = (directory.join("plan.new"), serde_json::to_vec(self)?);
+        let (draft, bytes) = (directory.join("plan.new"), self.encode()?);
         write_synced(&draft, &bytes)?;
         // Whatever the umask is, exactly those who may read the directory may read its files.
         let mode = directory.metadata().map_err(at(directory))?.permissions().mode() & 0o664;
@@ -80,8 +90,22 @@ impl StoredJob {
     ) -> io::Result<(StoredJob, String)> {
         let path = directory.join(PLAN);
         let bytes = read(&path)?;
-        let job = serde_json::from_slice(&bytes).map_err(io::Error::other).map_err(at(&path))?;
+        let job = StoredJob::decode(&bytes).map_err(io::Error::other).map_err(at(&path))?;
         Ok((job, digest(&bytes)))
+    }
+
+    fn encode(&self) -> serde_json::Result<Vec<u8>> {
+        match self.plan.suits_level_5() {
+            true => serde_json::to_vec(self),
+            false => serde_json::to_vec(&Envelope { plan: NEEDS_UPGRADE.to_owned(), job: self }),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> serde_json::Result<StoredJob> {
+        match bytes.starts_with(br#"{"plan":""#) {
+            true => serde_json::from_slice(bytes).map(|envelope: Envelope<_>| envelope.job),
+            false => serde_json::from_slice(bytes),
+        }
     }
 
     pub(crate) fn outline(&self, plan_digest: String) -> Outline {
@@ -120,5 +144,27 @@ impl StoredJob {
             std::fs::set_permissions(&to, Permissions::from_mode(0o700)).map_err(at(&to))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jobs::graph::{Stage, TextOptions};
+
+    #[test]
+    fn only_a_job_with_new_options_is_unreadable_for_older_workers() {
+        for skips_header in [false, true] {
+            let text = TextOptions { normalizes: false, skips_header };
+            let plan = Plan { stages: vec![Stage { text, ..Stage::default() }], tasks: Vec::new() };
+            let (environment, files, tables, topics) = Default::default();
+            let rules = Rules { environment, task_timeout_s: None, has_backups: true };
+            let job = StoredJob { plan, files, rules, tables, topics };
+            let bytes = job.encode().unwrap();
+            assert_eq!(StoredJob::decode(&bytes).unwrap().plan, job.plan);
+            let error = serde_json::from_slice::<StoredJob>(&bytes).err();
+            let is_told = error.map(|error| error.to_string().contains(NEEDS_UPGRADE));
+            assert_eq!(is_told, skips_header.then_some(true));
+        }
     }
 }

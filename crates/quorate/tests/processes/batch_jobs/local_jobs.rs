@@ -51,6 +51,25 @@ fn files_as_people_have_them_pass_unchanged() {
 }
 
 #[test]
+fn files_of_windows_give_a_warning_and_options_strip_their_marks_and_headers() {
+    let folder = JobFolder::new("windows-files");
+    folder.write("in/a.csv", "\u{feff}name,country\r\nann,DE\r\nbob,DE\r\n");
+    folder.write("in/b.csv", "name,country\ncy,DE\n");
+    let job = "quorate mapreduce --input in --mapper 'cut -d, -f2' --workers 1 --split-bytes 16";
+    let said = folder.done(&format!("{job} --output plain 2>&1"));
+    let words = ["a.csv: CRLF", "a.csv: a byte order mark", "--normalize-text"];
+    assert!(words.iter().all(|word| said.contains(word)), "{said}");
+    let graph = "[stage.a]\ninputs = ['in']\ngrouped = true\noutput = 'graph'\n";
+    folder.write("job.toml", format!("{graph}normalize_text = true\nskip_header = true\n"));
+    let said = folder.done(&format!(
+        "{job} --output out --normalize-text --skip-header 2>&1 && \
+         quorate batch run job.toml --workers 1 2>&1"
+    ));
+    assert!(!said.contains("warning"), "{said}");
+    assert_eq!(folder.done("cat out/part-* graph/part-*"), "DE\nDE\nDE\nann,DE\nbob,DE\ncy,DE\n");
+}
+
+#[test]
 fn a_shipped_script_is_found_its_standard_error_is_shown_and_empty_reducers_add_nothing() {
     let folder = JobFolder::new("streaming");
     folder.write("in", "DE\nDE\n");
@@ -174,6 +193,9 @@ fn what_cannot_run_is_refused_at_the_start() {
     let folder = JobFolder::new("refused-jobs");
     let job = "quorate mapreduce --output out --input";
     folder.fails(&format!("{job} 'none/*.txt'"), 2, &["no file matches", "none/*.txt"]);
+    folder.write("logs.zip", b"PK\x03\x04\x14\0");
+    folder.fails(&format!("{job} logs.zip"), 2, &["logs.zip", "the format zip"]);
+    folder.done("rm logs.zip");
     folder.fails(&format!("{job} gs://lake/in"), 2, &["gs://lake/in"]);
     folder.fails(&format!("{job} in --temporal 127.0.0.1:1"), 2, &["--store"]);
     folder.write("job.toml", "[stage.a]\nneeds = ['a']\noutput = 'out'\n");

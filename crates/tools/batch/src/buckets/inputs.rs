@@ -9,8 +9,9 @@ use jobs::location::RawPath;
 use jobs::splits::{InputFile, ObjectVersion, Split};
 
 use super::{Buckets, COPIES, Listed, Object, for_good};
-use crate::error::permanent;
-use crate::input_files::{compression, matches, path_of};
+use crate::error::{about, permanent};
+use crate::file_format::{self, HEAD_BYTES};
+use crate::input_files::{matches, path_of};
 
 impl Buckets {
     /// The files of a pattern, in the order of their names.
@@ -64,14 +65,16 @@ impl Buckets {
     }
 
     fn describe(&self, Listed { object, bytes, etag }: Listed) -> io::Result<InputFile> {
-        let (mut magic, mut version) = ([0; 4], ObjectVersion { etag, copies: Vec::new() });
+        let (path, mut compression) = (RawPath(object.to_string().into_bytes()), None);
+        let mut version = ObjectVersion { etag, copies: Vec::new() };
         if bytes > 0 {
+            let range = format!("bytes=0-{}", HEAD_BYTES - 1);
             let first =
-                self.send(&object.request("GET").header("range", "bytes=0-3").header(COPIES, 1))?;
-            magic.iter_mut().zip(&first.body).for_each(|(to, byte)| *to = *byte);
+                self.send(&object.request("GET").header("range", range).header(COPIES, 1))?;
+            let found = file_format::compression(&path.0, &first.body);
+            compression = found.map_err(|error| about(&object, &error))?;
             version.copies = copies(&first);
         }
-        let (path, compression) = (RawPath(object.to_string().into_bytes()), compression(magic));
         Ok(InputFile {
             name: path.clone(),
             path,

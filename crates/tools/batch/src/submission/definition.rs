@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
+pub use jobs::graph::TextOptions;
 use jobs::graph::{Graph, Stage};
 use jobs::location::{Location, Place, RawPath};
 
@@ -39,6 +40,7 @@ pub struct JobOptions {
 /// The graph of two stages.
 pub struct MapReduce {
     pub inputs: Vec<OsString>,
+    pub text: TextOptions,
     pub mapper: Option<String>,
     pub combiner: Option<String>,
     pub reducer: Option<String>,
@@ -48,7 +50,7 @@ pub struct MapReduce {
 
 impl Definition {
     pub fn of_mapreduce(job: MapReduce, options: JobOptions) -> Result<Definition, BatchError> {
-        let MapReduce { inputs, mapper, combiner, reducer, partitions, output } = job;
+        let MapReduce { inputs, text, mapper, combiner, reducer, partitions, output } = job;
         let base = std::env::current_dir()?;
         let inputs = inputs.iter().map(|input| locate(input, &base)).collect::<Result<_, _>>()?;
         let output = locate(&output, &base)?;
@@ -61,9 +63,8 @@ impl Definition {
             },
             other => base.join(other.to_string().replace('/', "-")),
         };
-        let map =
-            Stage { name: "map".into(), inputs, command: mapper, combiner, ..Stage::default() };
-        let mut stages = vec![map];
+        let map = Stage { name: "map".into(), inputs, text, ..Stage::default() };
+        let mut stages = vec![Stage { command: mapper, combiner, ..map }];
         if reducer.is_some() {
             let (name, needs) = ("reduce".to_owned(), vec!["map".to_owned()]);
             let reduce = Stage { name, needs, is_grouped: true, partitions, ..Stage::default() };

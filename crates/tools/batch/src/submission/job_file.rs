@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use jobs::graph::Stage;
+use jobs::graph::{Stage, TextOptions};
 use serde::Deserialize;
 
 use super::definition::{Definition, JobOptions, locate};
@@ -32,6 +32,8 @@ struct StageTable {
     command: Option<String>,
     combiner: Option<String>,
     output: Option<String>,
+    normalize_text: bool,
+    skip_header: bool,
 }
 
 impl Definition {
@@ -56,6 +58,8 @@ impl Definition {
             let locate = |text: &String| locate(text.as_ref(), base);
             let inputs = table.inputs.iter().map(locate).collect::<Result<_, _>>()?;
             let output = table.output.as_ref().map(locate).transpose()?;
+            let text =
+                TextOptions { normalizes: table.normalize_text, skips_header: table.skip_header };
             stages.push(Stage {
                 name,
                 inputs,
@@ -65,6 +69,7 @@ impl Definition {
                 command,
                 combiner,
                 output,
+                text,
             });
         }
         Definition::new(&absolute, stages, options, base)

@@ -2,7 +2,7 @@
 //!
 //! A terminal gets one line that is rewritten. Other readers get a line every few seconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
@@ -104,9 +104,13 @@ impl Progress {
 
     /// What the tasks that succeeded have to say. Equal texts are shown once.
     fn remarks(&self) -> Vec<String> {
+        let mut warnings = BTreeMap::<&str, BTreeSet<&str>>::new();
         let mut errors = BTreeMap::<&str, Vec<usize>>::new();
         for (task, state) in self.state.tasks.iter().enumerate() {
             let Some(Winner { report, .. }) = &state.winner else { continue };
+            for (warning, file) in &report.warnings {
+                warnings.entry(warning).or_default().insert(file);
+            }
             if !report.standard_error.is_empty() {
                 errors.entry(&report.standard_error).or_default().push(task);
             }
@@ -117,7 +121,11 @@ impl Progress {
             let (first, text) = (self.state.task_name(tasks[0]), text.replace('\n', "\n  "));
             format!("standard error of {first}{}:\n  {text}", more_tasks(tasks.len() - 1))
         });
-        errors.collect()
+        let warnings = warnings.into_iter().map(|(warning, files)| {
+            let others = if files.len() > 1 { " and other files" } else { "" };
+            format!("warning: {}{others}: {warning}", files.first().unwrap_or(&""))
+        });
+        errors.chain(warnings).collect()
     }
 
     async fn fold(

@@ -41,9 +41,16 @@ pub struct BatchContact {
 #[derive(Debug, Args)]
 pub struct MapReduceOptions {
     /// A file, directory or pattern, MACHINE:/PATH, s3://BUCKET/PATH, topic:NAME or
-    /// table:DATABASE.TABLE. gzip and zstd are decompressed. Can be repeated.
+    /// table:DATABASE.TABLE. gzip, bzip2, zstd, xz, lz4 and snappy are decompressed. Can be
+    /// repeated.
     #[arg(long = "input", value_name = "INPUT", required = true, num_args = 1..)]
     pub inputs: Vec<OsString>,
+    /// In input files, turn CRLF and CR into LF, and drop a byte order mark (BOM) of UTF-8.
+    #[arg(long)]
+    pub normalize_text: bool,
+    /// Drop the first line of each input file, such as the header of a CSV.
+    #[arg(long)]
+    pub skip_header: bool,
     /// Shell command that gets the lines of a split. The key of a line that it prints ends at the
     /// first tab [default: lines pass unchanged].
     #[arg(long, value_name = "COMMAND")]
