@@ -44,6 +44,11 @@ pub trait Locks: Send + Sync {
     /// Whether the session with this process waits for a lock: PostgreSQL's isolation tester asks.
     fn is_waiting(&self, process_id: i64) -> bool;
 
+    /// The locks that the session with this process holds, of those whose keys begin with `prefix`.
+    fn held_by(&self, _process_id: i32, _prefix: &Bytes) -> Vec<(Bytes, Strength)> {
+        Vec::new()
+    }
+
     /// Whether all nodes can know a lock. Then the session asks with
     /// [`Need::ClusterLocks`](crate::Need::ClusterLocks) before it takes one that its client wants.
     fn are_shared(&self) -> bool {

@@ -167,6 +167,14 @@ impl Locks for SessionLocks {
         })
     }
 
+    fn held_by(&self, process_id: i32, prefix: &Bytes) -> Vec<(Bytes, Strength)> {
+        let session = self.shared.sessions.number(process_id);
+        let state = self.shared.state();
+        let held = state.table.holders(prefix).filter(|(_, owner, _)| Some(*owner) == session);
+        let strength = |is_alone| if is_alone { Strength::Exclusive } else { Strength::Shared };
+        held.map(|(key, _, is_alone)| (key.clone(), strength(is_alone))).collect()
+    }
+
     fn are_shared(&self) -> bool {
         self.tables.shares_locks(&*self.host)
     }

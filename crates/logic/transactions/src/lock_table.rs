@@ -163,6 +163,18 @@ impl LockTable {
         }
     }
 
+    /// Each holder of a lock whose key begins with `prefix`, and whether it holds the lock alone.
+    pub fn holders<'a>(
+        &'a self,
+        prefix: &'a Bytes,
+    ) -> impl Iterator<Item = (&'a Bytes, u64, bool)> {
+        let locks =
+            self.locks.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(prefix));
+        locks.flat_map(|(key, lock)| {
+            lock.owners.iter().map(move |owner| (key, *owner, lock.exclusive))
+        })
+    }
+
     pub fn is_waiting(&self, owner: u64) -> bool {
         self.waiting.contains_key(&owner)
     }

@@ -187,3 +187,22 @@ fn a_statement_ends_when_its_client_or_its_time_limit_says_so() {
     other.query("reset statement_timeout");
     assert_eq!(other.query("delete from t"), ["DELETE 1"]);
 }
+
+#[test]
+fn pg_locks_has_the_advisory_locks_that_are_held() {
+    let server = Server::start();
+    let (mut one, mut other) = (server.log_in(), server.log_in());
+    let process = one.query("select pg_backend_pid()").remove(0);
+    let held = format!(
+        "select concat_ws(' ', classid, objid, objsubid, mode) from pg_locks
+         where locktype = 'advisory' and granted and pid = {process} order by objid"
+    );
+    one.query("select pg_advisory_lock_shared(4294967298)");
+    one.query("begin; select pg_advisory_xact_lock(3, -1)");
+    let both = ["1 2 1 ShareLock", "3 4294967295 2 ExclusiveLock", "SELECT 2"];
+    assert_eq!(other.query(&held), both);
+    one.query("commit");
+    assert_eq!(other.query(&held), ["1 2 1 ShareLock", "SELECT 1"]);
+    one.query("select pg_advisory_unlock_all()");
+    assert_eq!(other.query(&held), ["SELECT 0"]);
+}

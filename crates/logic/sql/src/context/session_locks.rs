@@ -141,6 +141,23 @@ impl Context {
         }
     }
 
+    /// The advisory locks that a session of this node holds in a database, by their one or two
+    /// numbers.
+    pub(crate) fn advisory_locks_of(
+        &self,
+        process_id: i32,
+        database: &str,
+    ) -> Vec<(Vec<i64>, Strength)> {
+        // A key has the database, and then each number behind a zero.
+        let prefix = Bytes::from([&[0; 4], database.as_bytes(), &[0]].concat());
+        let numbers = |key: Bytes| {
+            let parts = key[prefix.len() - 1..].chunks(9);
+            parts.filter_map(|part| Some(i64::from_be_bytes(part[1..].try_into().ok()?))).collect()
+        };
+        let held = self.locks.held_by(process_id, &prefix).into_iter();
+        held.map(|(key, strength)| (numbers(key), strength)).collect()
+    }
+
     /// Returns whether the session had it.
     pub(crate) fn unlock_advisory(&mut self, key: &Bytes) -> bool {
         let held = &mut self.session_locks.held;

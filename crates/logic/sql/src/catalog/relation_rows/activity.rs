@@ -6,6 +6,7 @@ use sql_types::value::datum::Datum;
 use super::{OWNER, Table, number};
 use crate::catalog::Catalog;
 use crate::context::Context;
+use crate::locks::Strength;
 
 fn time(since_1970: i64) -> Datum {
     Datum::Int(since_1970 - UNIX_EPOCH_DAYS * MICROS_PER_DAY)
@@ -41,6 +42,35 @@ pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) 
             values.push(("wait_event_type", Datum::text("Lock")));
         }
         table.add(&values);
+    }
+}
+
+/// Of `pg_locks`: the advisory locks that the sessions of this node hold.
+pub(super) fn locks(context: &Context, catalog: &Catalog, table: &mut Table) {
+    for session in context.activity() {
+        for (numbers, strength) in context.advisory_locks_of(session.process_id, &session.database)
+        {
+            let (high, low, kind) = match numbers[..] {
+                [whole] => (whole >> 32, whole, 1),
+                [first, second] => (first, second, 2),
+                _ => continue,
+            };
+            let mode = if strength == Strength::Exclusive { "ExclusiveLock" } else { "ShareLock" };
+            let mut values = vec![
+                ("locktype", Datum::text("advisory")),
+                ("classid", number(high as u32)),
+                ("objid", number(low as u32)),
+                ("objsubid", Datum::Int(kind)),
+                ("pid", Datum::Int(i64::from(session.process_id))),
+                ("mode", Datum::text(mode)),
+                ("granted", Datum::Bool(true)),
+                ("fastpath", Datum::Bool(false)),
+            ];
+            if session.database == context.database {
+                values.push(("database", number(catalog.database)));
+            }
+            table.add(&values);
+        }
     }
 }
 
