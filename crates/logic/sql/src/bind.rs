@@ -18,9 +18,11 @@ mod partitioned;
 mod place;
 mod program_call;
 mod query;
+mod row_locks;
 mod scope;
 mod select;
 mod system_columns;
+mod table_sample;
 mod target;
 mod variables;
 mod view_names;
@@ -42,6 +44,7 @@ pub(crate) use self::open_types::is_open;
 pub(crate) use self::partitioned::partition_rows;
 use self::place::Place;
 pub(crate) use self::program_call::is_own_function;
+use self::row_locks::Keys;
 use self::scope::{CommonTableName, Scope};
 pub(crate) use self::target::{is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
@@ -87,6 +90,8 @@ pub(crate) struct Calls {
     named_windows: Vec<(String, ast::WindowSpec)>,
     /// Tables return the keys of their rows, so that these can be locked.
     with_keys: bool,
+    /// Views and subqueries in FROM return the keys of their tables, too.
+    keys: Keys,
     /// Columns of a row after grouping, if there was one.
     width: Option<usize>,
     /// Types that the select list is inserted into, which parameters take.
@@ -313,6 +318,7 @@ impl<'a> Binder<'a> {
 
     /// Finds a table or view that the client has created.
     pub(crate) fn relation(&mut self, name: &ast::ObjectName) -> Result<Arc<Relation>> {
+        names::refuse_other_database(name, &self.context.database)?;
         let (schema, table) = names::qualified(name)?;
         let catalog = self.catalog()?;
         let parts: Vec<&str> = schema.as_deref().into_iter().chain([table.as_str()]).collect();

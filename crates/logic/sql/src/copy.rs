@@ -1,5 +1,6 @@
 //! COPY: rows as lines of text, comma-separated values, or PostgreSQL's binary form.
 
+mod encoding;
 mod lines;
 
 use std::collections::VecDeque;
@@ -15,6 +16,7 @@ use sql_types::value::text_form::{input, to_text_within};
 use sql_types::work::check_written;
 use sqlparser::ast::Ident;
 
+use self::encoding::Encoding;
 use self::lines::{Field, Forced, Lines};
 use crate::bind::{Binder, column_of};
 use crate::catalog::{Relation, TriggerEvent};
@@ -33,6 +35,7 @@ use crate::write::TableWriter;
 const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
 pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
+    check_options(&copy.options)?;
     if !copy.to_client {
         return start_in(context, copy);
     }
@@ -49,6 +52,11 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
                 OutputColumn::computed(&column.name, column.data_type)
             };
             let columns = chosen.iter().map(output).collect();
+            if table.partitioning.is_some() {
+                let message = format!("cannot copy from partitioned table \"{}\"", table.name);
+                let hint = "Try the COPY (SELECT ...) TO variant.";
+                return Err(Error::new(state::WRONG_OBJECT_TYPE, message).hint(hint).into());
+            }
             let input = Arc::new(Node::Scan(Scan::of(&table, false)));
             let values = chosen.into_iter().map(Expr::Column).collect();
             (Arc::new(Node::Project { input, values }), columns)
@@ -61,11 +69,33 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
         cursor,
         columns,
         options: copy.options.clone(),
+        encoding: Encoding::of(&copy.options),
         quoted,
         begun: false,
         header: if copy.options.format == CopyFormat::Binary { BINARY_HEADER } else { &[] },
         count: 0,
     })))
+}
+
+/// Rejects the options that would change the data, and that the format does not have.
+fn check_options(options: &CopyOptions) -> Result<()> {
+    let plain = CopyOptions::default();
+    let of_csv = [
+        (options.quote != plain.quote, "quote"),
+        (options.escape.is_some_and(|escape| escape != '\\'), "escape"),
+        (options.force_quote_all || !options.force_quote.is_empty(), "force quote"),
+        (!options.force_not_null.is_empty(), "force not null"),
+        (!options.force_null.is_empty(), "force null"),
+    ];
+    let given = of_csv.iter().find(|(is_given, _)| *is_given && options.format != CopyFormat::Csv);
+    if let Some((_, option)) = given {
+        let message = format!("COPY {option} available only in CSV mode");
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
+    if options.header && options.format == CopyFormat::Binary {
+        return refuse(state::FEATURE_NOT_SUPPORTED, "cannot specify HEADER in BINARY mode");
+    }
+    Ok(())
 }
 
 /// Where columns stand that an option names.
@@ -92,6 +122,7 @@ pub(crate) struct CopyOut {
     cursor: Restartable,
     columns: Vec<OutputColumn>,
     options: CopyOptions,
+    encoding: Encoding,
     /// FORCE_QUOTE
     quoted: Vec<usize>,
     begun: bool,
@@ -113,7 +144,8 @@ impl CopyOut {
             steps.push_back(Step::CopyOut { format, columns: self.columns.len() });
             if self.options.header {
                 let names = self.columns.iter().map(|column| Some(column.name.clone()));
-                steps.push_back(Step::CopyData(lines::write(&self.options, &[], names)));
+                let header = self.encoding.encode(lines::write(&self.options, &[], names))?;
+                steps.push_back(Step::CopyData(header));
             }
         }
         let mut bytes = 0;
@@ -150,7 +182,8 @@ impl CopyOut {
                 room = room.saturating_sub(text.len());
                 texts.push((!value.is_null()).then_some(text));
             }
-            return Ok(lines::write(&self.options, &self.quoted, texts.into_iter()));
+            let line = lines::write(&self.options, &self.quoted, texts.into_iter());
+            return Ok(self.encoding.encode(line)?);
         }
         let mut out = std::mem::take(&mut self.header).to_vec();
         out.extend(i16::try_from(row.len()).unwrap_or(i16::MAX).to_be_bytes());
@@ -198,6 +231,8 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         columns,
         defaults,
         options: copy.options.clone(),
+        encoding: Encoding::of(&copy.options),
+        undecodable: None,
         lines,
         binary: Vec::new(),
         waiting: VecDeque::new(),
@@ -222,6 +257,9 @@ pub(crate) struct CopyIn {
     columns: Vec<usize>,
     defaults: Vec<Expr>,
     options: CopyOptions,
+    encoding: Encoding,
+    /// Why some data could not be decoded.
+    undecodable: Option<Error>,
     lines: Lines,
     binary: Vec<u8>,
     /// Rows that were read and not written yet.
@@ -245,7 +283,10 @@ impl CopyIn {
         if self.options.format == CopyFormat::Binary {
             self.binary.extend_from_slice(data);
         } else {
-            self.lines.add(data);
+            match self.encoding.decode(data) {
+                Ok(text) => self.lines.add(&text),
+                Err(error) => self.undecodable = Some(error),
+            }
         }
     }
 
@@ -254,6 +295,9 @@ impl CopyIn {
     pub(crate) fn write(&mut self, context: &mut Context) -> Result<()> {
         // A row can be long, and its end may never come.
         context.work.reserve(0)?;
+        if let Some(error) = &self.undecodable {
+            return Err(error.clone().into());
+        }
         loop {
             while let Some(fields) = self.waiting.front() {
                 let (savepoint, pending) = (context.savepoint(), context.statement.pending.len());

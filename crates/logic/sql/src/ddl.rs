@@ -61,10 +61,21 @@ use crate::temporary;
 pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
     let tag = match utility {
         Utility::Maintenance { tag, tables } => {
+            let takes_indexes = matches!(*tag, "REINDEX" | "ALTER INDEX" | "ALTER TABLE");
             for table in tables {
-                find_table(context, table)?;
+                if !(takes_indexes && is_index(context, table)?) {
+                    find_table(context, table)?;
+                }
             }
             *tag
+        }
+        Utility::Ignored { tag, warning } => {
+            context.notice("WARNING", warning.clone());
+            *tag
+        }
+        Utility::ReindexAll { is_schema, name } => {
+            find_reindexed(context, *is_schema, name.as_ref())?;
+            "REINDEX"
         }
         Utility::SetConstraints { names, deferred } => {
             set_constraints(context, names, *deferred)?;
@@ -104,6 +115,27 @@ pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Op
         _ => return Ok(None),
     };
     Ok(Some(tag.to_owned()))
+}
+
+fn is_index(context: &mut Context, name: &ObjectName) -> Result<bool> {
+    let (catalog, parts) = (context.catalog()?, names::parts(name));
+    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let found = catalog.find_relation(&parts, &context.settings.search_path);
+    let mut indexes = catalog.relations.values().flat_map(|table| &table.indexes);
+    Ok(indexes.any(|index| Some(index.oid) == found))
+}
+
+/// The schema or database that REINDEX names must exist.
+fn find_reindexed(context: &mut Context, is_schema: bool, name: Option<&ast::Ident>) -> Result<()> {
+    match name.map(names::folded) {
+        Some(name) if is_schema && context.catalog()?.schema_named(&name).is_none() => {
+            Err(Catalog::schema_missing(&name).into())
+        }
+        Some(name) if !is_schema && name != context.database => {
+            refuse(state::FEATURE_NOT_SUPPORTED, "can only reindex the currently open database")
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The statements within CREATE SCHEMA find and create everything in the new schema first.
@@ -303,9 +335,8 @@ fn run_statement(context: &mut Context, statement: &Statement) -> Result<String>
             objects::comment(context, *object_type, object_name, comment.clone())?;
             "COMMENT"
         }
-        // Rights are given per database, outside SQL.
-        Statement::Grant(_) => "GRANT",
-        Statement::Revoke(_) => revoke(context),
+        Statement::Grant(_) => ignore_rights(context, "GRANT"),
+        Statement::Revoke(_) => ignore_rights(context, "REVOKE"),
         Statement::Lock(lock) => {
             locked_tables::run(context, lock)?;
             "LOCK TABLE"
@@ -338,12 +369,17 @@ fn run_more(context: &mut Context, statement: &Statement) -> Result<&'static str
     })
 }
 
-/// Changes nothing, and says so.
-fn revoke(context: &mut Context) -> &'static str {
-    let message = "REVOKE has no effect: rights are those of the database";
-    let hint = "An administrator can say: quorate role revoke ROLE database:NAME.";
-    context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
-    "REVOKE"
+/// GRANT and REVOKE change nothing, and say so.
+fn ignore_rights(context: &mut Context, tag: &'static str) -> &'static str {
+    context.notice("WARNING", no_effect_on_rights(tag));
+    tag
+}
+
+/// The warning for SQL that gives or takes rights.
+pub(crate) fn no_effect_on_rights(what: &str) -> Error {
+    let message = format!("{what} has no effect: rights are those of the database");
+    let hint = "An administrator changes them with: quorate role grant|revoke ROLE database:NAME.";
+    Error::new(state::WARNING, message).hint(hint)
 }
 
 /// `CREATE TABLE` and the like, for messages.
@@ -370,6 +406,7 @@ pub(crate) fn stored_expression(context: &Context, table: &Relation, value: &ast
 
 /// Finds it in a catalog that is being changed.
 fn find_in(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<Arc<Relation>> {
+    names::refuse_other_database(name, &context.database)?;
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &context.settings.search_path);
@@ -381,6 +418,7 @@ fn find_in(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<Ar
 
 /// The schema in which something is created, and its name there.
 fn target(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<(u32, String)> {
+    names::refuse_other_database(name, &context.database)?;
     let (schema, name) = names::qualified(name)?;
     let found = match &schema {
         Some(schema) => catalog.schema_named(schema),
@@ -443,14 +481,25 @@ pub(crate) fn set_constraints(
     for name in names {
         let name = names::parts(name).pop().unwrap_or_default();
         let all = catalog.relations.values().flat_map(|table| &table.constraints);
+        let not_deferrable =
+            || refuse(state::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable"));
         let mut found = false;
         for constraint in all.filter(|constraint| constraint.name == name) {
             found = true;
             if !constraint.deferrable {
-                let message = format!("constraint \"{name}\" is not deferrable");
-                return refuse(state::WRONG_OBJECT_TYPE, message);
+                return not_deferrable();
             }
             context.transaction.deferred.set(constraint.oid, deferred);
+        }
+        let keys = catalog.relations.values().flat_map(|table| &table.indexes);
+        for key in keys.filter(|index| index.constraint && index.name == name) {
+            found = true;
+            if !key.deferrable {
+                return not_deferrable();
+            }
+            if deferred {
+                constraints::warn_not_deferred(context, &name);
+            }
         }
         if !found {
             return refuse(

@@ -29,7 +29,10 @@ pub(crate) fn run(session: &mut Session, statement: &Statement) -> Result<Runnin
         return refuse(state::SYNTAX_ERROR, "EXPLAIN needs a statement");
     };
     let options = options.as_deref().unwrap_or_default();
-    let is_on = |name| option(options, name).map(|value| value != "false" && value != "off");
+    let is_on = |name| option(options, name).map(|value| !["false", "off", "0"].contains(&&*value));
+    if let Some(other) = option(options, "format").filter(|name| name != "text" && name != "json") {
+        return Err(Error::unsupported(format!("EXPLAIN in the format {other}")).into());
+    }
     let json = matches!(
         format,
         Some(
@@ -53,7 +56,8 @@ pub(crate) fn run(session: &mut Session, statement: &Statement) -> Result<Runnin
 
 fn option(options: &[UtilityOption], wanted: &str) -> Option<String> {
     let found = options.iter().find(|option| option.name.value.eq_ignore_ascii_case(wanted))?;
-    Some(found.arg.as_ref().map_or_else(|| "true".to_owned(), |arg| arg.to_string().to_lowercase()))
+    let value = found.arg.as_ref().map_or_else(|| "true".to_owned(), ToString::to_string);
+    Some(value.trim_matches(['\'', '"']).to_lowercase())
 }
 
 /// The bound statement. EXECUTE also gives the run its parameters.

@@ -35,6 +35,18 @@ pub(crate) fn qualified(name: &ObjectName) -> Result<(Option<String>, String), E
     }
 }
 
+/// `database.schema.name` can only mean an object of the session's own database.
+pub(crate) fn refuse_other_database(name: &ObjectName, database: &str) -> Result<(), Error> {
+    match &name.0[..] {
+        [ObjectNamePart::Identifier(first), _, _] if folded(first) != database => {
+            let name = parts(name).join(".");
+            let message = format!("cross-database references are not implemented: \"{name}\"");
+            Err(Error::new(state::FEATURE_NOT_SUPPORTED, message))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Names that PostgreSQL makes of a table, its columns and a label, shortened as it does; the first
 /// one that is free.
 pub(crate) fn made(

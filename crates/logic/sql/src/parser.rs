@@ -1,19 +1,25 @@
 //! Parser: text into statements.
 //!
 //! `sqlparser` reads most of PostgreSQL's syntax. What it does not read is either brought into a
-//! form that it does (`spelling`), or parsed here on its tokens (`utility`).
+//! form that it does (`spelling`, `lifted`), or parsed here on its tokens (`utility`). What it
+//! reads beyond PostgreSQL's syntax is rejected (`query_clauses`, `statement_clauses`).
 
+mod collations;
 mod database;
 mod escapes;
 mod leftovers;
+mod lifted;
 mod nesting;
 mod objects;
 mod parts;
+pub(crate) mod query_clauses;
 mod rewrites;
 pub(crate) mod routine;
 mod shape;
 mod shards;
 mod spelling;
+mod statement_clauses;
+mod table_sample;
 mod utility;
 
 use sql_types::error::{Error, state};
@@ -22,8 +28,10 @@ use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
+pub(crate) use collations::is_byte_order;
 pub(crate) use database::{DatabaseChange, NewValue};
 pub(crate) use escapes::{string_length, with_escapes};
+pub(crate) use lifted::{is_on_only, sequence_name};
 pub(crate) use objects::{
     DomainChange, IdentityChange, LIKE_COLUMN, NewCheck, NewDomain, ObjectChange,
 };
@@ -32,6 +40,7 @@ pub(crate) use rewrites::{EXCLUDE, ROWS_FROM, SYMMETRIC};
 pub(crate) use shape::{Literal, shape};
 pub(crate) use shards::{MoveRows, Part};
 pub(crate) use spelling::{ALL_FIELDS, EXPRESSION};
+pub(crate) use table_sample::Sample;
 pub(crate) use utility::{
     Copy, CopyFormat, CopyOptions, CopySource, Motion, SequenceChange, Utility,
 };
@@ -44,6 +53,12 @@ pub(crate) struct Parsed {
     pub(crate) command: Command,
 }
 
+/// A statement of a client, with warnings about its clauses that have no effect.
+pub(crate) struct Checked {
+    pub(crate) parsed: Parsed,
+    pub(crate) warnings: Vec<Error>,
+}
+
 #[derive(Debug)]
 pub(crate) enum Command {
     Statement(Box<Statement>),
@@ -52,9 +67,9 @@ pub(crate) enum Command {
     Empty,
 }
 
-impl Parsed {
+impl Checked {
     pub(crate) fn empty() -> Self {
-        Self { command: Command::Empty }
+        Self { parsed: Parsed { command: Command::Empty }, warnings: Vec::new() }
     }
 }
 
@@ -78,6 +93,15 @@ pub(crate) fn memory_for(text: &str) -> usize {
 
 /// Reads the statements of a query. Empty ones are left out.
 pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Error> {
+    parse_each(text, |parsed, _| parsed)
+}
+
+/// As [`parse`], for the text of a client.
+pub(crate) fn parse_checked(text: &str) -> Result<Vec<Checked>, Error> {
+    parse_each(text, |parsed, tokens| Checked { parsed, warnings: collations::warnings(tokens) })
+}
+
+fn parse_each<T>(text: &str, finish: fn(Parsed, &[TokenWithSpan]) -> T) -> Result<Vec<T>, Error> {
     if text.len() > limits::QUERY_BYTES {
         let message = format!("a query may have up to {} bytes", limits::QUERY_BYTES);
         return Err(Error::new(state::PROGRAM_LIMIT, message));
@@ -103,7 +127,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Error> {
         let semicolon = all.get(end - 1).map(|token| token.span.start);
         let command =
             parse_one(tokens, &dialect).map_err(|error| error.located(text, semicolon))?;
-        statements.push(Parsed { command });
+        statement_clauses::check(&command)?;
+        statements.push(finish(Parsed { command }, tokens));
     }
     Ok(statements)
 }
@@ -119,7 +144,9 @@ pub(crate) fn parse_expression(text: &str) -> Result<sqlparser::ast::Expr, Error
 /// Reads one statement from tokens of a longer text.
 pub(crate) fn parse_tokens(tokens: &[TokenWithSpan], text: &str) -> Result<Command, Error> {
     let parsed = parse_one(tokens, &PostgreSqlDialect {});
-    parsed.map_err(|error| error.located(text, None))
+    let command = parsed.map_err(|error| error.located(text, None))?;
+    statement_clauses::check(&command)?;
+    Ok(command)
 }
 
 /// Reads a type from tokens of a longer text.
@@ -156,13 +183,18 @@ fn parse_one(
         let tables = vec![leftovers::object_name(&tokens, name)];
         return Ok(Command::Utility(Utility::Maintenance { tag, tables }));
     }
+    if let Some(word) = statement_clauses::skipped_word(&tokens) {
+        return Ok(Parser::new(dialect).expected("a constraint", word.clone())?);
+    }
+    let lifted = lifted::Lifted::take(&mut tokens);
     let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens);
     if let Some(utility) = utility::parse(&mut parser)? {
         expect_end(&mut parser)?;
         return Ok(Command::Utility(utility));
     }
-    let statement = parser.parse_statement()?;
+    let mut statement = parser.parse_statement()?;
     expect_end(&mut parser)?;
+    lifted.put_into(&mut statement);
     Ok(Command::Statement(Box::new(objects::with_new_table(statement))))
 }
 

@@ -311,6 +311,15 @@ fn parts_of(catalog: &Catalog, table: u32) -> Vec<Part> {
     parts
 }
 
+/// Whether all partitions have their part of an index. One made with ON ONLY lacks them at first.
+pub(crate) fn is_complete(catalog: &Catalog, table: &Relation, index: u32) -> bool {
+    table.partitioning.is_none()
+        || catalog.partitions_of(table.oid).all(|partition| {
+            let mut parts = partition.indexes.iter().filter(|part| part.parent == Some(index));
+            parts.any(|part| is_complete(catalog, &partition, part.oid))
+        })
+}
+
 /// All tables that hold rows of this one. One without partitions holds its own.
 pub(crate) fn leaves(catalog: &Catalog, table: &Arc<Relation>) -> Vec<Arc<Relation>> {
     if table.partitioning.is_none() {

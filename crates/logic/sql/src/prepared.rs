@@ -9,7 +9,7 @@ use sql_types::value::data_type::DataType;
 
 use crate::catalog::Catalog;
 use crate::limits;
-use crate::parser::{Command, Parsed, string_length};
+use crate::parser::{Checked, Command, Parsed, string_length};
 use crate::plan::{OutputColumn, Plan};
 
 #[derive(Debug)]
@@ -17,6 +17,8 @@ pub(crate) struct Prepared {
     /// Tells statements apart in the cache of plans.
     id: u64,
     pub(crate) command: Command,
+    /// Each run raises them.
+    pub(crate) warnings: Vec<Error>,
     /// The query that the statement stands in.
     pub(crate) text: Arc<str>,
     /// As far as the client has declared them; unknown ones are inferred.
@@ -35,7 +37,12 @@ impl Prepared {
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
         let (is_long, shown) = (AtomicBool::new(false), OnceLock::new());
         let (declared, settled) = (parameter_types, OnceLock::new());
-        Self { id, command: parsed.command, text, declared, settled, is_long, shown }
+        let (command, warnings) = (parsed.command, Vec::new());
+        Self { id, command, warnings, text, declared, settled, is_long, shown }
+    }
+
+    pub(crate) fn of_client(checked: Checked, types: Vec<DataType>, text: Arc<str>) -> Self {
+        Self { warnings: checked.warnings, ..Self::new(checked.parsed, types, text) }
     }
 
     pub(crate) fn parameter_types(&self) -> &[DataType] {

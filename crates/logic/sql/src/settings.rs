@@ -1,6 +1,7 @@
 //! Settings: what SET changes and SHOW shows.
 //!
-//! Settings that tune PostgreSQL's own machinery are accepted and have no effect.
+//! Settings that tune PostgreSQL's own machinery are accepted and have no effect. Those that would
+//! change results are obeyed, rejected, or accepted with a warning.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
 use crate::context::Isolation;
+use crate::parser::is_byte_order;
 use crate::planner::PlanChoice;
 
 /// The version whose catalogs and answers clients find here.
@@ -177,7 +179,11 @@ impl Settings {
     pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<(), Error> {
         let key = name.to_ascii_lowercase();
         let value = match BY_NAME.get(&key) {
-            Some(known) => checked(known, value, self.get(name).unwrap_or_default())?,
+            Some(known) => {
+                let value = checked(known, value, self.get(name).unwrap_or_default())?;
+                refuse_unbuilt(known, &value)?;
+                value
+            }
             None if key.contains('.') || self.initial.contains_key(&key) => value.to_owned(),
             None => return Err(unknown(name)),
         };
@@ -214,6 +220,21 @@ impl Settings {
     pub(crate) fn timeout(&self, timeout: Timeout) -> Option<Duration> {
         let millis = self.timeouts_millis[timeout as usize];
         (millis > 0).then(|| Duration::from_millis(millis))
+    }
+
+    /// Whether `client_min_messages` lets a notice of this severity pass.
+    pub(crate) fn sends(&self, severity: &str) -> bool {
+        const LEVELS: [&str; 5] = ["debug", "log", "notice", "warning", "error"];
+        let level = |name: &str| {
+            let name = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+            LEVELS.iter().position(|known| known.eq_ignore_ascii_case(name))
+        };
+        let least = match self.get("client_min_messages").unwrap_or_default() {
+            "fatal" | "panic" => level("error"),
+            name => level(name).or(level("notice")),
+        };
+        // INFO has no level, and is always sent.
+        level(severity).is_none_or(|own| Some(own) >= least)
     }
 
     fn parsed_millis(&self, name: &str) -> u64 {
@@ -260,6 +281,29 @@ impl Settings {
         self.plan_choice = plan_choice;
         self.style = Arc::new(style);
         self.search_path = path;
+    }
+}
+
+/// The warning for a value that is kept and shown, but changes nothing.
+pub(crate) fn without_effect(name: &str, value: &str) -> Option<Error> {
+    let reason = match name.to_ascii_lowercase().as_str() {
+        "lc_monetary" | "lc_numeric" | "lc_time" if !is_byte_order(value) => {
+            "numbers and dates are written as in the locale \"C\""
+        }
+        "transaction_timeout" if read_duration(value) != Some(0) => "use statement_timeout",
+        "exit_on_error" if ["on", "true"].contains(&value) => "errors do not end a session",
+        _ => return None,
+    };
+    Some(Error::new(state::WARNING, format!("parameter \"{name}\" has no effect: {reason}")))
+}
+
+/// Only the defaults of these are built, and other values would give statements another meaning.
+fn refuse_unbuilt(known: &Known, value: &str) -> Result<(), Error> {
+    let is_fixed =
+        ["array_nulls", "transform_null_equals", "timezone_abbreviations"].contains(&known.name);
+    match is_fixed && !value.eq_ignore_ascii_case(known.default) {
+        true => Err(Error::unsupported(format!("The value \"{value}\" of {}", known.name))),
+        false => Ok(()),
     }
 }
 

@@ -130,9 +130,8 @@ impl Binder<'_> {
                 | ArrayElemTypeDef::Qualified(element, _),
             ) => self.array_type(name, element)?,
             Name::Custom(name, modifiers) => {
-                let modifier =
-                    modifiers.first().and_then(|modifier| modifier.to_string().parse().ok());
-                return self.named_type(name, modifier);
+                let numbers = modifiers.iter().map_while(|one| one.to_string().parse().ok());
+                return self.named_type(name, &numbers.collect::<Vec<i32>>());
             }
             other => return Err(Error::unsupported(format!("The type {other}")).into()),
         };
@@ -153,7 +152,7 @@ impl Binder<'_> {
         Ok((array, element.modifier))
     }
 
-    fn named_type(&mut self, name: &ast::ObjectName, modifier: Option<i32>) -> Result<DataType> {
+    fn named_type(&mut self, name: &ast::ObjectName, modifiers: &[i32]) -> Result<DataType> {
         let parts = names::parts(name);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let builtin = match &parts[..] {
@@ -186,9 +185,17 @@ impl Binder<'_> {
                 return Ok(domain.base);
             }
         }
-        let modifier = match (oid, modifier) {
+        let modifier = match (oid, modifiers.first().copied()) {
+            (oid::NUMERIC, Some(precision)) => {
+                let scale = modifiers.get(1).copied().unwrap_or(0).into();
+                let precision = precision.unsigned_abs().into();
+                numeric_modifier(&ExactNumberInfo::PrecisionAndScale(precision, scale))
+            }
+            (oid::INTERVAL, Some(digits)) => {
+                Range::new(None, None, Some(digits.unsigned_abs().into())).modifier()
+            }
             (oid::VARCHAR | oid::BPCHAR, Some(length)) => length.saturating_add(4),
-            (oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::TIME, Some(digits)) => digits,
+            (oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::TIME | oid::TIMETZ, Some(digits)) => digits,
             (oid::BIT | oid::VARBIT, Some(bits)) => bits,
             _ => -1,
         };

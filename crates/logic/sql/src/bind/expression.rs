@@ -19,6 +19,7 @@ use super::{Binder, Typed};
 use crate::limits;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
+use crate::parser::query_clauses;
 use crate::plan::{Comparison, Expr, Quantifier, Subquery, SubqueryKind};
 
 impl Binder<'_> {
@@ -40,7 +41,7 @@ impl Binder<'_> {
             Ast::BinaryOp { .. } => self.operators(ast),
             Ast::UnaryOp { op, expr } => self.unary(op, expr),
             Ast::Function(function) => self.function(function),
-            Ast::Cast { expr, data_type, .. } => self.cast(expr, data_type),
+            Ast::Cast { expr, data_type, format: None, .. } => self.cast(expr, data_type),
             Ast::TypedString(typed) => {
                 let data_type = self.data_type(&typed.data_type)?;
                 let value = self.literal(&typed.value.value)?;
@@ -49,7 +50,7 @@ impl Binder<'_> {
             }
             Ast::IsNull(value) => self.is_null(value),
             Ast::IsNotNull(value) => self.is_not_null(value),
-            Ast::In { expr, target, negated, .. } => self.is_in(expr, target, *negated),
+            Ast::In { expr, target, negated, global: _ } => self.is_in(expr, target, *negated),
             Ast::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
             Ast::Like { negated, expr, pattern, escape_char, any: false } => {
                 self.like("~~", expr, pattern, escape_char.as_deref(), *negated)
@@ -66,13 +67,13 @@ impl Binder<'_> {
             Ast::SimilarTo { negated, expr, pattern, escape_char } => {
                 self.like("similar_to", expr, pattern, escape_char.as_deref(), *negated)
             }
-            Ast::AnyOp { left, compare_op, right, .. } => {
+            Ast::AnyOp { left, compare_op, right, is_some: _ } => {
                 self.quantified(left, compare_op, right, Quantifier::Any)
             }
             Ast::AllOp { left, compare_op, right } => {
                 self.quantified(left, compare_op, right, Quantifier::All)
             }
-            Ast::Case { operand, conditions, else_result, .. } => {
+            Ast::Case { operand, conditions, else_result, case_token: _, end_token: _ } => {
                 self.case(operand.as_deref(), conditions, else_result.as_deref())
             }
             Ast::Exists { subquery, negated } => {
@@ -94,6 +95,7 @@ impl Binder<'_> {
 
     /// Forms that the standard gives a syntax of their own, and PostgreSQL's functions behind them.
     fn special_syntax(&mut self, ast: &Ast) -> Result<Typed> {
+        query_clauses::expression(ast)?;
         let field_name = |field: &DateTimeField| {
             let name = field.to_string().to_lowercase();
             Typed::new(Expr::Constant(Datum::text(name.trim_matches('\''))), oid::TEXT)
@@ -119,14 +121,14 @@ impl Binder<'_> {
             Ast::IsNotUnknown(value) => Ok(negate(self.is_bool(value, Datum::Null)?)),
             Ast::IsDistinctFrom(left, right) => self.is_distinct(left, right),
             Ast::IsNotDistinctFrom(left, right) => Ok(negate(self.is_distinct(left, right)?)),
-            Ast::Extract { field, expr, .. } => {
+            Ast::Extract { field, expr, syntax: _ } => {
                 let value = self.expression(expr)?;
                 self.call("extract", vec![field_name(field), value])
             }
             Ast::Ceil { expr, .. } => self.call_over("ceil", &[expr]),
             Ast::Floor { expr, .. } => self.call_over("floor", &[expr]),
             Ast::Position { expr, r#in } => self.call_over("strpos", &[r#in, expr]),
-            Ast::Substring { expr, substring_from, substring_for, .. } => {
+            Ast::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
                 let mut arguments = vec![self.expression(expr)?];
                 arguments.push(match substring_from {
                     Some(from) => self.expression(from)?,
@@ -484,7 +486,8 @@ impl Binder<'_> {
         Ok(all)
     }
 
-    /// All texts are compared by their bytes, whatever the collation is called.
+    /// All text is compared by its bytes. The parser warns of other collations, and removes those
+    /// of languages; stored expressions may still name English.
     fn collate(&mut self, ast: &Ast, collation: &ast::ObjectName) -> Result<Typed> {
         let name = names::parts(collation).pop().unwrap_or_default();
         let known = ["default", "c", "posix", "ucs_basic", "en_us", "en_us.utf8", "c.utf8"];

@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sqlparser::ast::{
     self, Expr as Ast, FunctionArg, FunctionArgExpr, Join as AstJoin, JoinConstraint, JoinOperator,
-    Spanned, TableAlias, TableFactor, TableInheritance, TableWithJoins,
+    Spanned, TableAlias, TableFactor, TableInheritance, TableSampleKind, TableWithJoins,
 };
 
 use super::expression::set_fields;
@@ -14,16 +14,17 @@ use super::function_call::with_whole_rows;
 use super::place::Place;
 use super::program_call::{self, Argument};
 use super::query::Bound;
+use super::row_locks::Keys;
 use super::scope::ScopeColumn;
 use super::system_columns::{ROW_KEY, system_column};
 use super::target::plain_alias;
 use super::variables::Fields;
-use super::{Binder, Typed};
+use super::{Binder, Typed, table_sample};
 use crate::catalog::system::{self, SystemRelation};
 use crate::catalog::{Relation, RelationKind, Routine};
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::{self, Command};
+use crate::parser::{self, Command, query_clauses};
 use crate::plan::{Expr, Join, JoinKind, Lookup, Node, Scan};
 
 fn keeps_right(join: &AstJoin) -> bool {
@@ -105,11 +106,13 @@ impl Binder<'_> {
             None => first,
         };
         for next in &table.joins {
+            // GLOBAL says where another system runs the join.
+            let AstJoin { relation, global: _, join_operator } = next;
             // Rows of the right side that stay alone can't be made from those on the left.
             let around = Some(&all).filter(|_| !keeps_right(next));
-            let right = self.factor(&next.relation, around)?;
+            let right = self.factor(relation, around)?;
             self.refuse_same_name(Some(&all), &right)?;
-            all = self.join(all, right, &next.join_operator, start)?;
+            all = self.join(all, right, join_operator, start)?;
         }
         Ok(all)
     }
@@ -264,9 +267,10 @@ impl Binder<'_> {
     }
 
     fn factor(&mut self, factor: &TableFactor, left: Option<&Source>) -> Result<Source> {
+        query_clauses::table_factor(factor)?;
         match factor {
-            TableFactor::Table { name, alias, args: None, inheritance, .. } => {
-                let mut source = self.named(name, alias.as_ref())?;
+            TableFactor::Table { name, alias, args: None, inheritance, sample, .. } => {
+                let mut source = self.named(name, alias.as_ref(), sample.as_ref())?;
                 if matches!(inheritance, Some(TableInheritance::Only { .. }))
                     && self.relation(name).is_ok_and(|table| table.partitioning.is_some())
                 {
@@ -289,12 +293,12 @@ impl Binder<'_> {
             TableFactor::Derived { lateral, subquery, alias, .. } => {
                 let around = left.filter(|_| *lateral).map(|left| left.columns.clone());
                 let is_lateral = around.is_some();
+                let keys = self.calls.keys;
                 let bound = match around {
-                    Some(columns) => {
-                        self.in_scope(columns, |binder| binder.settled_query(subquery))
-                    }
-                    None => self.settled_query(subquery),
-                }?;
+                    Some(columns) => self.in_scope(columns, |it| it.query_with(subquery, keys)),
+                    None => self.query_with(subquery, keys),
+                }?
+                .settled();
                 let mut source =
                     derived(bound, alias.as_ref().map(|alias| names::folded(&alias.name)));
                 source.lateral = is_lateral;
@@ -315,13 +319,18 @@ impl Binder<'_> {
     }
 
     /// A table of WITH, a system relation, a table or a view.
-    fn named(&mut self, name: &ast::ObjectName, alias: Option<&TableAlias>) -> Result<Source> {
+    fn named(
+        &mut self,
+        name: &ast::ObjectName,
+        alias: Option<&TableAlias>,
+        sample: Option<&TableSampleKind>,
+    ) -> Result<Source> {
         let parts = names::parts(name);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let shown = alias.map(|alias| names::folded(&alias.name));
         let plain = parts.last().copied().unwrap_or_default();
         let table = shown.clone().unwrap_or_else(|| plain.to_owned());
-        let mut stored = None;
+        let (mut stored, mut sample) = (None, sample);
         let mut source = if let [only] = parts[..]
             && let Some(found) = self.common_tables.iter().rfind(|found| found.name == only)
         {
@@ -340,46 +349,63 @@ impl Binder<'_> {
             let bound = self.view(query)?;
             derived(bound, Some(table))
         } else if let Some(relation) = system_relation(&parts) {
-            self.system_source(relation, &table)?
+            let source = self.system_source(relation, &table)?;
+            match sample.take_if(|_| system::is_table(relation.oid)) {
+                Some(sample) => self.sampled(source, sample)?,
+                None => source,
+            }
         } else {
             let relation = self.relation(name)?;
             stored = Some((relation.oid, table.clone()));
-            match relation.kind {
-                RelationKind::Table if relation.partitioning.is_some() => {
-                    self.partitioned_source(&relation, &table)?
-                }
-                RelationKind::Table => {
-                    super::bind_indexes(self.context, &relation)?;
-                    self.table_source(&relation, &table)
-                }
-                RelationKind::MaterializedView if relation.is_unpopulated => {
-                    return Err(unpopulated(&relation).into());
-                }
-                RelationKind::MaterializedView => {
-                    super::bind_indexes(self.context, &relation)?;
-                    self.table_source(&relation, &table)
-                }
-                RelationKind::View => {
-                    let bound = self.view(relation.query.as_deref().unwrap_or_default())?;
-                    let mut source = derived(bound, Some(table));
-                    for (column, stored) in source.columns.iter_mut().zip(&relation.columns) {
-                        column.name.clone_from(&stored.name);
-                    }
-                    own(&mut source.columns, relation.oid);
-                    source
-                }
-                RelationKind::Sequence => self.sequence_source(&relation, &table)?,
-                RelationKind::Composite => {
-                    let message = format!("\"{}\" is a composite type", relation.name);
-                    return refuse(state::WRONG_OBJECT_TYPE, message);
-                }
+            let has_rows =
+                matches!(relation.kind, RelationKind::Table | RelationKind::MaterializedView);
+            match sample.take_if(|_| has_rows) {
+                Some(sample) => self.sampled_table(&relation, &table, sample)?,
+                None => self.stored_source(&relation, &table)?,
             }
         };
+        if sample.is_some() {
+            return table_sample::not_a_table();
+        }
         rename(&mut source.columns, alias);
         if let Some((relation, table)) = stored {
             self.note_source(name.span(), relation, &table, alias, &source.columns);
         }
         Ok(source)
+    }
+
+    pub(super) fn stored_source(
+        &mut self,
+        relation: &Arc<Relation>,
+        table: &str,
+    ) -> Result<Source> {
+        match relation.kind {
+            RelationKind::Table if relation.partitioning.is_some() => {
+                self.partitioned_source(relation, table)
+            }
+            RelationKind::MaterializedView if relation.is_unpopulated => {
+                Err(unpopulated(relation).into())
+            }
+            RelationKind::Table | RelationKind::MaterializedView => {
+                super::bind_indexes(self.context, relation)?;
+                Ok(self.table_source(relation, table))
+            }
+            RelationKind::View => {
+                let query = relation.query.as_deref().unwrap_or_default();
+                let bound = self.view_with(query, self.calls.keys)?;
+                let mut source = derived(bound, Some(table.to_owned()));
+                for (column, stored) in source.columns.iter_mut().zip(&relation.columns) {
+                    column.name.clone_from(&stored.name);
+                }
+                own(&mut source.columns, relation.oid);
+                Ok(source)
+            }
+            RelationKind::Sequence => self.sequence_source(relation, table),
+            RelationKind::Composite => {
+                let message = format!("\"{}\" is a composite type", relation.name);
+                refuse(state::WRONG_OBJECT_TYPE, message)
+            }
+        }
     }
 
     /// The rows that a view's query returns.
@@ -389,6 +415,10 @@ impl Binder<'_> {
 
     /// Binds a stored query, which sees nothing of the one around it.
     pub(super) fn view(&mut self, text: &str) -> Result<Bound> {
+        self.view_with(text, Keys::Omitted)
+    }
+
+    fn view_with(&mut self, text: &str, keys: Keys) -> Result<Bound> {
         self.opened_views += 1;
         if self.opened_views > crate::limits::VIEWS {
             return refuse(state::TOO_COMPLEX, "the statement reads too many views");
@@ -410,7 +440,7 @@ impl Binder<'_> {
             self.scopes.iter_mut().map(|scope| std::mem::take(&mut scope.columns)).collect();
         let calls = std::mem::take(&mut self.calls);
         self.views += 1;
-        let bound = self.settled_query(&query);
+        let bound = self.query_with(&query, keys).map(Bound::settled);
         self.views -= 1;
         self.calls = calls;
         for (scope, columns) in self.scopes.iter_mut().zip(columns) {
@@ -476,15 +506,14 @@ impl Binder<'_> {
         }
         let name = names::parts(name).pop().unwrap_or_default();
         let value = |argument: &'_ FunctionArg| match argument {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(value))
-            | FunctionArg::Named { arg: FunctionArgExpr::Expr(value), .. } => Ok(value.clone()),
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Ok(value.clone()),
             other => Err(Error::unsupported(format!("The argument {other}"))),
         };
         let values = arguments.iter().map(value).collect::<Result<Vec<Ast>, Error>>()?;
         if let Some(relation) = system::behind(&name).filter(|_| values.is_empty() && !ordinality) {
             let relation = ["pg_catalog", relation].map(ast::Ident::new).to_vec();
             let own = plain_alias(&name);
-            return self.named(&relation.into(), Some(alias.unwrap_or(&own)));
+            return self.named(&relation.into(), Some(alias.unwrap_or(&own)), None);
         }
         // `unnest(a, b)` puts the elements of both side by side.
         let calls = match name.as_str() {
@@ -680,15 +709,16 @@ fn system_relation(parts: &[&str]) -> Option<&'static SystemRelation> {
 fn derived(bound: Bound, table: Option<String>) -> Source {
     let column = |column: crate::plan::OutputColumn| {
         let origin = (column.table, column.attribute);
+        let hidden = column.attribute == ROW_KEY && column.name.is_empty();
         let known = ScopeColumn::new(table.as_deref(), column.name, column.data_type, origin);
-        ScopeColumn { fields: column.fields, ..known }
+        ScopeColumn { hidden, fields: column.fields, ..known }
     };
     Source::new(bound.node, bound.columns.into_iter().map(column).collect())
 }
 
 /// Has clients told that the columns are those of a view or sequence, in their order.
 fn own(columns: &mut [ScopeColumn], relation: u32) {
-    for (column, number) in columns.iter_mut().zip(1..) {
+    for (column, number) in columns.iter_mut().filter(|column| !column.hidden).zip(1..) {
         column.origin = (relation, number);
     }
 }

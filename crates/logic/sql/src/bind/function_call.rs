@@ -14,11 +14,12 @@ use sqlparser::ast::{
 };
 
 use super::place::Place;
-use super::{Binder, Typed};
+use super::window_frame::take_exclusion;
+use super::{Binder, Typed, hypothetical};
 use crate::functions::{self, Function};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::VARIADIC;
+use crate::parser::{VARIADIC, query_clauses};
 use crate::plan::{
     AggregateCall, Call, Expr, Signature, SortKey, SubqueryKind, WindowCall, WindowFunction,
 };
@@ -55,6 +56,39 @@ fn arguments(function: &ast::Function) -> Result<Arguments<'_>> {
         }
     }
     Ok(found)
+}
+
+/// Other functions than aggregates would drop FILTER, DISTINCT, ORDER BY and WITHIN GROUP.
+pub(super) fn refuse_clauses_of_aggregates(function: &ast::Function) -> Result<()> {
+    let (count, distinct, order) = match &function.args {
+        FunctionArguments::List(ast::FunctionArgumentList {
+            duplicate_treatment,
+            args,
+            clauses,
+        }) => {
+            let is_value =
+                |one: &&FunctionArg| **one != FunctionArg::Unnamed(FunctionArgExpr::Wildcard);
+            let distinct = *duplicate_treatment == Some(DuplicateTreatment::Distinct);
+            (args.iter().filter(is_value).count(), distinct, !clauses.is_empty())
+        }
+        FunctionArguments::None | FunctionArguments::Subquery(_) => (0, false, false),
+    };
+    let clause = match () {
+        () if distinct => "DISTINCT",
+        () if !function.within_group.is_empty() => "WITHIN GROUP",
+        () if order => "ORDER BY",
+        () if function.filter.is_some() => "FILTER",
+        () => return Ok(()),
+    };
+    let name = names::parts(&function.name).pop().unwrap_or_default();
+    let is_hypothetical =
+        !function.within_group.is_empty() && hypothetical::NAMES.contains(&name.as_str());
+    let count = count + function.within_group.len();
+    if is_hypothetical || functions::find_aggregate(&name, count).is_some() {
+        return Ok(());
+    }
+    let message = format!("{clause} specified, but {name} is not an aggregate function");
+    refuse(state::WRONG_OBJECT_TYPE, message)
 }
 
 /// Makes values of the rows among the arguments: `to_jsonb(new.*)`.
@@ -126,6 +160,13 @@ fn all_units(mut values: Vec<Typed>) -> Vec<Typed> {
 
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Typed> {
+        query_clauses::function(function)?;
+        let called = self.function_with_rows(function)?;
+        refuse_clauses_of_aggregates(function)?;
+        Ok(called)
+    }
+
+    fn function_with_rows(&mut self, function: &ast::Function) -> Result<Typed> {
         if let FunctionArguments::List(list) = &function.args
             && let Some(args) = with_whole_rows(&list.args)
         {
@@ -161,6 +202,13 @@ impl Binder<'_> {
         }
         let mut arguments = arguments(function)?;
         arguments.values.extend(function.within_group.iter().map(|order| &order.expr));
+        if !function.within_group.is_empty() {
+            if !arguments.order.is_empty() {
+                let message = "cannot use multiple ORDER BY clauses with WITHIN GROUP";
+                return refuse(state::SYNTAX_ERROR, message);
+            }
+            arguments.order = &function.within_group;
+        }
         if name == "row" {
             return self.record(&arguments.values);
         }
@@ -174,15 +222,8 @@ impl Binder<'_> {
         }
         if let Some(found) = functions::find_aggregate(name, arguments.values.len()) {
             self.calls.place.check_aggregate()?;
-            let order = if function.within_group.is_empty() {
-                arguments.order
-            } else {
-                &function.within_group
-            };
-            let call =
-                self.aggregate(found, &arguments, order, function.filter.as_deref(), false)?;
+            let call = self.aggregate(found, &arguments, function.filter.as_deref(), false)?;
             let result = call.result;
-            // The same aggregate is computed once.
             self.calls.aggregates.push(call);
             let expr = Expr::Aggregate(self.calls.aggregates.len() - 1);
             return Ok(Typed { expr, data_type: result });
@@ -436,7 +477,6 @@ impl Binder<'_> {
         &mut self,
         aggregate: &'static functions::Aggregate,
         arguments: &Arguments<'_>,
-        order: &[ast::OrderByExpr],
         filter: Option<&Ast>,
         over_window: bool,
     ) -> Result<AggregateCall> {
@@ -446,7 +486,7 @@ impl Binder<'_> {
             let values = arguments.values.iter().map(|value| binder.expression(value));
             let values = values.collect::<Result<Vec<Typed>>>()?;
             let filter = filter.map(|filter| binder.condition(filter, "FILTER")).transpose()?;
-            Ok((values, filter, binder.sort_keys(order)?))
+            Ok((values, filter, binder.sort_keys(arguments.order)?))
         })?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let (wanted, result) = aggregate.signature(&types)?;
@@ -478,7 +518,7 @@ impl Binder<'_> {
                 DataType::UNKNOWN => self.coerce(value, DataType::TEXT, Strictness::Implicit)?,
                 _ => value.expr,
             };
-            Ok(sort_key(value, &order.options))
+            sort_key(value, order)
         };
         order.iter().map(key).collect()
     }
@@ -492,25 +532,14 @@ impl Binder<'_> {
     ) -> Result<Typed> {
         self.calls.place.check_window()?;
         let spec = match over {
-            WindowType::WindowSpec(spec) => spec.clone(),
+            WindowType::WindowSpec(spec) => self.with_base_window(spec)?,
             WindowType::NamedWindow(name) => self.named_window(&names::folded(name))?,
         };
-        let base = match &spec.window_name {
-            Some(name) => Some(self.named_window(&names::folded(name))?),
-            None => None,
-        };
-        let partition = match &base {
-            Some(base) if spec.partition_by.is_empty() => &base.partition_by,
-            _ => &spec.partition_by,
-        };
-        let order = match &base {
-            Some(base) if spec.order_by.is_empty() => &base.order_by,
-            _ => &spec.order_by,
-        };
         let (partition, order, frame) = self.at(Place::Window, |binder| {
-            let partition = partition.iter().map(|value| Ok(binder.expression(value)?.expr));
+            let partition =
+                spec.partition_by.iter().map(|value| Ok(binder.expression(value)?.expr));
             let partition = partition.collect::<Result<Vec<Expr>>>()?;
-            let (order, exclusion) = super::window_frame::take_exclusion(order);
+            let (order, exclusion) = take_exclusion(&spec.order_by);
             let frame = binder.frame(spec.window_frame.as_ref(), &order, exclusion)?;
             Ok((partition, binder.sort_keys(&order)?, frame))
         })?;
@@ -523,7 +552,7 @@ impl Binder<'_> {
         let (function, data_type) = match functions::find_aggregate(name, arguments.values.len()) {
             Some(found) => {
                 let filter = function.filter.as_deref();
-                let call = self.aggregate(found, arguments, arguments.order, filter, true)?;
+                let call = self.aggregate(found, arguments, filter, true)?;
                 let result = call.result;
                 (WindowFunction::Aggregate(call), result)
             }
@@ -560,6 +589,28 @@ impl Binder<'_> {
         Ok((WindowFunction::Ranking { name, arguments }, data_type))
     }
 
+    /// A window with the partition and order of the one that it names.
+    pub(super) fn with_base_window(&self, spec: &ast::WindowSpec) -> Result<ast::WindowSpec> {
+        let ast::WindowSpec { window_name, mut partition_by, mut order_by, window_frame } =
+            spec.clone();
+        if let Some(name) = window_name.as_ref().map(names::folded) {
+            let base = self.named_window(&name)?;
+            if base.window_frame.is_some() && window_frame.is_none() {
+                let message =
+                    format!("cannot copy window \"{name}\" because it has a frame clause");
+                return refuse(state::WINDOWING_ERROR, message);
+            }
+            if partition_by.is_empty() {
+                partition_by = base.partition_by;
+            }
+            // The frame's EXCLUDE stands among the keys.
+            if take_exclusion(&order_by).0.is_empty() {
+                order_by.splice(0..0, take_exclusion(&base.order_by).0);
+            }
+        }
+        Ok(ast::WindowSpec { window_name: None, partition_by, order_by, window_frame })
+    }
+
     fn named_window(&self, name: &str) -> Result<ast::WindowSpec> {
         let found = self.calls.named_windows.iter().find(|(known, _)| known == name);
         match found {
@@ -577,9 +628,8 @@ pub(super) fn holds_set(mut value: Expr) -> bool {
     found
 }
 
-pub(super) fn sort_key(value: Expr, options: &ast::OrderByOptions) -> SortKey {
-    let descending = matches!(&options.sort, Some(ast::OrderBySort::Desc))
-        || matches!(&options.sort, Some(ast::OrderBySort::Using(name)) if name.to_string() == ">");
-    let nulls_first = options.nulls_first.unwrap_or(descending);
-    SortKey { value, descending, nulls_first }
+pub(super) fn sort_key(value: Expr, key: &ast::OrderByExpr) -> Result<SortKey> {
+    let descending = query_clauses::is_descending(key)?;
+    let nulls_first = key.options.nulls_first.unwrap_or(descending);
+    Ok(SortKey { value, descending, nulls_first })
 }

@@ -6,13 +6,13 @@ use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     self, BinaryOperator, CaseWhen, CastKind, DuplicateTreatment, Expr as Ast, FunctionArg,
     FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName, OrderByExpr,
-    OrderBySort,
 };
 
 use super::{Binder, Typed};
 use crate::outcome::Result;
+use crate::parser::query_clauses::is_descending;
 
-const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
+pub(super) const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
 fn joined(left: Ast, op: BinaryOperator, right: Ast) -> Ast {
     let [left, right] = [left, right].map(|side| Box::new(Ast::Nested(Box::new(side))));
@@ -24,16 +24,17 @@ fn number(digits: &str) -> Ast {
 }
 
 /// Whether a row's key sorts before the given value.
-fn precedes(key: &OrderByExpr, value: &Ast) -> Ast {
+fn precedes(key: &OrderByExpr, value: &Ast) -> Result<Ast> {
     let (own, other) = (Box::new(key.expr.clone()), Box::new(value.clone()));
-    let descending = matches!(&key.options.sort, Some(OrderBySort::Desc));
+    let descending = is_descending(key)?;
     let less = if descending { BinaryOperator::Gt } else { BinaryOperator::Lt };
     let nulls = match key.options.nulls_first.unwrap_or(descending) {
         true => [Ast::IsNull(own.clone()), Ast::IsNotNull(other.clone())],
         false => [Ast::IsNotNull(own.clone()), Ast::IsNull(other.clone())],
     };
     let [one, two] = nulls;
-    joined(joined(*own, less, *other), BinaryOperator::Or, joined(one, BinaryOperator::And, two))
+    let by_nulls = joined(one, BinaryOperator::And, two);
+    Ok(joined(joined(*own, less, *other), BinaryOperator::Or, by_nulls))
 }
 
 fn equals(key: &OrderByExpr, value: &Ast) -> Ast {
@@ -89,7 +90,7 @@ impl Binder<'_> {
         let pairs = || keys.iter().zip(values);
         let mut before = number("1");
         for (place, (key, value)) in pairs().enumerate() {
-            let mut decides = precedes(key, value);
+            let mut decides = precedes(key, value)?;
             for (key, value) in pairs().take(place) {
                 decides = joined(equals(key, value), BinaryOperator::And, decides);
             }

@@ -16,11 +16,13 @@ use super::scope::ScopeColumn;
 use super::target::Target;
 use super::writes::{is_default, refuse_computed, target_columns};
 use crate::outcome::{Result, refuse};
+use crate::parser::query_clauses;
 use crate::plan::{Expr, JoinKind, Merge, MergeStep, MergeWhen, PlanKind};
 use crate::write::TableWriter;
 
 impl Binder<'_> {
     pub(super) fn merge(&mut self, merge: &ast::Merge) -> Result<PlanKind> {
+        query_clauses::merge(merge)?;
         let TableFactor::Table { name, .. } = &merge.table else {
             return Err(Error::unsupported("MERGE into anything but a table").into());
         };

@@ -115,6 +115,8 @@ impl Binder<'_> {
         &mut self,
         function: &ast::Function,
     ) -> Result<(PlanKind, Option<Arc<[OutputColumn]>>)> {
+        crate::parser::query_clauses::function(function)?;
+        super::function_call::refuse_clauses_of_aggregates(function)?;
         let arguments = match &function.args {
             FunctionArguments::List(list) => &list.args[..],
             _ => &[],

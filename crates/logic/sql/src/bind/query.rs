@@ -12,10 +12,12 @@ use sqlparser::ast::{
 
 use super::function_call::sort_key;
 use super::place::Place;
+use super::row_locks::Keys;
 use super::scope::CommonTableName;
 use super::{Binder, Typed};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
+use crate::parser::query_clauses;
 use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, PlanKind, SetOperation, SortKey,
 };
@@ -45,6 +47,11 @@ impl Binder<'_> {
     }
 
     pub(crate) fn query(&mut self, query: &Query) -> Result<Bound> {
+        self.query_with(query, Keys::Omitted)
+    }
+
+    pub(super) fn query_with(&mut self, query: &Query, keys: Keys) -> Result<Bound> {
+        query_clauses::query(query)?;
         if self.scopes.len() > crate::limits::QUERY_DEPTH {
             return refuse(state::TOO_COMPLEX, "queries are nested too deeply");
         }
@@ -54,7 +61,7 @@ impl Binder<'_> {
             None => Ok(Vec::new()),
         };
         let bound = tables.and_then(|mut tables| {
-            let mut bound = self.query_body(query)?;
+            let mut bound = self.query_body(query, keys)?;
             self.settle_inlining(&mut tables);
             if !tables.is_empty() {
                 bound.node = Node::With { tables, body: Arc::new(bound.node) };
@@ -65,23 +72,30 @@ impl Binder<'_> {
         bound
     }
 
-    fn query_body(&mut self, query: &Query) -> Result<Bound> {
-        let order: &[ast::OrderByExpr] = match query.order_by.as_ref().map(|order| &order.kind) {
-            Some(OrderByKind::Expressions(order)) => order,
-            Some(OrderByKind::All(_)) => return Err(Error::unsupported("ORDER BY ALL").into()),
-            None => &[],
-        };
-        let mut bound = match &*query.body {
-            SetExpr::Select(select) => self.select(select, order, &query.locks)?,
-            body => {
-                if !query.locks.is_empty() {
-                    let message = "FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT";
-                    return refuse(state::FEATURE_NOT_SUPPORTED, message);
-                }
-                let bound = self.set_expression(body)?;
-                self.sorted_output(bound, order)?
+    fn query_body(&mut self, query: &Query, keys: Keys) -> Result<Bound> {
+        match &*query.body {
+            SetExpr::Select(select) => {
+                let bound = self.select(select, order_of(query)?, &query.locks, keys)?;
+                self.limited(bound, query)
             }
-        };
+            body => {
+                let bound = self.set_expression(body)?;
+                self.sorted_and_limited(bound, query)
+            }
+        }
+    }
+
+    /// Applies the clauses behind a body that is no plain SELECT.
+    fn sorted_and_limited(&mut self, bound: Bound, query: &Query) -> Result<Bound> {
+        if !query.locks.is_empty() {
+            let message = "FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT";
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+        let bound = self.sorted_output(bound, order_of(query)?)?;
+        self.limited(bound, query)
+    }
+
+    fn limited(&mut self, mut bound: Bound, query: &Query) -> Result<Bound> {
         let (count, offset) = match &query.limit_clause {
             Some(LimitClause::LimitOffset { limit, offset, .. }) => {
                 (limit.as_ref(), offset.as_ref().map(|offset| &offset.value))
@@ -130,7 +144,7 @@ impl Binder<'_> {
 
     fn set_expression(&mut self, body: &SetExpr) -> Result<Bound> {
         match body {
-            SetExpr::Select(select) => self.select(select, &[], &[]),
+            SetExpr::Select(select) => self.select(select, &[], &[], Keys::Omitted),
             SetExpr::Query(query) => self.query(query),
             SetExpr::Values(values) => {
                 self.at(Place::Other("VALUES"), |binder| binder.values(&values.rows))
@@ -183,8 +197,9 @@ impl Binder<'_> {
         let (operation, name) = match operator {
             SetOperator::Union => (SetOperation::Union, "UNION"),
             SetOperator::Intersect => (SetOperation::Intersect, "INTERSECT"),
-            _ => (SetOperation::Except, "EXCEPT"),
+            SetOperator::Except | SetOperator::Minus => (SetOperation::Except, "EXCEPT"),
         };
+        query_clauses::set_quantifier(quantifier)?;
         let all = quantifier == SetQuantifier::All;
         self.combine(left, right, name, |left, right| {
             let (left, right) = (Arc::new(left), Arc::new(right));
@@ -262,7 +277,7 @@ impl Binder<'_> {
                     .detail("Only result column names can be used, not expressions or functions.")
                     .into());
             };
-            keys.push(sort_key(Expr::Column(position), &order.options));
+            keys.push(sort_key(Expr::Column(position), order)?);
         }
         Ok(Bound { node: sorted(bound.node, keys), columns: bound.columns })
     }
@@ -279,18 +294,25 @@ impl Binder<'_> {
             let names: Vec<String> =
                 table.alias.columns.iter().map(|column| folded(&column.name)).collect();
             let id = self.take_result_id();
-            let (plan, columns) = match &*table.query.body {
+            let query = &*table.query;
+            let (plan, columns) = match &*query.body {
                 SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right }
                     if with.recursive =>
                 {
+                    query_clauses::set_quantifier(*set_quantifier)?;
                     let all = *set_quantifier == SetQuantifier::All;
-                    self.recursive_table(&name, id, &names, [left, right], all)?
+                    let union = self.with_own_tables(query, &mut tables, |binder| {
+                        binder.recursive_table(&name, id, &names, [left, right], all)
+                    })?;
+                    self.union_with_tail(union, query)?
                 }
                 SetExpr::Insert(statement)
                 | SetExpr::Update(statement)
-                | SetExpr::Delete(statement) => self.writing_table(statement)?,
+                | SetExpr::Delete(statement) => {
+                    self.with_own_tables(query, &mut tables, |it| it.writing_table(statement))?
+                }
                 _ => {
-                    let bound = self.settled_query(&table.query)?;
+                    let bound = self.settled_query(query)?;
                     (CommonTablePlan::Once(Arc::new(bound.node)), bound.columns)
                 }
             };
@@ -302,6 +324,46 @@ impl Binder<'_> {
             tables.push(CommonTable { id, plan, may_inline });
         }
         Ok(tables)
+    }
+
+    /// Binds the body of a table of WITH that has a WITH of its own. Those tables come before it
+    /// among `tables`, and only the body can name them.
+    fn with_own_tables<T>(
+        &mut self,
+        query: &Query,
+        tables: &mut Vec<CommonTable>,
+        body: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        query_clauses::query(query)?;
+        let visible = self.common_tables.len();
+        if let Some(with) = &query.with {
+            tables.extend(self.common_tables_of(with)?);
+        }
+        let bound = body(self);
+        self.common_tables.truncate(visible);
+        bound
+    }
+
+    /// Applies ORDER BY and LIMIT to a UNION in WITH RECURSIVE.
+    fn union_with_tail(
+        &mut self,
+        (plan, columns): (CommonTablePlan, Vec<OutputColumn>),
+        query: &Query,
+    ) -> Result<(CommonTablePlan, Vec<OutputColumn>)> {
+        if let CommonTablePlan::Once(node) = plan {
+            let bound = Bound { node: Arc::unwrap_or_clone(node), columns };
+            let bound = self.sorted_and_limited(bound, query)?;
+            return Ok((CommonTablePlan::Once(Arc::new(bound.node)), bound.columns));
+        }
+        let clause = match &query.limit_clause {
+            _ if query.order_by.is_some() => "ORDER BY",
+            Some(LimitClause::LimitOffset { offset: Some(_), .. }) => "OFFSET",
+            limit if limit.is_some() || query.fetch.is_some() => "LIMIT",
+            _ if !query.locks.is_empty() => "FOR UPDATE/SHARE",
+            _ => return Ok((plan, columns)),
+        };
+        let message = format!("{clause} in a recursive query is not implemented");
+        refuse(state::FEATURE_NOT_SUPPORTED, message)
     }
 
     /// Must follow what can name the tables.
@@ -362,6 +424,14 @@ impl Binder<'_> {
         self.has_effects = true;
         let columns = columns.map(|columns| columns.to_vec()).unwrap_or_default();
         Ok((CommonTablePlan::Write(Arc::new(plan)), columns))
+    }
+}
+
+fn order_of(query: &Query) -> Result<&[ast::OrderByExpr]> {
+    match query.order_by.as_ref().map(|order| &order.kind) {
+        Some(OrderByKind::Expressions(order)) => Ok(order),
+        Some(OrderByKind::All(_)) => Err(Error::unsupported("ORDER BY ALL").into()),
+        None => Ok(&[]),
     }
 }
 

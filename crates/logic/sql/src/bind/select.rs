@@ -11,8 +11,8 @@ use sql_types::identifier::quoted;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 use sqlparser::ast::{
-    self, AccessExpr, Distinct, Expr as Ast, GroupByExpr, GroupByWithModifier, LockClause,
-    LockType, NamedWindowExpr, NonBlock, SelectItem, SelectItemQualifiedWildcardKind, Spanned,
+    self, AccessExpr, Distinct, Expr as Ast, GroupByExpr, LockClause, NamedWindowExpr, SelectItem,
+    SelectItemQualifiedWildcardKind, Spanned,
 };
 use sqlparser::tokenizer::Span;
 
@@ -20,14 +20,15 @@ use super::function_call::sort_key;
 use super::grouping::Groups;
 use super::place::Place;
 use super::query::{Bound, ordinal, sorted};
+use super::row_locks::{Keys, row_lock};
 use super::scope::Scope;
 use super::view_names::Named;
-use super::{Binder, Typed};
+use super::{Binder, Calls, Typed};
 use crate::limits;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
-use crate::parser::ALL_FIELDS;
-use crate::plan::{Expr, Node, OutputColumn, RowLock, SortKey, Waiting};
+use crate::parser::{ALL_FIELDS, query_clauses};
+use crate::plan::{Expr, Node, OutputColumn, SortKey};
 
 /// A value of the select list.
 pub(super) struct Item {
@@ -48,18 +49,23 @@ impl Binder<'_> {
         select: &ast::Select,
         order: &[ast::OrderByExpr],
         locks: &[LockClause],
+        keys: Keys,
     ) -> Result<Bound> {
+        query_clauses::select(select)?;
         if select.into.is_some() {
             return Err(Error::unsupported("SELECT INTO").hint("Use CREATE TABLE AS.").into());
         }
         let wanted = std::mem::take(&mut self.wanted);
         let outer = std::mem::take(&mut self.calls);
-        self.calls.with_keys = !locks.is_empty();
+        self.calls.keys = if locks.is_empty() { keys } else { Keys::Returned };
+        self.calls.with_keys = self.calls.keys == Keys::Returned;
         self.calls.wanted = wanted;
         let source = self.from(&select.from);
         let bound = source.and_then(|source| {
             let node = source.node;
-            self.in_scope(source.columns, |binder| binder.select_over(select, node, order, locks))
+            self.in_scope(source.columns, |binder| {
+                binder.select_over(select, node, order, locks, keys)
+            })
         });
         self.calls = outer;
         bound
@@ -71,12 +77,14 @@ impl Binder<'_> {
         mut node: Node,
         order: &[ast::OrderByExpr],
         locks: &[LockClause],
+        keys: Keys,
     ) -> Result<Bound> {
         for window in &select.named_window {
             let NamedWindowExpr::WindowSpec(spec) = &window.1 else {
                 return Err(Error::unsupported("A window that names another").into());
             };
-            self.calls.named_windows.push((folded(&window.0), spec.clone()));
+            let spec = self.with_base_window(spec)?;
+            self.calls.named_windows.push((folded(&window.0), spec));
         }
         if let Some(condition) = &select.selection {
             let place = Place::Other("WHERE");
@@ -92,6 +100,9 @@ impl Binder<'_> {
         let groups = self.at(place, |binder| binder.groups(&select.group_by, &items))?;
         let mut rest = self.rest(select, order, &items)?;
         self.check_locks(select, locks)?;
+        if keys == Keys::Returned {
+            items.extend(self.key_items(select));
+        }
         let grouped =
             groups.is_some() || rest.having.is_some() || !self.calls.aggregates.is_empty();
         if grouped {
@@ -109,6 +120,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn select_item(&mut self, item: &SelectItem, items: &mut Vec<Item>) -> Result<()> {
+        query_clauses::select_item(item)?;
         let (ast, alias) = match item {
             SelectItem::UnnamedExpr(ast) => (ast, None),
             SelectItem::ExprWithAlias { expr, alias } => (expr, Some(folded(alias))),
@@ -224,16 +236,16 @@ impl Binder<'_> {
         }
     }
 
-    fn is_table(&self, scope: &Scope, table: &str) -> bool {
+    pub(super) fn is_table(&self, scope: &Scope, table: &str) -> bool {
         scope.columns.iter().any(|column| column.table.as_deref() == Some(table))
     }
 
     /// The values of GROUP BY, and the sets that GROUPING SETS and its like make of them.
     fn groups(&mut self, group_by: &GroupByExpr, items: &[Item]) -> Result<Option<Groups>> {
-        let GroupByExpr::Expressions(values, modifiers) = group_by else {
+        let GroupByExpr::Expressions(values, _) = group_by else {
             return Err(Error::unsupported("GROUP BY ALL").into());
         };
-        if values.is_empty() && modifiers.is_empty() {
+        if values.is_empty() {
             return Ok(None);
         }
         let mut groups = Groups::default();
@@ -263,16 +275,10 @@ impl Binder<'_> {
                     groups.cross(sets)?;
                 }
                 value => {
-                    let position = self.group_value(value, items, &mut groups)?;
-                    groups.cross(vec![vec![position]])?;
+                    let set = self.group_set(std::slice::from_ref(value), items, &mut groups)?;
+                    groups.cross(vec![set])?;
                 }
             }
-        }
-        if modifiers
-            .iter()
-            .any(|modifier| !matches!(modifier, GroupByWithModifier::GroupingSets(_)))
-        {
-            return Err(Error::unsupported("GROUP BY … WITH").into());
         }
         Ok(Some(groups))
     }
@@ -283,10 +289,24 @@ impl Binder<'_> {
         items: &[Item],
         groups: &mut Groups,
     ) -> Result<Vec<Vec<usize>>> {
-        let part = |part: &Vec<Ast>| {
-            part.iter().map(|value| self.group_value(value, items, groups)).collect()
-        };
-        parts.iter().map(part).collect()
+        parts.iter().map(|part| self.group_set(part, items, groups)).collect()
+    }
+
+    /// Parentheses make no record here: `(a, b)` is two values, and `()` none.
+    fn group_set(
+        &mut self,
+        values: &[Ast],
+        items: &[Item],
+        groups: &mut Groups,
+    ) -> Result<Vec<usize>> {
+        let mut set = Vec::new();
+        for value in values {
+            match value {
+                Ast::Tuple(values) => set.extend(self.group_set(values, items, groups)?),
+                value => set.push(self.group_value(value, items, groups)?),
+            }
+        }
+        Ok(set)
     }
 
     fn group_value(&mut self, ast: &Ast, items: &[Item], groups: &mut Groups) -> Result<usize> {
@@ -318,7 +338,7 @@ impl Binder<'_> {
         let having = having.transpose()?;
         let mut keys = Vec::new();
         for order in order {
-            keys.push(sort_key(self.output_value(&order.expr, items)?, &order.options));
+            keys.push(sort_key(self.output_value(&order.expr, items)?, order)?);
         }
         let distinct_on = match &select.distinct {
             Some(Distinct::On(values)) => {
@@ -339,7 +359,8 @@ impl Binder<'_> {
         if let Some(position) = named {
             return Ok(items[position].value.clone());
         }
-        let value = self.expression(ast)?;
+        let mut value = self.expression(ast)?;
+        self.calls.refer_to_first(&mut value.expr);
         match value.data_type.oid {
             oid::UNKNOWN => self.coerce(value, DataType::TEXT, Strictness::Implicit),
             _ => Ok(value.expr),
@@ -420,7 +441,7 @@ impl Binder<'_> {
         let on: Option<Vec<Expr>> = rest
             .distinct_on
             .map(|on| on.into_iter().map(|value| Expr::Column(place(value))).collect());
-        let (mode, locks) = row_lock(locks);
+        let lock = row_lock(locks)?;
         let keys = self.lock_keys(locks)?;
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
         let width = values.len();
@@ -443,13 +464,8 @@ impl Binder<'_> {
         if on.is_some() {
             node = Node::Distinct { input: Arc::new(node), on };
         }
-        if let Some(lock) = locks.first() {
+        if let Some((mode, wait)) = lock {
             self.has_effects = true;
-            let wait = match lock.nonblock {
-                Some(NonBlock::Nowait) => Waiting::Refuse,
-                Some(NonBlock::SkipLocked) => Waiting::Skip,
-                None => Waiting::Wait,
-            };
             node = Node::Lock { input: Arc::new(node), keys: locked, mode, wait };
         }
         if width > visible {
@@ -458,46 +474,22 @@ impl Binder<'_> {
         }
         Ok(Bound { node, columns })
     }
+}
 
-    /// FOR UPDATE needs rows that are those of tables.
-    fn check_locks(&self, select: &ast::Select, locks: &[LockClause]) -> Result<()> {
-        let Some(lock) = locks.first() else { return Ok(()) };
-        let is_grouped = !matches!(&select.group_by,
-            GroupByExpr::Expressions(values, sets) if values.is_empty() && sets.is_empty());
-        let what = match &self.calls {
-            _ if select.distinct.is_some() => "DISTINCT clause",
-            _ if is_grouped => "GROUP BY clause",
-            _ if select.having.is_some() => "HAVING clause",
-            calls if !calls.aggregates.is_empty() => "aggregate functions",
-            calls if !calls.windows.is_empty() => "window functions",
-            calls if !calls.sets.is_empty() => "set-returning functions in the target list",
-            _ => return Ok(()),
-        };
-        let shared = lock.lock_type == LockType::Share;
-        let lock = if shared { "FOR SHARE" } else { "FOR UPDATE" };
-        refuse(state::FEATURE_NOT_SUPPORTED, format!("{lock} is not allowed with {what}"))
-    }
-
-    /// Where the keys of the tables are that FOR UPDATE locks.
-    fn lock_keys(&self, locks: &[LockClause]) -> Result<Vec<usize>> {
-        let Some(scope) = self.scopes.last().filter(|_| !locks.is_empty()) else {
-            return Ok(Vec::new());
-        };
-        let wanted: Vec<String> =
-            locks.iter().filter_map(|lock| names::parts(lock.of.as_ref()?).pop()).collect();
-        for name in &wanted {
-            if !self.is_table(scope, name) {
-                let message =
-                    format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause");
-                return refuse(state::UNDEFINED_TABLE, message);
-            }
+impl Calls {
+    /// Has a value refer to the first of equal calls, so that DISTINCT and ORDER BY can match it
+    /// with other values.
+    fn refer_to_first(&self, value: &mut Expr) {
+        fn first<T: PartialEq>(calls: &[T], number: &mut usize) {
+            let found = calls.iter().position(|call| Some(call) == calls.get(*number));
+            *number = found.unwrap_or(*number);
         }
-        let columns = scope.columns.iter().enumerate();
-        let keys = columns.filter(|(_, column)| {
-            let of_table = |table: &String| wanted.is_empty() || wanted.contains(table);
-            column.origin.1 == -1 && column.table.as_ref().is_some_and(of_table)
+        value.visit(0, &mut |expr, _| match expr {
+            Expr::Aggregate(number) => first(&self.aggregates, number),
+            Expr::Window(number) => first(&self.windows, number),
+            Expr::Set(number) => first(&self.sets, number),
+            _ => {}
         });
-        Ok(keys.map(|(position, _)| position).collect())
     }
 }
 
@@ -613,18 +605,4 @@ fn type_name(data_type: &ast::DataType) -> String {
         other => return other.to_string().to_lowercase(),
     };
     name.to_owned()
-}
-
-/// The mode of the first clause, and the clauses from that one on. The parser writes a bare clause
-/// before one with KEY.
-fn row_lock(locks: &[LockClause]) -> (RowLock, &[LockClause]) {
-    let is_bare = |lock: &LockClause| lock.of.is_none() && lock.nonblock.is_none();
-    match locks {
-        [bare, next, ..] if is_bare(bare) && bare.lock_type == next.lock_type => {
-            let is_shared = next.lock_type == LockType::Share;
-            (if is_shared { RowLock::KeyShare } else { RowLock::NoKeyUpdate }, &locks[1..])
-        }
-        [first, ..] if first.lock_type == LockType::Share => (RowLock::Share, locks),
-        _ => (RowLock::Update, locks),
-    }
 }

@@ -57,6 +57,8 @@ type Columns = Vec<(String, Option<usize>)>;
 struct Simple {
     table: ObjectName,
     alias: String,
+    /// What it calls the first columns of the table: `FROM t AS u (a, b)`.
+    column_aliases: Vec<String>,
     items: Vec<SelectItem>,
     condition: Option<Ast>,
 }
@@ -154,14 +156,20 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
         return Ok(Err("Views containing HAVING are not automatically updatable."));
     }
     let [TableWithJoins { relation, joins }] = &select.from[..] else { return Ok(Err(SEVERAL)) };
-    let TableFactor::Table { name, alias, args: None, .. } = relation else {
+    let TableFactor::Table { name, alias, args: None, sample, .. } = relation else {
         return Ok(Err(SEVERAL));
     };
+    if sample.is_some() {
+        return Ok(Err("Views containing TABLESAMPLE are not automatically updatable."));
+    }
     if !joins.is_empty() {
         return Ok(Err(SEVERAL));
     }
+    let column_aliases = alias.iter().flat_map(|alias| &alias.columns);
+    let column_aliases = column_aliases.map(|column| folded(&column.name)).collect();
     let alias = alias.as_ref().map(|alias| folded(&alias.name));
     Ok(Ok(Simple {
+        column_aliases,
         table: name.clone(),
         alias: alias.or_else(|| names::parts(name).pop()).unwrap_or_default(),
         items: select.projection,
@@ -271,10 +279,13 @@ impl Binder<'_> {
             Error::new(state::NOT_IN_PREREQUISITE_STATE, message).detail(reason)
         })?;
         let mut target = self.target(&view.table, action)?;
-        let known = target.columns.take().unwrap_or_else(|| {
+        let mut known = target.columns.take().unwrap_or_else(|| {
             let columns = target.table.live_columns();
             columns.map(|(place, column)| (column.name.clone(), Some(place))).collect()
         });
+        for ((name, _), alias) in known.iter_mut().zip(view.column_aliases) {
+            *name = alias;
+        }
         target.columns = Some(columns(&relation, &view.items, &known));
         let option = relation.options.iter().find_map(|one| one.strip_prefix(CHECK_OPTION));
         if option == Some("cascaded") {

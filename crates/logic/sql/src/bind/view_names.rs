@@ -79,12 +79,14 @@ impl Binder<'_> {
         let aliases = alias.map_or(&[][..], |alias| &alias.columns);
         let names = alias.map(|alias| alias.name.span);
         let names = names.into_iter().chain(aliases.iter().map(|column| column.name.span));
+        // System columns follow the others, where a new column will be.
+        let own = columns.iter().filter(|column| column.origin.1 >= 0);
         let source = NamedSource {
             relation,
             name: name.to_owned(),
             has_alias: alias.is_some(),
             has_column_aliases: !aliases.is_empty(),
-            columns: columns.iter().map(|column| column.name.clone()).collect(),
+            columns: own.map(|column| column.name.clone()).collect(),
         };
         self.note_name(names.fold(written, |all, span| all.union(&span)), Named::Source(source));
     }

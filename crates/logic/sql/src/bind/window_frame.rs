@@ -129,8 +129,7 @@ impl Binder<'_> {
         let wanted = DataType::plain(wanted);
         let expr = self.coerce(value, wanted, Strictness::Explicit)?;
         let value = Typed { expr, data_type: wanted };
-        let is_descending =
-            super::function_call::sort_key(value.expr.clone(), &key.options).descending;
+        let is_descending = crate::parser::query_clauses::is_descending(key)?;
         let mut limit = |bound: Option<&WindowFrameBound>, is_start| -> Result<Option<Expr>> {
             let (written, is_before) = match bound {
                 Some(WindowFrameBound::Preceding(Some(written))) => (written, true),

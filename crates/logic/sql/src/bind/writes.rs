@@ -25,7 +25,8 @@ use crate::catalog::{Column, Identity, Relation};
 use crate::ddl::stored_expression;
 use crate::names::{self, folded};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser;
+use crate::parser::{self, query_clauses};
+use crate::partitions::is_complete;
 use crate::plan::{
     ConflictUpdate, Delete, Expr, Insert, Node, OnConflict, OutputColumn, PlanKind, Update,
 };
@@ -41,7 +42,10 @@ impl Binder<'_> {
                 SetExpr::Insert(inner)
                 | SetExpr::Update(inner)
                 | SetExpr::Delete(inner)
-                | SetExpr::Merge(inner) => self.write_with_tables(query.with.as_ref(), inner),
+                | SetExpr::Merge(inner) => {
+                    query_clauses::query(query)?;
+                    self.write_with_tables(query.with.as_ref(), inner)
+                }
                 _ => {
                     let bound = self.settled_query(query)?;
                     let root = Arc::new(bound.node);
@@ -76,6 +80,7 @@ impl Binder<'_> {
     }
 
     fn insert(&mut self, insert: &ast::Insert) -> Result<(PlanKind, Columns)> {
+        query_clauses::insert(insert)?;
         let TableObject::TableName(name) = &insert.table else {
             return Err(Error::unsupported("INSERT into a function").into());
         };
@@ -87,9 +92,8 @@ impl Binder<'_> {
         let source = match insert.source.as_deref() {
             None => self.default_row(&table)?,
             Some(query) => match &*query.body {
-                SetExpr::Values(values)
-                    if query.order_by.is_none() && query.limit_clause.is_none() =>
-                {
+                SetExpr::Values(values) if is_bare(query) => {
+                    query_clauses::query(query)?;
                     let expanded = values.rows.iter().map(|row| self.expanded(&row.content));
                     let expanded = expanded.collect::<Result<Vec<_>>>()?;
                     let rows = values.rows.iter().zip(&expanded);
@@ -97,7 +101,7 @@ impl Binder<'_> {
                     let rows = rows.collect::<Vec<_>>();
                     self.inserted_values(&table, (&targets, is_listed), &rows, overriding)?
                 }
-                _ => self.inserted_query(&table, &targets, query)?,
+                _ => self.inserted_query(&table, &targets, query, overriding)?,
             },
         };
         let alias = insert.table_alias.as_ref().map(|alias| folded(&alias.alias));
@@ -190,6 +194,7 @@ impl Binder<'_> {
         table: &Relation,
         targets: &[Goal],
         query: &ast::Query,
+        overriding: Option<InsertOverriding>,
     ) -> Result<Node> {
         let plain = |goal: &Goal| {
             let whole = table.columns[goal.column].data_type.oid;
@@ -208,7 +213,10 @@ impl Binder<'_> {
         for (position, (goal, column)) in targets.iter().zip(&bound.columns).enumerate() {
             let value = Typed { expr: Expr::Column(position), data_type: column.data_type };
             let target = &table.columns[goal.column];
-            refuse_computed(target, false)?;
+            if overriding == Some(InsertOverriding::User) && target.identity.is_some() {
+                continue;
+            }
+            refuse_computed(target, overriding.is_some())?;
             values[goal.column] = self.inserted(goal, target, &values[goal.column], value)?;
         }
         Ok(Node::Project { input: Arc::new(bound.node), values })
@@ -274,7 +282,9 @@ impl Binder<'_> {
             let has_all = || index.predicate.is_none() || index.has_all(table, &conditions);
             index.unique && !index.excludes && keys == wanted && has_all()
         };
-        let found: Vec<u32> = table.indexes.iter().filter(matches).map(|index| index.oid).collect();
+        let mut found: Vec<u32> =
+            table.indexes.iter().filter(matches).map(|index| index.oid).collect();
+        found.retain(|index| is_complete(&self.context.known_catalog, table, *index));
         if found.is_empty() {
             let message = "there is no unique or exclusion constraint matching the ON CONFLICT \
                            specification";
@@ -412,6 +422,7 @@ impl Binder<'_> {
     }
 
     fn update(&mut self, update: &ast::Update) -> Result<(PlanKind, Columns)> {
+        query_clauses::update(update)?;
         let from = match &update.from {
             Some(
                 UpdateTableFromKind::BeforeSet(tables) | UpdateTableFromKind::AfterSet(tables),
@@ -435,6 +446,7 @@ impl Binder<'_> {
     }
 
     fn delete(&mut self, delete: &ast::Delete) -> Result<(PlanKind, Columns)> {
+        query_clauses::delete(delete)?;
         let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &delete.from;
         let [target] = &tables[..] else {
             return Err(Error::unsupported("DELETE from several tables").into());
@@ -501,6 +513,15 @@ impl Binder<'_> {
     }
 }
 
+/// Whether a query has no clause around its body.
+fn is_bare(query: &ast::Query) -> bool {
+    query.with.is_none()
+        && query.order_by.is_none()
+        && query.limit_clause.is_none()
+        && query.fetch.is_none()
+        && query.locks.is_empty()
+}
+
 /// The values of `(a, b)` or `ROW (a, b)`.
 fn row_values(row: &Ast) -> Option<Vec<&Ast>> {
     match row {
@@ -523,8 +544,18 @@ fn row_values(row: &Ast) -> Option<Vec<&Ast>> {
 /// One of the columns that a query returns, as a query of its own.
 fn column_of_query(query: &ast::Query, place: usize, columns: usize) -> Result<Ast> {
     let names: Vec<String> = (0..columns).map(|column| format!("c{column}")).collect();
-    let text = format!("(SELECT c{place} FROM ({query}) AS row_of_query ({}))", names.join(", "));
-    Ok(parser::parse_expression(&text)?)
+    let text = format!("(SELECT c{place} FROM (SELECT 1) AS row_of_query ({}))", names.join(", "));
+    let mut value = parser::parse_expression(&text)?;
+    // The query goes into the tree, since its printed text may not parse to the same.
+    if let Ast::Subquery(outer) = &mut value
+        && let SetExpr::Select(select) = &mut *outer.body
+        && let [TableWithJoins { relation: TableFactor::Derived { subquery, .. }, .. }] =
+            &mut select.from[..]
+    {
+        **subquery = query.clone();
+        return Ok(value);
+    }
+    unreachable!("the text is a query of one subquery")
 }
 
 pub(super) fn target_columns(target: &Target, names: &[ast::ObjectName]) -> Result<Vec<Goal>> {

@@ -22,8 +22,9 @@ use crate::bind::{Binder, Typed, column_of, views_of_column};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
-use crate::names::{folded, parts};
+use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
+use crate::parser::query_clauses::foreign;
 use crate::plan::Expr;
 use crate::write::named_columns;
 
@@ -151,13 +152,7 @@ fn operate(
         }
         AlterTableOperation::RenameTable { table_name } => {
             let (RenameTableNameKind::As(name) | RenameTableNameKind::To(name)) = table_name;
-            let name = parts(name).pop().unwrap_or_default();
-            if catalog.is_taken(table.relation.schema, &name) {
-                let message = format!("relation \"{name}\" already exists");
-                return refuse(state::DUPLICATE_TABLE, message);
-            }
-            table.relation.name = name;
-            Ok(())
+            rename_table(catalog, &mut table.relation, name)
         }
         AlterTableOperation::RenameConstraint { old_name, new_name } => {
             rename_constraint(&mut table.relation, &folded(old_name), folded(new_name))
@@ -178,11 +173,36 @@ fn operate(
         | AlterTableOperation::SetOptionsParens { .. }
         | AlterTableOperation::ResetOptions { .. }
         | AlterTableOperation::SetLogged
-        // Without policies it concerns none but owners, who all users are.
-        | AlterTableOperation::EnableRowLevelSecurity
+        | AlterTableOperation::NoForceRowLevelSecurity
         | AlterTableOperation::DisableRowLevelSecurity => Ok(()),
+        AlterTableOperation::EnableRowLevelSecurity
+        | AlterTableOperation::ForceRowLevelSecurity => {
+            warn_of_row_security(context, &table.relation);
+            Ok(())
+        }
         other => Err(Error::unsupported(format!("ALTER TABLE … {other}")).into()),
     }
+}
+
+fn warn_of_row_security(context: &mut Context, table: &Relation) {
+    let message = format!(
+        "row-level security has no effect: every user of the database can reach all rows of \"{}\"",
+        table.name
+    );
+    let hint = "Keep rows that some users must not see in another database.";
+    context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
+}
+
+fn rename_table(catalog: &Catalog, relation: &mut Relation, name: &ObjectName) -> Result<()> {
+    let (schema, name) = qualified(name)?;
+    if schema.is_some_and(|schema| catalog.schema_named(&schema) != Some(relation.schema)) {
+        return Err(foreign("RENAME TO another schema").hint("Use SET SCHEMA.").into());
+    }
+    if catalog.is_taken(relation.schema, &name) {
+        return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
+    }
+    relation.name = name;
+    Ok(())
 }
 
 fn rename_constraint(relation: &mut Relation, old: &str, new: String) -> Result<()> {

@@ -18,6 +18,8 @@ use crate::catalog::{
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
+use crate::parser::is_on_only;
+use crate::parser::query_clauses::is_descending;
 use crate::write::named_columns;
 
 /// The feature level from which members know that a row may have no witness.
@@ -46,7 +48,7 @@ pub(super) fn add(
             let given = key.name.as_ref().or(key.index_name.as_ref());
             let wanted = Wanted { given, keys: &key.columns, included: &key.include };
             let mut index = new_index(context, catalog, &table.relation, wanted, Use::PrimaryKey)?;
-            add_characteristics(&mut index, key.characteristics.as_ref());
+            add_characteristics(context, &mut index, key.characteristics.as_ref());
             partitions::refuse_partial_key(&table.relation, &index.keys, "PRIMARY KEY")?;
             for key in &index.keys {
                 let column = key.column.unwrap_or(0);
@@ -60,7 +62,7 @@ pub(super) fn add(
             let given = key.name.as_ref().or(key.index_name.as_ref());
             let wanted = Wanted { given, keys: &key.columns, included: &key.include };
             let mut index = new_index(context, catalog, &table.relation, wanted, Use::Unique)?;
-            add_characteristics(&mut index, key.characteristics.as_ref());
+            add_characteristics(context, &mut index, key.characteristics.as_ref());
             index.nulls_not_distinct = key.nulls_distinct == ast::NullsDistinctOption::NotDistinct;
             partitions::refuse_partial_key(&table.relation, &index.keys, "UNIQUE")?;
             table.work.new_indexes.push(index.oid);
@@ -68,6 +70,12 @@ pub(super) fn add(
         }
         TableConstraint::Exclude(exclude) => add_exclusion(context, catalog, table, exclude)?,
         TableConstraint::Check(check) => {
+            if check.no_inherit && table.relation.partitioning.is_some() {
+                let name = &table.relation.name;
+                let message =
+                    format!("cannot add NO INHERIT constraint to partitioned table \"{name}\"");
+                return refuse(state::INVALID_TABLE_DEFINITION, message);
+            }
             add_check(context, catalog, table, check.name.as_ref(), &check.expr, not_valid)?;
         }
         TableConstraint::ForeignKey(key) => {
@@ -84,6 +92,7 @@ pub(super) fn add(
             }
             index.constraint = true;
             index.name = key.name.as_ref().map_or(name, folded);
+            add_characteristics(context, index, key.characteristics.as_ref());
         }
         other => return Err(Error::unsupported(format!("The constraint {other}")).into()),
     }
@@ -113,7 +122,7 @@ fn add_exclusion(
         exclude.elements.iter().map(|element| element.column.clone()).collect();
     let wanted = Wanted { given: exclude.name.as_ref(), keys: &keys, included: &exclude.include };
     let mut index = new_index(context, catalog, &table.relation, wanted, Use::Exclusion)?;
-    add_characteristics(&mut index, exclude.characteristics.as_ref());
+    add_characteristics(context, &mut index, exclude.characteristics.as_ref());
     if let Some(condition) = &exclude.where_clause {
         index.predicate = Some(self::condition(context, &table.relation, condition)?);
     }
@@ -126,12 +135,26 @@ fn columns(table: &Relation, names: &[Ident]) -> Result<Vec<usize>> {
     names.iter().map(|name| column_of(table, &folded(name))).collect()
 }
 
-fn add_characteristics(index: &mut Index, given: Option<&ast::ConstraintCharacteristics>) {
+fn add_characteristics(
+    context: &mut Context,
+    index: &mut Index,
+    given: Option<&ast::ConstraintCharacteristics>,
+) {
     let deferred = |given: &ast::ConstraintCharacteristics| {
         given.initially == Some(ast::DeferrableInitial::Deferred)
     };
     index.deferred = given.is_some_and(deferred);
     index.deferrable = index.deferred || given.is_some_and(|given| given.deferrable == Some(true));
+    if index.deferred {
+        warn_not_deferred(context, &index.name);
+    }
+}
+
+/// An index has one entry for a unique key, so two rows cannot share it until COMMIT.
+pub(super) fn warn_not_deferred(context: &mut Context, name: &str) {
+    let message =
+        format!("constraint \"{name}\" is not deferred: it is checked when each statement ends");
+    context.notice("WARNING", Error::new(state::WARNING, message));
 }
 
 /// What an index is made for. It decides its name.
@@ -243,7 +266,7 @@ fn index_key(
     key: &IndexColumn,
 ) -> Result<IndexKey> {
     let options = &key.column.options;
-    let descending = matches!(options.sort, Some(ast::OrderBySort::Desc));
+    let descending = is_descending(&key.column)?;
     let nulls_first = options.nulls_first.unwrap_or(descending);
     let operator_class = key.operator_class.as_ref().map(|class| catalog.kept_class(&parts(class)));
     let (mut column, mut expression) = (None, None);
@@ -525,7 +548,7 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex) -> Resul
     })?;
     rebuild::finish(context, &before, &work)?;
     match before.partitioning {
-        Some(_) => super::inheritance::follow(context, &before, &[]),
-        None => Ok(()),
+        Some(_) if !is_on_only(create) => super::inheritance::follow(context, &before, &[]),
+        _ => Ok(()),
     }
 }

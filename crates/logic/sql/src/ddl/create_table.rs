@@ -24,6 +24,7 @@ use crate::limits;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::parser::LIKE_COLUMN;
+use crate::parser::query_clauses::foreign;
 use crate::plan::Node;
 use crate::write::TableWriter;
 
@@ -277,6 +278,7 @@ fn column_option(
                 }
             }
         }
+        // The parser warns of collations.
         ColumnOption::Collation(_) | ColumnOption::Comment(_) => {}
         other => return Err(Error::unsupported(format!("The column option {other}")).into()),
     }
@@ -334,9 +336,16 @@ fn create_as(
     on_commit: Option<OnCommit>,
 ) -> Result<String> {
     let bound = Binder::new(context, Vec::new()).settled_query(query)?;
+    for (position, written) in create.columns.iter().enumerate() {
+        let found = bound.columns.get(position).map(|column| column.data_type);
+        if found != Some(bind::data_type(context, &written.data_type)?) {
+            return Err(foreign("a column's type in CREATE TABLE AS").into());
+        }
+    }
     let created = context.change_catalog(|context, catalog| {
         let Some(mut relation) = empty(context, catalog, create)? else { return Ok(None) };
         relation.on_commit = on_commit;
+        relation.options = storage_options(&create.table_options);
         for (position, column) in bound.columns.iter().enumerate() {
             let named = create.columns.get(position).map(|column| folded(&column.name));
             let name = named.unwrap_or_else(|| column.name.clone());

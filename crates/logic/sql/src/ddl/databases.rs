@@ -16,8 +16,12 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
     context.transaction.changes_databases = true;
     let mut databases = Databases::load(context.transaction()?, Check::AtCommit)?;
     match change {
-        DatabaseChange::Create { name } => {
+        DatabaseChange::Create { name, owner, warnings } => {
             refuse_if_taken(&databases, name)?;
+            if owner.as_ref().is_some_and(|owner| *owner != context.user) {
+                context.notice("WARNING", super::no_effect_on_rights("OWNER"));
+            }
+            warnings.iter().for_each(|warning| context.notice("WARNING", warning.clone()));
             let next_oid = context.catalog()?.next_oid;
             let oid = databases.add(name, next_oid);
             catalog::create(context.transaction()?, oid);

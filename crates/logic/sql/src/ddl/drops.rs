@@ -36,6 +36,7 @@ pub(super) fn drop(
     context.change_catalog(|context, catalog| {
         let mut dropped = Vec::new();
         for name in names {
+            names::refuse_other_database(name, &context.database)?;
             let result = match kind {
                 ObjectType::Index => drop_index(context, catalog, name, cascade),
                 ObjectType::Schema => drop_schema(context, catalog, name, cascade),
@@ -585,7 +586,13 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
     let cascade = truncate.cascade == Some(CascadeOption::Cascade);
     let mut tables: Vec<Arc<Relation>> = Vec::new();
     for target in &truncate.table_names {
-        tables.push(super::find_table(context, &target.name)?);
+        let table = super::find_table(context, &target.name)?;
+        if target.only && table.partitioning.is_some() {
+            let message = "cannot truncate only a partitioned table";
+            let hint = "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions.";
+            return Err(Error::new(state::WRONG_OBJECT_TYPE, message).hint(hint).into());
+        }
+        tables.push(table);
     }
     let catalog = context.catalog()?;
     let mut position = 0;

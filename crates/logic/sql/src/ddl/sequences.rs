@@ -10,7 +10,7 @@ use crate::catalog::{Catalog, Relation, RelationKind, Sequence};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::SequenceChange;
+use crate::parser::{SequenceChange, sequence_name};
 
 fn limits(kind: u32) -> (i64, i64) {
     match kind {
@@ -149,7 +149,13 @@ pub(super) fn create_owned(
     let mut sequence = Options::read(context, options)?.sequence(kind)?;
     sequence.owner = Some((table.oid, column));
     let taken = |name: &str| catalog.is_taken(table.schema, name);
-    let name = names::made(&table.name, &table.columns[column].name, "seq", taken);
+    let name = match sequence_name(options).and_then(|name| names::parts(name).pop()) {
+        Some(name) if taken(&name) || name == table.name => {
+            return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
+        }
+        Some(name) => name,
+        None => names::made(&table.name, &table.columns[column].name, "seq", taken),
+    };
     add(context, catalog, table.schema, name.clone(), sequence);
     // With its schema, since sessions with other search paths insert rows, too.
     let quoted = sql_types::identifier::quoted;

@@ -1,8 +1,10 @@
 //! Statements about whole databases.
 
+use sql_types::error::{Error, state};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::collations;
 use super::utility::{Utility, take_words};
 use crate::names::folded;
 
@@ -10,6 +12,9 @@ use crate::names::folded;
 pub(crate) enum DatabaseChange {
     Create {
         name: String,
+        owner: Option<String>,
+        /// About options that have no effect, and that a user would rely on.
+        warnings: Vec<Error>,
     },
     Rename {
         name: String,
@@ -53,10 +58,7 @@ impl DatabaseChange {
 pub(super) fn parse(parser: &mut Parser<'_>) -> Result<Option<Utility>, ParserError> {
     let change = if take_words(parser, &["create", "database"]) {
         let name = folded(&parser.parse_identifier()?);
-        if let Some(what) = parse_options(parser) {
-            return Ok(Some(Utility::Unsupported(what)));
-        }
-        DatabaseChange::Create { name }
+        return Ok(Some(parse_options(parser, name)));
     } else if take_words(parser, &["drop", "database"]) {
         let if_exists = take_words(parser, &["if", "exists"]);
         let name = folded(&parser.parse_identifier()?);
@@ -138,33 +140,51 @@ fn parse_setting(
     }
 }
 
-/// Reads `WITH OWNER = ann ENCODING 'UTF8' …`. Returns what asks for something else than UTF-8 and
-/// an empty database; all other options have no effect.
-fn parse_options(parser: &mut Parser<'_>) -> Option<&'static str> {
+/// Reads `WITH OWNER = ann ENCODING 'UTF8' …` of CREATE DATABASE.
+fn parse_options(parser: &mut Parser<'_>, name: String) -> Utility {
     take_words(parser, &["with"]);
-    let mut refused = None;
-    loop {
-        let token = parser.next_token().token;
-        let Token::Word(option) = token else { return refused };
+    let (mut owner, mut warnings, mut is_supported) = (None, Vec::new(), true);
+    while let Token::Word(option) = parser.next_token().token {
         if option.value.eq_ignore_ascii_case("connection") {
             take_words(parser, &["limit"]);
         }
         let _ = parser.consume_token(&Token::Eq);
-        let negative = parser.consume_token(&Token::Minus);
+        let sign = if parser.consume_token(&Token::Minus) { "-" } else { "" };
         let value = match parser.next_token().token {
-            Token::Word(word) => word.value.to_lowercase(),
-            Token::SingleQuotedString(text) | Token::Number(text, _) if !negative => {
-                text.to_lowercase()
-            }
+            Token::Word(word) if word.quote_style.is_none() => word.value.to_lowercase(),
+            Token::Word(word) => word.value,
+            Token::SingleQuotedString(text) | Token::Number(text, _) => format!("{sign}{text}"),
             _ => String::new(),
         };
-        let is_fine = match option.value.to_lowercase().as_str() {
-            "template" => ["template0", "template1", "default"].contains(&value.as_str()),
-            "encoding" => ["utf8", "utf-8", "unicode", "6", "default"].contains(&value.as_str()),
-            _ => true,
+        let is = |known: &[&str]| known.iter().any(|one| one.eq_ignore_ascii_case(&value));
+        let no_effect = |option| Error::new(state::WARNING, format!("{option} has no effect"));
+        let warning = match option.value.to_lowercase().as_str() {
+            _ if is(&["default"]) => continue,
+            "template" => {
+                is_supported &= is(&["template0", "template1"]);
+                continue;
+            }
+            "encoding" => {
+                is_supported &= is(&["utf8", "utf-8", "unicode", "6"]);
+                continue;
+            }
+            "owner" => {
+                owner = Some(value);
+                continue;
+            }
+            "locale" | "lc_collate" | "icu_locale" if !collations::is_byte_order(&value) => {
+                collations::no_effect(&value)
+            }
+            "connection" | "connection_limit" if !is(&["-1"]) => no_effect("CONNECTION LIMIT"),
+            "allow_connections" if !is(&["true", "on", "1"]) => no_effect("ALLOW_CONNECTIONS"),
+            _ => continue,
         };
-        if !is_fine {
-            refused = Some("A TEMPLATE with content, or an ENCODING other than UTF8,");
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
         }
+    }
+    match is_supported {
+        true => Utility::Database(DatabaseChange::Create { name, owner, warnings }),
+        false => Utility::Unsupported("A TEMPLATE with content, or an ENCODING other than UTF8,"),
     }
 }

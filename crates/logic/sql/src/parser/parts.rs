@@ -4,7 +4,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use super::spelling::words_at;
+use super::spelling::{text_of, words_at};
 
 /// What the name of a column begins with that stands for a part of it; the part follows.
 pub(crate) const PART: &str = "[]";
@@ -69,8 +69,7 @@ fn name_parts_of_list(tokens: &mut Vec<TokenWithSpan>, mut at: usize, end: &Toke
             });
         if is_part {
             let span = tokens[at].span;
-            let words = tokens[at..close].iter().map(|token| token.token.to_string());
-            let name = format!("{PART}{}", words.collect::<Vec<_>>().join(" "));
+            let name = format!("{PART}{}", text_of(&tokens[at..close]));
             let name = TokenWithSpan { token: Token::make_word(&name, Some('"')), span };
             tokens.splice(at..close, [name]);
         }

@@ -74,16 +74,16 @@ fn move_check_option(tokens: &mut Vec<TokenWithSpan>) {
     tokens.splice(start..start, before.into_iter().chain(setting).chain(after));
 }
 
-fn is(tokens: &[TokenWithSpan], at: usize, token: &Token) -> bool {
+pub(super) fn is(tokens: &[TokenWithSpan], at: usize, token: &Token) -> bool {
     tokens.get(at).is_some_and(|found| found.token == *token)
 }
 
-fn sign(token: Token, like: &TokenWithSpan) -> TokenWithSpan {
+pub(super) fn sign(token: Token, like: &TokenWithSpan) -> TokenWithSpan {
     TokenWithSpan { token, span: like.span }
 }
 
 /// Where the parenthesis closes that opens here.
-fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
+pub(super) fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
     let mut depth = 0_usize;
     (open..tokens.len()).find(|&at| {
         match tokens[at].token {
@@ -257,16 +257,10 @@ fn enclose_offsets(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// Words about files: `WITHOUT OIDS`, and ONLY of an index, which each partition has for itself.
+/// No table has oids, so `WITHOUT OIDS` says nothing.
 fn leave_out_storage(tokens: &mut Vec<TokenWithSpan>) {
     if let Some(at) = (1..tokens.len()).find(|&at| words_at(tokens, at, &["without", "oids"])) {
         tokens.drain(at..at + 2);
-    }
-    let is_index = (1..3).any(|at| words_at(tokens, at, &["index"]));
-    if let Some(at) = (2..tokens.len()).find(|&at| words_at(tokens, at, &["on", "only"]))
-        && is_index
-    {
-        tokens.remove(at + 1);
     }
 }
 

@@ -49,24 +49,14 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     }
     spell_key_locks(&mut kept);
     spell_concurrent_drop(&mut kept);
-    // An identity column's sequence is named after the column, as it is by default.
-    if let Some(at) = (0..kept.len()).find(|&at| words_at(&kept, at, &["sequence", "name"])) {
-        let is_name =
-            |token: &&TokenWithSpan| matches!(token.token, Token::Word(_) | Token::Period);
-        let name = &kept[at + 2..];
-        let length = name.iter().zip(1..).take_while(|(token, place)| {
-            is_name(token) && (token.token == Token::Period) == (place % 2 == 0)
-        });
-        let end = at + 2 + length.count();
-        kept.drain(at..end);
-    }
     super::rewrites::rewrite(&mut kept);
     requote_texts(&mut kept);
     name_all_fields(&mut kept);
     name_conflicts(&mut kept);
     spell_out_is_null(&mut kept);
     end_select(&mut kept);
-    leave_out_collations(&mut kept);
+    super::collations::remove(&mut kept);
+    super::table_sample::spell(&mut kept);
     super::objects::spell_like(&mut kept);
     super::parts::name_parts(&mut kept);
     super::parts::name_lists(&mut kept);
@@ -134,8 +124,7 @@ fn name_conflicts(tokens: &mut Vec<TokenWithSpan>) {
             end += 1;
         }
         if end > at + 1 && tokens[at..end].iter().any(|token| token.token == Token::LParen) {
-            let words = tokens[at..end].iter().map(|token| token.token.to_string());
-            let text = EXPRESSION.to_owned() + &words.collect::<Vec<_>>().join(" ");
+            let text = EXPRESSION.to_owned() + &text_of(&tokens[at..end]);
             let span = tokens[at].span;
             let name = TokenWithSpan { token: Token::make_word(&text, Some('"')), span };
             tokens.splice(at..end, [name]);
@@ -145,12 +134,25 @@ fn name_conflicts(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
+/// A text that has these tokens. `sqlparser` prints strings and quoted names without their escapes.
+pub(super) fn text_of(tokens: &[TokenWithSpan]) -> String {
+    let words = tokens.iter().map(|token| match &token.token {
+        Token::SingleQuotedString(text)
+        | Token::EscapedStringLiteral(text)
+        | Token::UnicodeStringLiteral(text) => format!("'{}'", text.replace('\'', "''")),
+        Token::Word(word) if word.quote_style == Some('"') => {
+            format!("\"{}\"", word.value.replace('"', "\"\""))
+        }
+        other => other.to_string(),
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
 /// `a ISNULL` is `a IS NULL`.
 fn spell_out_is_null(tokens: &mut Vec<TokenWithSpan>) {
     let mut at = 1;
     while at < tokens.len() {
-        let is_name = words_at(tokens, at - 1, &["as"])
-            || tokens[at - 1].token == Token::Period
+        let is_name = is_label(tokens, at)
             || tokens.get(at + 1).is_some_and(|next| next.token == Token::LParen);
         if words_at(tokens, at, &["isnull"]) && !is_name {
             let span = tokens[at].span;
@@ -184,18 +186,6 @@ fn end_select(tokens: &mut Vec<TokenWithSpan>) {
             _ if ENDS.iter().any(|end| words_at(tokens, at, &[end])) => is_open = false,
             _ => {}
         }
-    }
-}
-
-/// ALTER TABLE … TYPE … COLLATE: there is one collation.
-fn leave_out_collations(tokens: &mut Vec<TokenWithSpan>) {
-    if !words_at(tokens, 0, &["alter", "table"]) {
-        return;
-    }
-    while let Some(at) = (1..tokens.len()).find(|&at| words_at(tokens, at, &["collate"])) {
-        let is_qualified = tokens.get(at + 2).is_some_and(|token| token.token == Token::Period);
-        let end = at + if is_qualified { 4 } else { 2 };
-        tokens.drain(at..end.min(tokens.len()));
     }
 }
 
@@ -262,6 +252,11 @@ fn spell_concurrent_drop(tokens: &mut Vec<TokenWithSpan>) {
 pub(super) fn words_at(tokens: &[TokenWithSpan], at: usize, words: &[&str]) -> bool {
     let found = tokens.get(at..at + words.len());
     found.is_some_and(|found| found.iter().zip(words).all(|(token, word)| is_word(token, word)))
+}
+
+/// Whether a reserved word is the name of a column here: `AS word` or `t.word`.
+pub(super) fn is_label(tokens: &[TokenWithSpan], at: usize) -> bool {
+    at > 0 && (words_at(tokens, at - 1, &["as"]) || tokens[at - 1].token == Token::Period)
 }
 
 fn is_word(token: &TokenWithSpan, word: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Utility statements: those that `sqlparser` does not read, parsed on its tokens.
 
+use sql_types::error::Error;
 use sqlparser::ast::{Expr, Ident, ObjectName, Query};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -7,10 +8,10 @@ use sqlparser::tokenizer::Token;
 
 use super::Command;
 use super::database::{self, DatabaseChange};
-use super::leftovers;
 use super::objects::{self, ObjectChange};
 use super::routine::{self, Program};
 use super::shards::{self, MoveRows};
+use super::{collations, leftovers};
 
 #[derive(Debug)]
 pub(crate) enum Utility {
@@ -19,6 +20,16 @@ pub(crate) enum Utility {
     Maintenance {
         tag: &'static str,
         tables: Vec<ObjectName>,
+    },
+    /// Accepted without the effect that its user expects.
+    Ignored {
+        tag: &'static str,
+        warning: Error,
+    },
+    /// REINDEX SCHEMA, DATABASE or SYSTEM: only the name is checked.
+    ReindexAll {
+        is_schema: bool,
+        name: Option<Ident>,
     },
     /// FETCH, or MOVE.
     Fetch {
@@ -126,6 +137,8 @@ pub(crate) struct CopyOptions {
     pub(crate) header_matches: bool,
     pub(crate) quote: char,
     pub(crate) escape: Option<char>,
+    /// `None`: that of the client.
+    pub(crate) encoding: Option<String>,
     pub(crate) force_quote_all: bool,
     pub(crate) force_quote: Vec<Ident>,
     /// Columns whose quoted values can be NULL, too, and those in which none is.
@@ -143,6 +156,7 @@ impl Default for CopyOptions {
             header_matches: false,
             quote: '"',
             escape: None,
+            encoding: None,
             force_quote_all: false,
             force_quote: Vec::new(),
             force_null: Vec::new(),
@@ -172,11 +186,13 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
     if take_words(parser, &["copy"]) {
         return Ok(Some(Utility::Copy(parse_copy(parser)?)));
     }
-    let maintenance: [(&str, &'static str); 6] = [
+    if take_words(parser, &["reindex"]) {
+        return parse_reindex(parser).map(Some);
+    }
+    let maintenance: [(&str, &'static str); 5] = [
         ("vacuum", "VACUUM"),
         ("analyze", "ANALYZE"),
         ("analyse", "ANALYZE"),
-        ("reindex", "REINDEX"),
         ("cluster", "CLUSTER"),
         ("checkpoint", "CHECKPOINT"),
     ];
@@ -207,17 +223,11 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
     if take_words(parser, &["alter", "sequence"]) {
         return parse_alter_sequence(parser).map(Some);
     }
-    if let Some(program) = routine::parse(parser)? {
-        return Ok(Some(program));
-    }
-    if let Some(change) = objects::parse(parser)? {
-        return Ok(Some(change));
-    }
-    if let Some(change) = database::parse(parser)? {
-        return Ok(Some(change));
-    }
-    if let Some(change) = shards::parse(parser)? {
-        return Ok(Some(change));
+    for parse in [routine::parse, objects::parse, database::parse, shards::parse, collations::parse]
+    {
+        if let Some(utility) = parse(parser)? {
+            return Ok(Some(utility));
+        }
     }
     let unsupported: [(&[&str], &str); 7] = [
         (&["create", "user"], "CREATE USER in SQL"),
@@ -281,20 +291,22 @@ fn parse_whole_number(parser: &mut Parser<'_>) -> Parsing<Option<i64>> {
     }
 }
 
+fn parse_reindex(parser: &mut Parser<'_>) -> Parsing<Utility> {
+    skip_parentheses(parser);
+    let is_schema = take_words(parser, &["schema"]);
+    if !is_schema && !take_words(parser, &["database"]) && !take_words(parser, &["system"]) {
+        return Ok(Utility::Maintenance { tag: "REINDEX", tables: parse_maintenance(parser)? });
+    }
+    take_words(parser, &["concurrently"]);
+    let has_name = is_schema || parser.peek_token_ref().token != Token::EOF;
+    let name = has_name.then(|| parser.parse_identifier()).transpose()?;
+    Ok(Utility::ReindexAll { is_schema, name })
+}
+
 /// `(options) words table (columns), table …`
 fn parse_maintenance(parser: &mut Parser<'_>) -> Parsing<Vec<ObjectName>> {
     skip_parentheses(parser);
-    let words = [
-        "full",
-        "freeze",
-        "verbose",
-        "analyze",
-        "table",
-        "index",
-        "schema",
-        "database",
-        "concurrently",
-    ];
+    let words = ["full", "freeze", "verbose", "analyze", "table", "index", "concurrently"];
     while words.iter().any(|word| take_words(parser, &[word])) {}
     let mut tables = Vec::new();
     while parser.peek_token_ref().token != Token::EOF {
@@ -486,7 +498,7 @@ fn parse_copy_option(parser: &mut Parser<'_>, options: &mut CopyOptions) -> Pars
     } else if take_words(parser, &["escape"]) {
         options.escape = Some(letter(parser)?);
     } else if take_words(parser, &["encoding"]) {
-        text(parser)?;
+        options.encoding = Some(text(parser)?);
     } else if take_words(parser, &["force_quote"]) || take_words(parser, &["force", "quote"]) {
         match parser.consume_token(&Token::Mul) {
             true => options.force_quote_all = true,

@@ -208,7 +208,16 @@ pub(crate) struct AggregateCall {
     pub(crate) order: Vec<SortKey>,
 }
 
-#[derive(Clone, Debug)]
+impl PartialEq for AggregateCall {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { aggregate, arguments, types, result, distinct, filter, order } = self;
+        std::ptr::eq(*aggregate, other.aggregate)
+            && (arguments, types, result) == (&other.arguments, &other.types, &other.result)
+            && (distinct, filter, order) == (&other.distinct, &other.filter, &other.order)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct WindowCall {
     pub(crate) function: WindowFunction,
     pub(crate) partition: Vec<Expr>,
@@ -216,7 +225,7 @@ pub(crate) struct WindowCall {
     pub(crate) frame: Frame,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum WindowFunction {
     Aggregate(AggregateCall),
     /// `row_number`, `rank`, `lag` and others, by name.
@@ -226,7 +235,7 @@ pub(crate) enum WindowFunction {
     },
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Frame {
     pub(crate) units: FrameUnits,
     pub(crate) start: FrameBound,
@@ -237,7 +246,7 @@ pub(crate) struct Frame {
 }
 
 /// The values between which a row's frame lies, in the type that the key has for this.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct FrameLimits {
     pub(crate) key: Expr,
     pub(crate) start: Option<Expr>,
@@ -263,7 +272,7 @@ pub(crate) enum FrameUnits {
     Groups,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum FrameBound {
     /// The first row of the partition, or the last one.
     Unbounded,

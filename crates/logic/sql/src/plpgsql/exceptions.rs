@@ -197,13 +197,7 @@ fn tell(level: Level, content: Error, context: &mut Context) {
         Level::Notice => "NOTICE",
         Level::Warning => "WARNING",
     };
-    let least = context.settings.get("client_min_messages").unwrap_or("notice");
-    let is_wanted = match least {
-        "warning" => severity != "NOTICE",
-        "error" | "fatal" | "panic" => severity == "INFO",
-        _ => true,
-    };
-    if is_wanted {
+    if context.settings.sends(severity) {
         context.notice(severity, content);
     }
 }

@@ -25,12 +25,14 @@ use crate::parser::{Command, Motion, Parsed, Utility};
 use crate::plan::{OutputColumn, Plan};
 use crate::plpgsql::cursors::OpenCursor;
 use crate::prepared::{Prepared, check_columns};
+use crate::settings::without_effect;
 use crate::{bind, copy, ddl, explain};
 
 impl Session {
     /// Runs a statement up to its first row, or to its end.
     pub(super) fn execute(&mut self, statement: &Arc<Prepared>) -> Result<Running> {
         self.text = statement.text.clone();
+        statement.warnings.iter().for_each(|one| self.context.notice("WARNING", one.clone()));
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
             // The simple protocol brings none.
@@ -180,8 +182,13 @@ impl Session {
 
     fn execute_set(&mut self, set: &Set) -> Result<()> {
         match set {
-            Set::SingleAssignment { scope, variable, values, .. } => {
+            Set::SingleAssignment { scope, variable, values, hivevar: _ } => {
                 let name = parts(variable).join(".");
+                if name == "session_authorization"
+                    && let Some(user) = setting_value(values)
+                {
+                    return self.refuse_other_role(&Ident::with_quote('"', user));
+                }
                 let local = *scope == Some(ContextModifier::Local);
                 self.change_setting(&name, setting_value(values), local)
             }
@@ -189,11 +196,16 @@ impl Session {
                 let value = zone_value(value)?;
                 self.change_setting("TimeZone", value.filter(|value| value != "local"), *local)
             }
-            Set::SetNames { charset_name, .. } => {
+            Set::SetNames { charset_name, collation_name: _ } => {
                 self.change_setting("client_encoding", Some(charset_name.value.clone()), false)
             }
-            Set::SetTransaction { modes, session: false, .. } => self.set_transaction_modes(modes),
-            Set::SetTransaction { modes, .. } => {
+            Set::SetTransaction { snapshot: Some(_), .. } => {
+                Err(Error::unsupported("SET TRANSACTION SNAPSHOT").into())
+            }
+            Set::SetTransaction { modes, session: false, snapshot: None } => {
+                self.set_transaction_modes(modes)
+            }
+            Set::SetTransaction { modes, session: true, snapshot: None } => {
                 for mode in modes {
                     let text = mode.to_string().to_lowercase();
                     let (name, value) = match text.strip_prefix("isolation level ") {
@@ -235,6 +247,9 @@ impl Session {
         match &value {
             Some(value) => settings.set(name, value)?,
             None => settings.reset(name)?,
+        }
+        if let Some(warning) = value.as_ref().and_then(|value| without_effect(name, value)) {
+            self.context.notice("WARNING", warning);
         }
         self.replace_settings(settings);
         if !local && let Some(block) = &mut self.block {
@@ -396,6 +411,7 @@ impl Session {
         let statement = Arc::new(Prepared::new(Parsed { command }, Vec::new(), self.text()));
         let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
         (portal.is_declared, portal.held) = (true, held);
+        portal.is_binary = declare.binary == Some(true);
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;
         portal.open(running, std::mem::take(&mut self.context.statement.run));

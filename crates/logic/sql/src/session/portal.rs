@@ -46,6 +46,8 @@ pub(super) struct Portal {
     pub(super) cursor: Option<OpenCursor>,
     /// NO SCROLL: only goes forward.
     pub(super) forward_only: bool,
+    /// BINARY: the format of its rows in the simple protocol.
+    pub(super) is_binary: bool,
     /// DECLARE has opened it.
     pub(super) is_declared: bool,
     /// WITH HOLD: outlives its transaction, if that is committed.
@@ -76,6 +78,7 @@ impl Portal {
             sent: 0,
             cursor: None,
             forward_only: false,
+            is_binary: false,
             is_declared: false,
             held: false,
             held_bytes: None,
@@ -208,6 +211,12 @@ impl Session {
             portal.begun = true;
         }
         self.bind_literals(portal)?;
+        if let Command::Utility(Utility::Fetch { cursor, .. }) = &portal.statement.command
+            && portal.plain
+            && self.portals.get(&folded(cursor)).is_some_and(|cursor| cursor.is_binary)
+        {
+            portal.formats = Formats::All(Format::Binary);
+        }
         if portal.told.is_some() {
             // The table may have changed at another node meanwhile.
             let plan = self.plan(&portal.statement)?;

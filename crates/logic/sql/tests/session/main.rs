@@ -6,6 +6,7 @@ mod cursors;
 mod databases;
 mod effects;
 mod extended;
+mod ignored_clauses;
 mod inverted_indexes;
 mod long_rows;
 mod memory_host;

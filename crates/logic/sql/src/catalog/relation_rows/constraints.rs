@@ -53,7 +53,10 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
                 ("indnullsnotdistinct", Datum::Bool(index.nulls_not_distinct)),
                 ("indisprimary", Datum::Bool(index.primary)),
                 ("indimmediate", Datum::Bool(!index.deferrable)),
-                ("indisvalid", Datum::Bool(true)),
+                (
+                    "indisvalid",
+                    Datum::Bool(crate::partitions::is_complete(catalog, relation, index.oid)),
+                ),
                 ("indisready", Datum::Bool(true)),
                 ("indislive", Datum::Bool(true)),
                 ("indkey", vector(oid::INT2, all)),

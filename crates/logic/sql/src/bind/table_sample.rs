@@ -1,0 +1,170 @@
+//! TABLESAMPLE: a filter that keeps a row if the hash of its key and a seed is small enough.
+//!
+//! The same seed selects the same rows under every plan, and a larger percentage selects a
+//! superset. Without REPEATABLE, each run of the statement draws a seed. Tables have no blocks, so
+//! SYSTEM selects single rows like BERNOULLI, and both read the whole table.
+
+use std::sync::Arc;
+
+use sql_types::error::{Error, SqlState, state};
+use sql_types::value::cast::Strictness;
+use sql_types::value::data_type::{DataType, display_name, oid};
+use sql_types::value::datum::Datum;
+use sql_types::value::row_encoding::encode_row;
+use sqlparser::ast::{Expr as Ast, TableSampleKind};
+
+use super::from::Source;
+use super::function_call::plain_arguments;
+use super::place::Place;
+use super::system_columns::ROW_KEY;
+use super::{Binder, Typed};
+use crate::catalog::Relation;
+use crate::context::Context;
+use crate::functions::{Body, Function};
+use crate::names;
+use crate::outcome::{Fail, Result, refuse};
+use crate::parser::Sample;
+use crate::partitions::hash_of_bytes;
+use crate::plan::{Call, Expr, Node, Signature, Subquery, SubqueryKind};
+
+const INVALID_ARGUMENT: SqlState = SqlState("2202H");
+const INVALID_SEED: SqlState = SqlState("2202G");
+
+/// Takes the percentage and the seed, and fails unless both are valid. No query can call it.
+static IS_VALID: Function =
+    Function::new("sample_is_valid", &[], oid::BOOL, Body::OfSession(is_valid)).lenient();
+
+/// Takes the percentage, the seed, and the values that identify a row. No query can call it.
+static SELECTS: Function =
+    Function::new("sample_selects", &[], oid::BOOL, Body::OfSession(selects)).lenient();
+
+impl Binder<'_> {
+    pub(super) fn sampled_table(
+        &mut self,
+        relation: &Arc<Relation>,
+        table: &str,
+        clause: &TableSampleKind,
+    ) -> Result<Source> {
+        let with_keys = std::mem::replace(&mut self.calls.with_keys, true);
+        let source = self.stored_source(relation, table);
+        self.calls.with_keys = with_keys;
+        let source = self.sampled(source?, clause)?;
+        Ok(if with_keys || self.reads_keys { source } else { without_keys(source) })
+    }
+
+    /// Filters the rows of a table. They are identified by their keys, or without keys by all their
+    /// values.
+    pub(super) fn sampled(&mut self, source: Source, clause: &TableSampleKind) -> Result<Source> {
+        let Sample { method, seed } = Sample::of(clause)?;
+        let percent = percentage(method)?;
+        let percent = self.once(|binder| binder.argument(percent, oid::FLOAT4, "TABLESAMPLE"))?;
+        let seed = self.once(|binder| match seed {
+            Some(seed) => binder.argument(seed, oid::FLOAT8, "REPEATABLE"),
+            None => Ok(binder.call("random", Vec::new())?.expr),
+        })?;
+        let columns = || source.columns.iter().enumerate();
+        let has_key = columns().any(|(_, column)| column.origin.1 == ROW_KEY);
+        let identity = columns().filter(|(_, column)| !has_key || column.origin.1 == ROW_KEY);
+        let identity = identity.map(|(position, column)| Typed {
+            expr: Expr::Column(position),
+            data_type: column.data_type,
+        });
+        let arguments = vec![Typed::new(percent, oid::FLOAT4), Typed::new(seed, oid::FLOAT8)];
+        let selects = call(&SELECTS, arguments.iter().cloned().chain(identity).collect());
+        // The first condition needs no row, so it also fails for an empty table.
+        let condition = Expr::And(vec![call(&IS_VALID, arguments), selects]);
+        Ok(Source::new(source.node.filtered(condition), source.columns))
+    }
+
+    fn argument(&mut self, value: &Ast, wanted: u32, clause: &'static str) -> Result<Expr> {
+        let value = self.at(Place::Other(clause), |binder| binder.expression(value))?;
+        let (found, wanted) = (value.data_type, DataType::plain(wanted));
+        self.coerce(value, wanted, Strictness::Assignment).map_err(|fail| match fail {
+            Fail::Error(error) if error.code == state::CANNOT_COERCE => {
+                let [wanted, found] = [wanted, found].map(display_name);
+                let message =
+                    format!("argument of {clause} must be type {wanted}, not type {found}");
+                Error::new(state::DATATYPE_MISMATCH, message).into()
+            }
+            fail => fail,
+        })
+    }
+
+    /// Binds a value as a subquery of the filter, so that it is computed once and not for each row.
+    fn once(&mut self, bind: impl FnOnce(&mut Self) -> Result<Expr>) -> Result<Expr> {
+        // The filter's row and the subquery's row have no columns that the value could name.
+        self.in_scope(Vec::new(), |binder| {
+            let depth = binder.scopes.len();
+            let reach = std::mem::replace(&mut binder.reach, usize::MAX);
+            let values = vec![binder.in_scope(Vec::new(), bind)?];
+            let correlated = binder.reach < depth;
+            binder.reach = binder.reach.min(reach);
+            let plan = Arc::new(Node::Project { input: Arc::new(Node::one_row()), values });
+            let (id, kind) = (binder.take_result_id(), SubqueryKind::Scalar);
+            Ok(Expr::Subquery(Box::new(Subquery { id, plan, correlated, kind })))
+        })
+    }
+}
+
+/// The error for a view, a sequence or a table of WITH.
+pub(super) fn not_a_table<T>() -> Result<T> {
+    let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
+    refuse(state::FEATURE_NOT_SUPPORTED, message)
+}
+
+/// Removes the keys that only the sample needed.
+fn without_keys(source: Source) -> Source {
+    let columns = source.columns.into_iter().enumerate();
+    let kept = columns.filter(|(_, column)| column.origin.1 != ROW_KEY);
+    let (values, columns) = kept.map(|(position, column)| (Expr::Column(position), column)).unzip();
+    Source::new(Node::Project { input: Arc::new(source.node), values }, columns)
+}
+
+fn percentage(method: &sqlparser::ast::Function) -> Result<&Ast> {
+    let parts = names::parts(&method.name);
+    let name = parts.join(".");
+    if !matches!(name.strip_prefix("pg_catalog.").unwrap_or(&name), "bernoulli" | "system") {
+        let message = format!("tablesample method {name} does not exist");
+        return refuse(state::UNDEFINED_OBJECT, message);
+    }
+    let is_plain =
+        method.filter.is_none() && method.over.is_none() && method.within_group.is_empty();
+    match plain_arguments(method).filter(|_| is_plain).as_deref() {
+        Some([percent]) => Ok(percent),
+        Some(others) => {
+            let count = others.len();
+            let message = format!("tablesample method {name} requires 1 argument, not {count}");
+            refuse(INVALID_ARGUMENT, message)
+        }
+        None => refuse(state::SYNTAX_ERROR, format!("tablesample method {name} takes one number")),
+    }
+}
+
+fn call(function: &'static Function, values: Vec<Typed>) -> Expr {
+    let (arguments, types) = values.into_iter().map(|one| (one.expr, one.data_type)).unzip();
+    let signature = Signature { arguments: types, result: DataType::BOOL, spreads: false };
+    Expr::Call(Box::new(Call { function, arguments, signature }))
+}
+
+fn is_valid(_: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
+    let (percent, seed) = (&arguments[0], &arguments[1]);
+    if percent.is_null() {
+        return refuse(INVALID_ARGUMENT, "TABLESAMPLE parameter cannot be null");
+    }
+    if seed.is_null() {
+        return refuse(INVALID_SEED, "TABLESAMPLE REPEATABLE parameter cannot be null");
+    }
+    if !(0.0..=100.0).contains(&percent.as_float()) {
+        return refuse(INVALID_ARGUMENT, "sample percentage must be between 0 and 100");
+    }
+    Ok(Datum::Bool(true))
+}
+
+fn selects(context: &mut Context, arguments: &[Datum], signature: &Signature) -> Result<Datum> {
+    is_valid(context, arguments, signature)?;
+    // Adding zero makes -0 and 0 one seed.
+    let (percent, seed) = (arguments[0].as_float(), arguments[1].as_float() + 0.0);
+    let hash = hash_of_bytes(&encode_row(&arguments[2..]), seed.to_bits()) as u32;
+    let hashes = f64::from(u32::MAX) + 1.0;
+    Ok(Datum::Bool(f64::from(hash) < percent / 100.0 * hashes))
+}
