@@ -19,6 +19,7 @@ pub(crate) mod routine_text;
 mod storage;
 pub(crate) mod stored_calls;
 pub(crate) mod stored_names;
+pub(crate) mod stored_text;
 pub(crate) mod system;
 pub(crate) mod system_views;
 mod value_names;

@@ -33,7 +33,6 @@ use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
-pub(crate) use sql_types::functions::text::quoted as quoted_literal;
 
 use crate::catalog::procedures;
 use crate::context::Context;

@@ -6,11 +6,11 @@ use sql_types::value::datum::Datum;
 use sql_types::value::text_form::{Forms, to_text};
 
 use super::pretty::{is_call, is_operation, pretty};
+use super::stored_text::quoted_literal;
 use super::{
     Catalog, Constraint, ConstraintKind, Edge, Index, IndexKey, PartitionKey, ReferentialAction,
     Relation,
 };
-use crate::functions::quoted_literal;
 
 /// How expressions are shown.
 #[derive(Clone, Copy, PartialEq, Eq)]

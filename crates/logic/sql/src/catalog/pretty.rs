@@ -4,8 +4,11 @@
 //! Stored texts have parentheses around each operator (`ddl::expression_text`), so a pair of them
 //! holds exactly one operation.
 
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer, Word};
+use std::ops::Range;
+
+use sqlparser::tokenizer::{Token, Word};
+
+use super::stored_text::{StoredText, tokens_of};
 
 /// What stands between two parentheses.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,40 +37,41 @@ enum Place {
 
 /// The text in its pretty form.
 pub(crate) fn pretty(text: &str) -> String {
+    let stored = StoredText::of(text);
+    if stored.tokens.is_empty() {
+        return text.to_owned();
+    }
     let mut result = String::with_capacity(text.len());
-    write(&tokens(text), Place::Free, &mut result);
+    write(&stored, 0..stored.tokens.len(), Place::Free, &mut result);
     result
 }
 
 /// Whether the text has operands on its outermost level.
 pub(crate) fn is_operation(text: &str) -> bool {
-    operation(&tokens(text)) != Operation::Single
+    operation(&tokens_of(text)) != Operation::Single
 }
 
 /// Whether the text is a call of a function, and nothing more.
 pub(crate) fn is_call(text: &str) -> bool {
-    let tokens = tokens(text);
+    let tokens = tokens_of(text);
     let name = if tokens.get(1) == Some(&Token::Period) { 2 } else { 0 };
     matches!(tokens.get(name..), Some([Token::Word(_), Token::LParen, ..]))
         && name + closing(&tokens[name + 1..]) + 2 == tokens.len()
 }
 
-/// Stored texts were parsed when they were stored.
-fn tokens(text: &str) -> Vec<Token> {
-    Tokenizer::new(&PostgreSqlDialect {}, text).tokenize().unwrap_or_default()
-}
-
-fn write(tokens: &[Token], place: Place, out: &mut String) {
+/// Writes the tokens in `part`.
+fn write(stored: &StoredText<'_>, part: Range<usize>, place: Place, out: &mut String) {
+    let (first, tokens) = (part.start, &stored.tokens[part]);
     let own = operation(tokens);
     let mut at = 0;
     while let Some(token) = tokens.get(at) {
         if *token != Token::LParen {
-            out.push_str(&token.to_string());
+            out.push_str(stored.source(first + at));
             at += 1;
             continue;
         }
         let end = at + closing(&tokens[at..]);
-        let inner = &tokens[at + 1..end.max(at + 1)];
+        let inner = first + at + 1..first + end.max(at + 1);
         let before = tokens[..at].iter().rfind(|token| !matches!(token, Token::Whitespace(_)));
         let is_list = matches!(before, Some(Token::Word(word)) if !is_operator(word));
         let inside = if is_list {
@@ -79,12 +83,12 @@ fn write(tokens: &[Token], place: Place, out: &mut String) {
         } else {
             Place::Operand(own, at == 0)
         };
-        if is_list || needs_parentheses(operation(inner), inside) {
+        if is_list || needs_parentheses(operation(&stored.tokens[inner.clone()]), inside) {
             out.push('(');
-            write(inner, Place::Free, out);
+            write(stored, inner, Place::Free, out);
             out.push(')');
         } else {
-            write(inner, inside, out);
+            write(stored, inner, inside, out);
         }
         at = end + 1;
     }
@@ -127,6 +131,10 @@ fn operation(tokens: &[Token]) -> Operation {
                     "not" if found == Operation::Single => return Operation::Not,
                     "any" | "all" => return Operation::AnyOf,
                     "is" => found = Operation::Other,
+                    // Keywords are in capitals, unlike columns of these names.
+                    _ if ["IN", "LIKE", "ILIKE", "SIMILAR"].contains(&word.value.as_str()) => {
+                        found = Operation::Other;
+                    }
                     _ => {}
                 }
             }

@@ -6,8 +6,8 @@ use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, r
 use super::definition::Form;
 use super::routine::{Language, Mode, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 use super::stored_calls::shown_calls;
+use super::stored_text::quoted_literal;
 use super::{Catalog, Relation};
-use crate::functions::quoted_literal;
 
 /// Letters within the text quotes of a body, which it must not contain.
 fn delimiter(routine: &Routine) -> String {

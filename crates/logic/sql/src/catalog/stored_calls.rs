@@ -5,9 +5,9 @@
 //! views (`bind::view_names`).
 
 use sql_types::identifier::quoted;
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer, Word};
+use sqlparser::tokenizer::{Token, Word};
 
+use super::stored_text::{Edit, edited, quoted_name, with_standard_strings};
 use super::{Catalog, Routine};
 use crate::bind::is_own_function;
 
@@ -16,11 +16,6 @@ struct Call {
     schema: Option<String>,
     name: String,
     arguments: usize,
-}
-
-/// The tokens of a stored text. Written one after the other, they give that text again.
-pub(crate) fn tokens_of(text: &str) -> Option<Vec<Token>> {
-    Tokenizer::new(&PostgreSqlDialect {}, text).with_unescape(false).tokenize().ok()
 }
 
 /// The expression as it is stored for a session with this path.
@@ -46,9 +41,9 @@ pub(crate) fn shown_calls(text: &str, catalog: &Catalog, search_path: &[String])
     })
 }
 
-/// The expression without schemas, as older ones are stored.
+/// The expression in a form that is the same whichever release has stored it.
 pub(crate) fn plain_calls(text: &str) -> String {
-    rewritten(text, |_| None)
+    with_standard_strings(&rewritten(text, |_| None))
 }
 
 /// The expression with the names that `after` has for the schemas of its functions.
@@ -92,37 +87,31 @@ impl Catalog {
 
 /// Writes each call with the schema that `schema_of` gives it.
 fn rewritten(text: &str, schema_of: impl Fn(&Call) -> Option<String>) -> String {
-    let Some(tokens) = tokens_of(text) else { return text.to_owned() };
-    let (mut result, mut at) = (String::with_capacity(text.len()), 0);
-    while let Some(token) = tokens.get(at) {
-        let is_part = at > 0 && matches!(tokens[at - 1], Token::DoubleColon | Token::Period);
+    edited(text, |tokens, at| {
+        if at > 0 && matches!(tokens[at - 1], Token::DoubleColon | Token::Period) {
+            return None;
+        }
         let (schema, name, rest) = match &tokens[at..] {
-            [Token::Word(schema), Token::Period, Token::Word(name), Token::LParen, rest @ ..]
-                if !is_part =>
-            {
+            [Token::Word(schema), Token::Period, Token::Word(name), Token::LParen, rest @ ..] => {
                 (Some(schema), name, rest)
             }
-            [Token::Word(name), Token::LParen, rest @ ..] if !is_part => (None, name, rest),
-            _ => {
-                result.push_str(&token.to_string());
-                at += 1;
-                continue;
-            }
+            [Token::Word(name), Token::LParen, rest @ ..] => (None, name, rest),
+            _ => return None,
         };
         let call = Call { schema: schema.map(folded), name: folded(name), arguments: count(rest) };
-        if let Some(schema) = schema_of(&call) {
-            result.push_str(&format!("{}.", quoted(&schema)));
-        }
-        result.push_str(&format!("{name}("));
-        at = tokens.len() - rest.len();
-    }
-    result
+        let prefix = schema_of(&call).map(|schema| quoted(&schema) + ".").unwrap_or_default();
+        let text = match name.quote_style {
+            None => prefix + &name.value,
+            Some(_) => prefix + &quoted_name(&name.value),
+        };
+        Some(Edit { tokens: if schema.is_some() { 3 } else { 1 }, text })
+    })
 }
 
-fn folded(word: &Word) -> String {
+pub(super) fn folded(word: &Word) -> String {
     match word.quote_style {
         None => word.value.to_lowercase(),
-        Some(_) => word.value.replace("\"\"", "\""),
+        Some(_) => word.value.clone(),
     }
 }
 

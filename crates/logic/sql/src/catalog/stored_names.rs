@@ -8,8 +8,8 @@ use sql_types::value::data_type::DataType;
 use sqlparser::tokenizer::Token;
 
 use super::Catalog;
-use super::stored_calls::{shown_calls, tokens_of, with_schemas_of};
-use crate::functions::quoted_literal;
+use super::stored_calls::{folded, shown_calls, with_schemas_of};
+use super::stored_text::{Edit, edited, quoted_literal, string_in, tokens_of};
 
 /// Where plain names of stored expressions are looked up.
 fn home() -> [String; 1] {
@@ -17,11 +17,8 @@ fn home() -> [String; 1] {
 }
 
 fn sequence(tokens: &[Token], catalog: &Catalog) -> Option<u32> {
-    let [Token::SingleQuotedString(name), Token::DoubleColon, Token::Word(kind), ..] = tokens
-    else {
-        return None;
-    };
-    let parts = split_name(&name.replace("''", "'"));
+    let [name, Token::DoubleColon, Token::Word(kind), ..] = tokens else { return None };
+    let parts = split_name(string_in(name)?);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &home());
     found.filter(|_| kind.value.eq_ignore_ascii_case("regclass"))
@@ -29,7 +26,7 @@ fn sequence(tokens: &[Token], catalog: &Catalog) -> Option<u32> {
 
 /// The sequences whose numbers an expression takes.
 pub(crate) fn sequences_of(expression: &str, catalog: &Catalog) -> Vec<u32> {
-    let tokens = tokens_of(expression).unwrap_or_default();
+    let tokens = tokens_of(expression);
     (0..tokens.len()).filter_map(|at| sequence(&tokens[at..], catalog)).collect()
 }
 
@@ -49,31 +46,21 @@ fn written(text: &str, catalog: &Catalog, after: &Catalog, search_path: &[String
     if !text.contains("::") {
         return text.to_owned();
     }
-    let Some(tokens) = tokens_of(text) else {
-        return text.to_owned();
-    };
-    let (mut shown, mut at) = (String::with_capacity(text.len()), 0);
-    while let Some(token) = tokens.get(at) {
-        at += 1;
-        let relation = sequence(&tokens[at - 1..], catalog);
-        if let Some(name) = relation.and_then(|oid| after.shown_relation(oid, search_path)) {
-            shown.push_str(&quoted_literal(&name));
-            continue;
+    edited(text, |tokens, at| {
+        if let Some(oid) = sequence(&tokens[at..], catalog) {
+            return Some(Edit::of_token(quoted_literal(&after.shown_relation(oid, search_path)?)));
         }
-        shown.push_str(&token.to_string());
-        let (parts, length) = match &tokens[at..] {
-            [Token::Word(schema), Token::Period, Token::Word(name), ..] => {
-                (vec![schema.value.as_str(), name.value.as_str()], 3)
+        let parts = match &tokens[at..] {
+            [Token::DoubleColon, Token::Word(schema), Token::Period, Token::Word(name), ..] => {
+                vec![folded(schema), folded(name)]
             }
-            [Token::Word(name), ..] => (vec![name.value.as_str()], 1),
-            _ => continue,
+            [Token::DoubleColon, Token::Word(name), ..] => vec![folded(name)],
+            _ => return None,
         };
-        let found =
-            catalog.find_type(&parts, &home()).filter(|oid| catalog.enums.contains_key(oid));
-        if let (Token::DoubleColon, Some(oid)) = (token, found) {
-            shown.push_str(&after.shown_type(DataType::plain(oid), search_path));
-            at += length;
-        }
-    }
-    shown
+        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let oid =
+            catalog.find_type(&parts, &home()).filter(|oid| catalog.enums.contains_key(oid))?;
+        let text = format!("::{}", after.shown_type(DataType::plain(oid), search_path));
+        Some(Edit { tokens: 2 * parts.len(), text })
+    })
 }

@@ -112,14 +112,16 @@ impl Catalog {
             parts.push(element);
             return data_type::array_of(self.find_type(&parts, search_path)?);
         }
-        let name = name.split('(').next().unwrap_or(name).trim();
-        let user_type = |schema: u32| {
+        let (whole, name) = (*name, name.split('(').next().unwrap_or(name).trim());
+        let named = |schema: u32, name: &str| {
             let has_rows = |relation: &&Arc<Relation>| relation.kind != RelationKind::Sequence;
             let rows = || self.relation_in(schema, name).filter(has_rows);
             let entry = self.enum_in(schema, name).map(|entry| entry.oid);
             let entry = entry.or_else(|| self.domain_in(schema, name).map(|entry| entry.oid));
             entry.or_else(|| rows().map(|relation| row_type(relation.oid)))
         };
+        // A parenthesis begins a modifier, unless it is a part of a quoted name.
+        let user_type = |schema: u32| named(schema, whole).or_else(|| named(schema, name));
         match rest.last() {
             Some(&"pg_catalog") => builtin_by_name(name),
             Some(schema) => user_type(self.schema_named(schema)?),

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use sql_types::error::Error;
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::Token;
 
 use super::alter_table::drop_column;
 use super::constraints::Table;
 use super::rebuild::Work;
 use super::{drops, rebuild};
 use crate::catalog::stored_names::sequences_of;
+use crate::catalog::stored_text::{string_in, tokens_of};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -74,7 +74,7 @@ pub(super) fn of_routine(catalog: &Catalog, routine: &Routine) -> Vec<Dependent>
 
 /// Whether a text calls a function with this one's name.
 pub(super) fn calls(text: &str, routine: &Routine) -> bool {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize().unwrap_or_default();
+    let tokens = tokens_of(text);
     let is_name = |token: &Token| match token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(&routine.name),
         _ => false,
@@ -85,7 +85,7 @@ pub(super) fn calls(text: &str, routine: &Routine) -> bool {
 /// Whether any of them calls a function, or names a type, of a schema.
 pub(super) fn call_into(catalog: &Catalog, schema: &str) -> bool {
     let calls = |text: &str| {
-        let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize().unwrap_or_default();
+        let tokens = tokens_of(text);
         let is_schema = |token: &Token| matches!(token, Token::Word(word) if word.value == schema);
         let mut places = (0..tokens.len()).filter(|&at| is_schema(&tokens[at]));
         places.any(|at| {
@@ -113,8 +113,8 @@ pub(super) fn of_sequence(
 
 /// Whether any of them may have `text` as a literal.
 pub(super) fn hold_text(catalog: &Catalog, text: &str) -> bool {
-    let literal = format!("'{}'", text.replace('\'', "''"));
-    !find(catalog, |kept| kept.contains(&literal)).is_empty()
+    let holds = |kept: &str| tokens_of(kept).iter().any(|token| string_in(token) == Some(text));
+    !find(catalog, holds).is_empty()
 }
 
 pub(super) fn drop_all(

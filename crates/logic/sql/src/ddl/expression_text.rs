@@ -18,9 +18,11 @@ use sqlparser::tokenizer::Token;
 
 use crate::bind::holds_times;
 use crate::catalog::Catalog;
-use crate::catalog::stored_calls::{tokens_of, with_schemas};
+use crate::catalog::pretty::is_operation;
+use crate::catalog::stored_calls::with_schemas;
+use crate::catalog::stored_text::{Edit, edited, printed, quoted_literal, string_of, tokens_of};
 use crate::context::Context;
-use crate::functions::{self, quoted_literal};
+use crate::functions;
 use crate::names::{folded, parts};
 use crate::plan::Signature;
 
@@ -117,7 +119,7 @@ impl<'a> Writer<'a> {
             }
             Ast::Value(value) => self.literal(&value.value, wanted),
             Ast::UnaryOp { op: UnaryOperator::Minus, expr } => {
-                let (text, data_type) = self.shown(expr, wanted);
+                let (text, data_type) = self.operand(expr, wanted);
                 let is_number = matches!(&**expr, Ast::Value(value)
                     if matches!(value.value, Value::Number(..)));
                 match data_type.filter(|_| is_number) {
@@ -130,10 +132,10 @@ impl<'a> Writer<'a> {
             }
             Ast::BinaryOp { left, op, right } => self.operator(left, op, right),
             Ast::IsNull(value) => {
-                (format!("({} IS NULL)", self.shown(value, None).0), Some(DataType::BOOL))
+                (format!("({} IS NULL)", self.operand(value, None).0), Some(DataType::BOOL))
             }
             Ast::IsNotNull(value) => {
-                (format!("({} IS NOT NULL)", self.shown(value, None).0), Some(DataType::BOOL))
+                (format!("({} IS NOT NULL)", self.operand(value, None).0), Some(DataType::BOOL))
             }
             Ast::In { expr, target: InTarget::List(list), negated, .. } => {
                 self.in_list(expr, list, *negated)
@@ -150,8 +152,8 @@ impl<'a> Writer<'a> {
                 (self.between(expr, low, high), Some(DataType::BOOL))
             }
             Ast::IsDistinctFrom(left, right) => {
-                let (left, kind) = self.shown(left, BARE);
-                let right = self.shown(right, kind.or(BARE)).0;
+                let (left, kind) = self.operand(left, BARE);
+                let right = self.operand(right, kind.or(BARE)).0;
                 (format!("({left} IS DISTINCT FROM {right})"), Some(DataType::BOOL))
             }
             Ast::IsNotDistinctFrom(left, right) => {
@@ -166,8 +168,16 @@ impl<'a> Writer<'a> {
             }
             Ast::TypedString(typed) => self.typed_text(typed),
             Ast::Function(function) => self.call(function),
-            other => (other.to_string(), None),
+            other => (printed(other), None),
         }
+    }
+
+    /// A value beside an operator that binds more tightly than NOT.
+    fn operand(&self, ast: &Ast, wanted: Option<DataType>) -> Shown {
+        let (text, kind) = self.shown(ast, wanted);
+        // Forms that are kept as they were typed, such as `a IS TRUE`, have none of their own.
+        let needs_parentheses = matches!(ast, Ast::Nested(_)) && is_operation(&text);
+        (if needs_parentheses { format!("({text})") } else { text }, kind)
     }
 
     /// `TIMESTAMP '…'` and its like.
@@ -175,31 +185,29 @@ impl<'a> Writer<'a> {
         let kind = builtin_by_name(&self.written_type(&typed.data_type));
         match kind.filter(|kind| holds_times(*kind) && self.style.is_some()) {
             Some(kind) => self.literal(&typed.value.value, Some(DataType::plain(kind))),
-            None => (typed.to_string(), None),
+            None => (printed(typed), None),
         }
     }
 
     fn between(&self, value: &Ast, low: &Ast, high: &Ast) -> String {
-        let shown = self.shown(value, BARE);
+        let shown = self.operand(value, BARE);
         let above = self.beside(value, shown.clone(), &BinaryOperator::GtEq, low).0;
         let below = self.beside(value, shown, &BinaryOperator::LtEq, high).0;
         format!("({above} AND {below})")
     }
 
     fn like(&self, value: &Ast, pattern: &Ast, operator: &str) -> String {
-        let (value, kind) = self.shown(value, Some(DataType::TEXT));
+        let (value, kind) = self.operand(value, Some(DataType::TEXT));
         let value = as_argument(value, kind);
-        format!("({value} {operator} {})", self.shown(pattern, Some(DataType::TEXT)).0)
+        format!("({value} {operator} {})", self.operand(pattern, Some(DataType::TEXT)).0)
     }
 
     fn cast(&self, ast: &Ast, data_type: &sqlparser::ast::DataType) -> String {
         let kind = self.written_type(data_type);
         let text = match ast {
-            Ast::Value(value) => match &value.value {
-                Value::SingleQuotedString(text) => {
-                    self.quoted_text(text, builtin_by_name(&kind).map(DataType::plain))
-                }
-                other => format!("({other})"),
+            Ast::Value(value) => match string_of(&value.value) {
+                Some(text) => self.quoted_text(text, builtin_by_name(&kind).map(DataType::plain)),
+                None => format!("({value})"),
             },
             other => format!("({})", self.shown(other, None).0),
         };
@@ -245,7 +253,7 @@ impl<'a> Writer<'a> {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => {
                     self.shown(value, common.or(BARE))
                 }
-                other => (other.to_string(), None),
+                other => (printed(other), None),
             });
         }
         let types: Option<Vec<DataType>> = shown.iter().map(|(_, kind)| *kind).collect();
@@ -274,7 +282,7 @@ impl<'a> Writer<'a> {
     }
 
     fn in_list(&self, value: &Ast, list: &[Ast], negated: bool) -> Shown {
-        let (text, data_type) = self.shown(value, BARE);
+        let (text, data_type) = self.operand(value, BARE);
         if data_type.is_none() {
             let texts: Vec<String> = list.iter().map(|value| self.shown(value, BARE).0).collect();
             let operator = if negated { "NOT IN" } else { "IN" };
@@ -294,15 +302,15 @@ impl<'a> Writer<'a> {
     }
 
     fn literal(&self, value: &Value, wanted: Option<DataType>) -> Shown {
-        match value {
-            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => {
-                if wanted == BARE {
-                    return (quoted_literal(text), None);
-                }
-                let kind = wanted.map_or(DataType::TEXT, |kind| DataType::plain(kind.oid));
-                let text = self.quoted_text(text, Some(kind));
-                (format!("{text}::{}", self.type_name(kind)), Some(kind))
+        if let Some(text) = string_of(value) {
+            if wanted == BARE {
+                return (quoted_literal(text), None);
             }
+            let kind = wanted.map_or(DataType::TEXT, |kind| DataType::plain(kind.oid));
+            let text = self.quoted_text(text, Some(kind));
+            return (format!("{text}::{}", self.type_name(kind)), Some(kind));
+        }
+        match value {
             Value::SingleQuotedByteStringLiteral(digits) => self.bits(digits),
             Value::HexStringLiteral(digits) => self.bits(&format!("x{digits}")),
             Value::Number(digits, _) => {
@@ -347,7 +355,7 @@ impl<'a> Writer<'a> {
             parts.reverse();
             return (format!("({})", parts.join(&format!(" {operator} "))), Some(DataType::BOOL));
         }
-        self.beside(left, self.shown(left, BARE), operator, right)
+        self.beside(left, self.operand(left, BARE), operator, right)
     }
 
     /// An operator behind a value. Nothing but literals is written twice: it could be long.
@@ -356,7 +364,7 @@ impl<'a> Writer<'a> {
         // A number can have a text behind it, and a document is asked for a key.
         let beside = |known| functions::literal_beside(&operator.to_string(), known);
         let wanted = first_type.map(beside).or(BARE);
-        let (second, second_type) = self.shown(right, wanted);
+        let (second, second_type) = self.operand(right, wanted);
         let before = |known| functions::literal_before(&operator.to_string(), known);
         let (first, second) = match (first_type, second_type) {
             (None, None) if is_text(left) && is_text(right) => {
@@ -382,7 +390,7 @@ impl<'a> Writer<'a> {
             matches!(first_type, Some(DataType { oid: oid::VARCHAR, .. })),
         ) {
             (true, _) => format!("({second})::numeric"),
-            (_, true) => second.replace("::character varying", "::text"),
+            (_, true) => with_casts_to_text(&second),
             _ => second,
         };
         let text = format!("({} {operator} {second})", as_text(first, first_type));
@@ -417,7 +425,20 @@ fn as_argument(text: String, kind: Option<DataType>) -> String {
 }
 
 fn is_text(ast: &Ast) -> bool {
-    matches!(ast, Ast::Value(value) if matches!(value.value, Value::SingleQuotedString(_)))
+    matches!(ast, Ast::Value(value) if string_of(&value.value).is_some())
+}
+
+/// Turns each cast to a varchar of any length into one to text.
+fn with_casts_to_text(text: &str) -> String {
+    edited(text, |tokens, at| match &tokens[at..] {
+        [Token::DoubleColon, Token::Word(first), _, Token::Word(second), rest @ ..]
+            if (first.keyword, second.keyword) == (Keyword::CHARACTER, Keyword::VARYING)
+                && rest.first() != Some(&Token::LParen) =>
+        {
+            Some(Edit { tokens: 4, text: "::text".to_owned() })
+        }
+        _ => None,
+    })
 }
 
 fn settled(name: &str, types: &[DataType]) -> Option<Signature> {
@@ -444,47 +465,56 @@ fn literal_type(function: &str, position: usize, count: usize) -> Option<DataTyp
 
 /// The text of an expression in which a column has another name.
 pub(super) fn renamed(text: &str, old: &str, new: &str) -> Result<String, Error> {
-    let unreadable = || Error::new(state::SYNTAX_ERROR, format!("cannot read \"{text}\""));
-    let tokens = tokens_of(text).ok_or_else(unreadable)?;
-    let shown = |at| match is_column(&tokens[at..], old) {
-        true => quoted(new),
-        false => tokens[at].to_string(),
-    };
-    Ok((0..tokens.len()).map(shown).collect())
+    if tokens_of(text).is_empty() {
+        return Err(Error::new(state::SYNTAX_ERROR, format!("cannot read \"{text}\"")));
+    }
+    Ok(edited(text, |tokens, at| is_column(tokens, at, old).then(|| Edit::of_token(quoted(new)))))
 }
 
 /// Whether an expression uses a column.
 pub(super) fn mentions(text: &str, column: &str) -> bool {
-    let tokens = tokens_of(text).unwrap_or_default();
-    (0..tokens.len()).any(|at| is_column(&tokens[at..], column))
+    let tokens = tokens_of(text);
+    (0..tokens.len()).any(|at| is_column(&tokens, at, column))
 }
 
-/// Whether the first token is this column, and no function or its schema.
-fn is_column(tokens: &[Token], column: &str) -> bool {
-    match tokens {
-        [_, Token::LParen, ..] | [_, Token::Period, Token::Word(_), Token::LParen, ..] => false,
+/// Whether the token at this place is the column, and no function, type, table or schema.
+fn is_column(tokens: &[Token], at: usize, column: &str) -> bool {
+    match &tokens[at..] {
+        [_, Token::LParen, ..] | [_, Token::Period, Token::Word(_) | Token::Mul, ..] => false,
+        [Token::Word(_), ..] if is_in_type(&tokens[..at]) => false,
         // Some forms, such as CASE, are kept as they were typed. Keywords are in capitals there.
         [Token::Word(word), ..] if word.quote_style.is_none() => {
             let is_keyword = word.keyword != Keyword::NoKeyword
                 && !word.value.contains(|letter: char| letter.is_lowercase());
             !is_keyword && word.value.to_ascii_lowercase() == column
         }
-        [Token::Word(word), ..] => word.value.replace("\"\"", "\"") == column,
+        [Token::Word(word), ..] => word.value == column,
+        _ => false,
+    }
+}
+
+/// Whether a word behind these tokens is a part of the type of a cast.
+fn is_in_type(before: &[Token]) -> bool {
+    match before {
+        [.., Token::DoubleColon] | [.., Token::DoubleColon, Token::Word(_), Token::Period] => true,
+        // `timestamp(3) with time zone`
+        [.., Token::Word(word), Token::Whitespace(_)] => match word.keyword {
+            Keyword::WITH | Keyword::WITHOUT => true,
+            Keyword::TIME | Keyword::DOUBLE | Keyword::CHARACTER | Keyword::BIT => {
+                is_in_type(&before[..before.len() - 2])
+            }
+            _ => false,
+        },
         _ => false,
     }
 }
 
 /// Whether no parenthesis of the text is closed before it is opened.
 fn is_balanced(text: &str) -> bool {
-    let (mut depth, mut quoted) = (0, false);
-    for letter in text.chars() {
-        match letter {
-            '\'' => quoted = !quoted,
-            '(' if !quoted => depth += 1,
-            ')' if !quoted && depth == 0 => return false,
-            ')' if !quoted => depth -= 1,
-            _ => {}
-        }
-    }
-    depth == 0
+    let depth = tokens_of(text).iter().try_fold(0_usize, |depth, token| match token {
+        Token::LParen => Some(depth + 1),
+        Token::RParen => depth.checked_sub(1),
+        _ => Some(depth),
+    });
+    depth == Some(0)
 }

@@ -8,6 +8,7 @@ use sqlparser::ast::{CreateView, RefreshMaterializedView};
 use super::create_table::{fill, storage_options};
 use super::{any_target, rebuild, skipping};
 use crate::bind::{Binder, view_text};
+use crate::catalog::stored_text::printed;
 use crate::catalog::{Column, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::folded;
@@ -20,7 +21,7 @@ pub(super) fn create(
     with_data: bool,
 ) -> Result<String> {
     let bound = Binder::of_kept(context).settled_query(&create.query)?;
-    let query = view_text(context, &create.query.to_string(), &[])?;
+    let query = view_text(context, &printed(&create.query), &[])?;
     let created = context.change_catalog(|context, catalog| {
         let (schema, name) = any_target(catalog, context, &create.name, false)?;
         if catalog.is_taken(schema, &name) {

@@ -12,6 +12,7 @@ use sqlparser::ast::{
 use super::create_table::storage_options;
 use super::{any_target, dependents, find_in, renames, skipping, target};
 use crate::bind::{Binder, column_of, refuse_wrong_check, relations_of_view, view_text};
+use crate::catalog::stored_text::printed;
 use crate::catalog::{Catalog, Column, Enum, Label, Relation, RelationKind, Schema};
 use crate::context::Context;
 use crate::names::{folded, parts};
@@ -24,7 +25,7 @@ const LABEL_DISTANCE: i64 = 1 << 32;
 
 pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<()> {
     let bound = Binder::of_kept(context).settled_query(&create.query)?;
-    let query = view_text(context, &create.query.to_string(), &[])?;
+    let query = view_text(context, &printed(&create.query), &[])?;
     let is_temporary = create.temporary || reads_temporary(context, create, &query)?;
     context.change_catalog(|context, catalog| {
         let (schema, name) = any_target(catalog, context, &create.name, is_temporary)?;

@@ -1,10 +1,11 @@
 //! Renames: stored expressions and the queries of views name relations, columns and types, and have
 //! to follow when these get other names.
 //!
-//! Not here: CHECK and indexes, which name columns of their own table (`alter_table`).
+//! Not here: the columns in CHECK and indexes (`alter_table`).
 
 use std::sync::Arc;
 
+use super::expression_text::renamed;
 use crate::bind::view_text_in;
 use crate::catalog::stored_names::with_names_of;
 use crate::catalog::{Catalog, ConstraintKind, Relation};
@@ -23,6 +24,9 @@ pub(super) fn follow(context: &mut Context, catalog: &mut Catalog) -> Result<()>
             let text = view_text_in(context, &query, catalog)?;
             changed = text != query;
             after.query = Some(text);
+        }
+        if let Some(known) = before.relation(relation.oid) {
+            changed |= follow_in_triggers(known, &mut after)?;
         }
         for text in expressions(&mut after) {
             if let Some(renamed) = with_names_of(text, &before, catalog) {
@@ -53,6 +57,21 @@ pub(super) fn follow(context: &mut Context, catalog: &mut Catalog) -> Result<()>
         }
     }
     Ok(())
+}
+
+/// Has WHEN use the new names of columns. Returns whether there are any.
+fn follow_in_triggers(before: &Relation, after: &mut Relation) -> Result<bool> {
+    let mut names = Vec::new();
+    for (position, column) in after.live_columns() {
+        let old = before.columns.get(position).filter(|old| old.name != column.name);
+        names.extend(old.map(|old| (old.name.clone(), column.name.clone())));
+    }
+    for (old, new) in &names {
+        for text in after.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut()) {
+            *text = renamed(text, old, new)?;
+        }
+    }
+    Ok(!names.is_empty())
 }
 
 fn expressions(relation: &mut Relation) -> impl Iterator<Item = &mut String> {

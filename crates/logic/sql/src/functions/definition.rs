@@ -6,6 +6,7 @@ use sql_types::value::datum::Datum;
 use super::{Function, function};
 use crate::catalog::definition::Form;
 use crate::catalog::stored_calls::shown_calls;
+use crate::catalog::stored_text::with_escaped_strings;
 use crate::catalog::{Catalog, Relation, Routine, Trigger, procedures};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -51,6 +52,14 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_triggerdef", &[OID, BOOL], TEXT, |c, a, _| trigger(c, a)).stable(),
 ];
 
+/// A definition with its strings as the session reads them.
+pub(super) fn for_session(definition: String, context: &Context) -> Datum {
+    Datum::text(match context.settings.get("standard_conforming_strings") {
+        Some("off") => with_escaped_strings(&definition),
+        _ => definition,
+    })
+}
+
 fn number(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
 }
@@ -67,7 +76,7 @@ fn shown(
 ) -> Result<Datum> {
     let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
     let text = routine(&catalog, value).and_then(|routine| show(&catalog, routine, &path));
-    Ok(text.map_or(Datum::Null, Datum::text))
+    Ok(text.map_or(Datum::Null, |text| for_session(text, context)))
 }
 
 /// The arguments of a function that is part of the server.
@@ -95,6 +104,6 @@ fn trigger(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     Ok(found.next().map_or(Datum::Null, |(table, trigger)| {
         let condition = trigger.condition.as_deref().map(|text| shown_calls(text, &catalog, &path));
         let trigger = Trigger { condition, ..trigger.clone() };
-        Datum::text(catalog.trigger_definition(table, &trigger, form, &path))
+        for_session(catalog.trigger_definition(table, &trigger, form, &path), context)
     }))
 }

@@ -3,12 +3,12 @@
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::Token;
 
 use super::{Function, function};
 use crate::bind::bind_over;
 use crate::catalog::Domain;
+use crate::catalog::stored_text::{Edit, edited};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
@@ -41,14 +41,12 @@ pub(crate) fn checked(value: Expr, base: DataType, domain: u32) -> Expr {
 
 /// The condition with `VALUE` as PostgreSQL shows it.
 pub(crate) fn with_value(condition: &str) -> String {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, condition).tokenize().unwrap_or_default();
-    let shown = tokens.iter().map(|token| match token {
+    edited(condition, |tokens, at| match &tokens[at] {
         Token::Word(word) if word.quote_style.is_none() && word.value == VALUE => {
-            VALUE.to_uppercase()
+            Some(Edit::of_token(VALUE.to_uppercase()))
         }
-        token => token.to_string(),
-    });
-    shown.collect()
+        _ => None,
+    })
 }
 
 /// What the values of a domain have to meet, the rules of those that it was made of first.

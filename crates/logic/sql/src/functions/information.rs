@@ -7,12 +7,14 @@ use sql_types::value::data_type::{DataType, oid::*};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
 
+use super::definition::for_session;
 use super::{Function, function};
 use crate::catalog::PG_CATALOG;
 use crate::catalog::definition::{self, Form};
 use crate::catalog::extensions::installed;
 use crate::catalog::relation_rows::DATABASE_OWNER;
 use crate::catalog::stored_names::shown_from;
+use crate::catalog::stored_text::with_standard_strings;
 use crate::context::Context;
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
@@ -321,7 +323,8 @@ fn setting(context: &Context, name: &Datum, missing_ok: bool) -> Result<Datum> {
 /// A stored text with names as the session writes them.
 fn stored(context: &mut Context, text: &str) -> Result<Datum> {
     let catalog = context.catalog()?;
-    Ok(Datum::text(shown_from(text, &catalog, &context.settings.search_path)))
+    let text = shown_from(text, &catalog, &context.settings.search_path);
+    Ok(for_session(with_standard_strings(&text), context))
 }
 
 fn form(pretty: Option<&Datum>) -> Form {
@@ -369,7 +372,8 @@ fn view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> 
     let query = catalog.relation(number(&arguments[0])).and_then(|relation| relation.query.clone());
     let Some(query) = query else { return Ok(Datum::Null) };
     let path = context.settings.search_path.clone();
-    Ok(Datum::text(format!(" {};", crate::bind::view_text(context, &query, &path)?)))
+    let text = format!(" {};", crate::bind::view_text(context, &query, &path)?);
+    Ok(for_session(text, context))
 }
 
 /// The comment on an object, or on one of its columns.

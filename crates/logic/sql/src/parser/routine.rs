@@ -7,6 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use super::utility::{Utility, take_words};
 use crate::catalog::routine::{Mode, TriggerEvent, Volatility};
+use crate::catalog::stored_text::printed;
 
 type Parsing<T> = Result<T, ParserError>;
 
@@ -363,7 +364,7 @@ fn parse_create(
         } else if take_words(parser, &["as"]) {
             create.body = Some(parse_text(parser)?);
         } else if take_words(parser, &["return"]) {
-            create.body = Some(format!("SELECT {}", parser.parse_expr()?));
+            create.body = Some(format!("SELECT {}", printed(&parser.parse_expr()?)));
             create.language = Some("sql".to_owned());
         } else {
             let option = parse_option(parser)?;

@@ -1,5 +1,7 @@
 //! Indexes whose expressions PostgreSQL would refuse, and older versions have accepted.
 
+mod random_strings;
+
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
