@@ -151,8 +151,17 @@ pub(crate) fn evaluate_all(values: &[Expr], row: &[Datum], context: &mut Context
     Ok(results)
 }
 
+/// NULL ends an AND here, as false does: the operands behind it may fail for this row.
 pub(crate) fn is_true(condition: &Expr, row: &[Datum], context: &mut Context) -> Result<bool> {
-    Ok(evaluate(condition, row, context)?.is_true())
+    let Expr::And(conditions) = condition else {
+        return Ok(evaluate(condition, row, context)?.is_true());
+    };
+    for condition in conditions {
+        if !is_true(condition, row, context)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// A record of NULLs only is NULL, too.

@@ -2,6 +2,7 @@
 //!
 //! It asks an index until that has cost as much as reading all rows. Then it reads them into a map.
 //! So it costs at most about twice the better method, whatever the planner has estimated.
+//! It stays with the index if the map fails on a row that no search may ask for.
 //!
 //! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
 //! begins again after a wait therefore gives its rows in the same order.
@@ -22,6 +23,9 @@ use crate::plan::{Expr, Lookup, Node};
 
 /// A map that an index can replace asks for memory after so many rows.
 const ROWS_PER_CHECK: usize = 1024;
+
+/// The class of SQLSTATE for wrong values, such as a text that is no number.
+const DATA_ERRORS: &str = "22";
 
 /// The lookups of a run whose maps last as long as it does.
 #[derive(Clone, Default)]
@@ -211,10 +215,13 @@ impl Finder {
         }
         let map = match RowMap::of(input, &lookup.keys, has_index, context) {
             Ok(map) => Some(Arc::new(map)),
-            Err(Fail::Error(error)) if has_index && error.code == state::OUT_OF_MEMORY => None,
+            Err(Fail::Error(error)) if has_index && error.code == state::OUT_OF_MEMORY => {
+                context.statement.run.lookups.was_refused = true;
+                None
+            }
+            Err(Fail::Error(error)) if has_index && error.code.0.starts_with(DATA_ERRORS) => None,
             Err(fail) => return Err(fail),
         };
-        context.statement.run.lookups.was_refused |= map.is_none();
         let progress = self.progress(context);
         (progress.is_refused, progress.written) = (map.is_none(), written);
         progress.map.clone_from(&map);

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::costs::{Goal, INDEX_PREFERENCE, MAP_WORK, ROW_WORK};
+use super::fallible::may_fail;
 use super::{Planned, Planner};
 use crate::outcome::Result;
 use crate::plan::{Comparison, Estimate, Expr, Lookup, Node};
@@ -46,17 +47,29 @@ impl Planner<'_> {
             return Ok(None);
         }
         let (mut lookup, mut own, mut rest) = (Lookup::default(), Vec::new(), Vec::new());
+        let is_own = |one: &Expr| self.is_stable_value(one) && !one.has_correlated_subquery();
+        // The map is built from rows that no search may ask for. Conditions that can fail wait for
+        // the match, unless they may guard a key or a subquery, which do not wait.
+        let defers = !conditions.iter().any(|one| match pair(one) {
+            Some((key, _)) => may_fail(key),
+            None => is_own(one) && !is_hint(one),
+        });
+        let mut deferred = Vec::new();
         for condition in conditions {
             if let Some((key, value)) = pair(condition) {
                 lookup.keys.push(key.clone());
                 lookup.values.push(value.clone());
-            } else if self.is_stable_value(condition) && !condition.has_correlated_subquery() {
-                own.push(condition.clone());
-            } else {
+            } else if !is_own(condition) {
                 rest.push(condition.clone());
+            } else if defers && may_fail(condition) && !matches!(condition, Expr::Implied(_)) {
+                deferred.push(Expr::Implied(Box::new(condition.clone())));
+                rest.push(condition.clone());
+            } else {
+                own.push(condition.clone());
             }
         }
-        let all = self.without_maps(|planner| planner.plan(node, own.clone(), &Goal::ALL))?;
+        deferred.extend(own.iter().cloned());
+        let all = self.without_maps(|planner| planner.plan(node, deferred, &Goal::ALL))?;
         let hints = rest.iter().filter(|one| is_hint(one)).map(|one| one.clone().deepened());
         let found = self.plan_by_index(node, &own, &lookup.keys, hints.collect())?;
         let is_indexed = self.is_better_than_map(found.estimate, all.estimate, &lookup.keys);

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a volatile condition stays where it is written, or reaches only the scan below it.
 
+use super::fallible::may_fail;
 use crate::plan::{Comparison, Expr, Node, Quantifier, SetOperation, SubqueryKind};
 
 /// Parts of an expression into which a projection's values are put. Views over views could double
@@ -73,11 +74,12 @@ fn constants(expr: &Expr) -> Vec<&Expr> {
     }
 }
 
-/// What has to be computed of these conditions. Subqueries for each row come last.
+/// What has to be computed of these conditions. Those that cannot fail come first, so that the
+/// others see only the rows that are left. Subqueries for each row come last.
 pub(super) fn conjunction(mut conditions: Vec<Expr>) -> Option<Expr> {
     conditions.retain(|condition| !matches!(condition, Expr::Implied(_)));
     if conditions.len() > 1 && !conditions.iter().any(Expr::is_volatile) {
-        conditions.sort_by_cached_key(Expr::has_correlated_subquery);
+        conditions.sort_by_cached_key(|one| (one.has_correlated_subquery(), may_fail(one)));
     }
     (!conditions.is_empty()).then(|| Expr::and(conditions))
 }

@@ -1,0 +1,23 @@
+-- Conditions that can fail see only the rows that the others leave.
+create table fields (id int primary key, kind text);
+create table answers (id int primary key, field int, kind text, value text);
+insert into fields select g, case when g < 30 then 'number' else 'text' end from generate_series(0, 59) g;
+insert into answers select g, g % 60, case when g % 60 < 30 then 'n' when g % 60 < 45 then 't' end, case when g % 60 < 30 then '7' else 'yes' end from generate_series(1, 600) g;
+select count(*) from answers where value::int > 3 and kind = 'n';
+select count(*) from answers where value::int > 3 and kind like 'n%';
+select count(*) from answers where value::int > 3 and upper(kind) = 'N';
+select count(*) from answers where value ~ '^\d+$' and value::int > 3;
+select count(*) from answers where 60 / field > 1 and field <> 0;
+select count(*) from answers where kind = 'n' and value::int > 3;
+select count(*) from answers where value::int > 3 and field < 31;
+select sum((select count(*) from answers where field = f.id and value::int > 3)) from fields f where kind = 'number';
+select sum((select count(*) from answers where value::int > 3 and field = f.id)) from fields f where kind = 'number';
+select sum((select count(*) from answers where field = f.id and value::int = f.id)) from fields f where kind = 'number';
+select sum((select count(*) from answers where value ~ '^\d+$' and value::int = f.id)) from fields f;
+select sum((select count(*) from answers where field = f.id and value::int in (select id from fields))) from fields f where kind = 'number';
+select sum((select count(*) from answers where field = f.id and value::int > 3)) from fields f;
+create index on answers (field);
+analyze;
+select sum((select count(*) from answers where field = f.id and value::int > 3)) from fields f where kind = 'number';
+select sum(n) from fields f, lateral (select count(*) n from answers where field = f.id and value::int > 3) a where kind = 'number';
+update answers set value = '8' where value::int = 7 and kind = 'n';
