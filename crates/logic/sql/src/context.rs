@@ -236,23 +236,26 @@ impl Context {
         self.session_locks.begin_attempt();
     }
 
-    /// Runs a statement of a program, which ends before the one around it goes on.
+    /// Runs a statement of a program, which ends before the one around it goes on. If the run
+    /// [sees earlier rows](Run::sees_earlier), these are the same as for the statement around it.
     pub(crate) fn nested<T>(
         &mut self,
         run: Run,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
+        let has_own_view = !run.sees_earlier;
         let outer = std::mem::replace(&mut self.statement.run, run);
         let queued = (
             std::mem::take(&mut self.statement.pending),
             std::mem::take(&mut self.statement.after),
         );
         let written = std::mem::take(&mut self.statement.written);
-        let depth = self.transaction.rows.as_mut().map_or(1, Transaction::enter);
+        let rows = self.transaction.rows.as_mut();
+        let depth = has_own_view.then(|| rows.map_or(1, Transaction::enter));
         let entered = self.statement.tables_in_use.enter();
         let result = inside(self);
         self.statement.tables_in_use.leave(entered);
-        if let Some(transaction) = &mut self.transaction.rows {
+        if let Some((transaction, depth)) = self.transaction.rows.as_mut().zip(depth) {
             transaction.leave(depth);
         }
         self.statement.run = outer;

@@ -287,6 +287,7 @@ pub(crate) fn run_routine(
         let program = context.program(routine)?;
         let mut frame = Frame::new(program);
         frame.shape = Shape::of(routine, context)?;
+        frame.sees_earlier = context.programs.may_only_read() && context.statement.run.sees_earlier;
         frame.begin(arguments);
         let returned = frame.run(context)?;
         frame.result(routine, returned, context)

@@ -207,6 +207,10 @@ impl Cursor for Restartable {
 impl DetachedQuery {
     /// Takes the run of the statement that has opened the query.
     pub(crate) fn new(mut query: Restartable, context: &mut Context) -> Result<Self> {
+        // The rows from before a statement's writes are kept only while it runs.
+        if context.statement.run.sees_earlier {
+            query.finish(context)?;
+        }
         query.detach(context)?;
         Ok(Self { query, run: std::mem::take(&mut context.statement.run) })
     }

@@ -1,6 +1,7 @@
 //! INSERT, UPDATE and DELETE.
 //!
 //! All rows are found before the first one is written, so that a statement never meets its own.
+//! Subqueries that run between the writes, as in RETURNING, read the rows as they were before.
 //! Volatile functions of users do see them: their statement computes and writes row by row.
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use super::{Ready, Row, collect, evaluate, evaluate_all, is_true, merge, open as
 use crate::catalog::TriggerEvent;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Delete, Expr, Insert, Node, OnConflict, PlanKind, Update};
+use crate::plan::{Delete, Expr, Insert, MergeStep, Node, OnConflict, PlanKind, Update};
 use crate::write::{Change, TableWriter, in_turn};
 
 pub(crate) struct Written {
@@ -33,7 +34,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         context.note_written_table(table.oid);
     }
     fire_for_statement(plan, true, context)?;
-    if context.statement.run.collects_first {
+    if context.statement.run.collects_first || reads_between_writes(plan) {
         context.keep_earlier();
         context.statement.run.sees_earlier = true;
     }
@@ -51,6 +52,34 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
     }?;
     fire_for_statement(plan, false, context)?;
     Ok(written)
+}
+
+/// Whether expressions that are computed after the first write may read tables.
+fn reads_between_writes(plan: &PlanKind) -> bool {
+    let reads =
+        |expr: &Expr| expr.contains(|part, _| matches!(part, Expr::Subquery(_) | Expr::Program(_)));
+    let any_reads = |assignments: &[(usize, Expr)]| assignments.iter().any(|(_, one)| reads(one));
+    match plan {
+        PlanKind::Insert(insert) => {
+            let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
+            insert.returning.iter().any(reads)
+                || update.is_some_and(|update| {
+                    any_reads(&update.assignments) || update.condition.iter().any(reads)
+                })
+        }
+        PlanKind::Update(Update { returning, .. }) | PlanKind::Delete(Delete { returning, .. }) => {
+            returning.iter().any(reads)
+        }
+        PlanKind::Merge(merge) => merge.clauses.iter().any(|clause| {
+            clause.condition.iter().any(reads)
+                || match &clause.step {
+                    MergeStep::Insert(values) => values.iter().any(reads),
+                    MergeStep::Update(assignments) => any_reads(assignments),
+                    MergeStep::Delete | MergeStep::Nothing => false,
+                }
+        }),
+        PlanKind::Query { .. } | PlanKind::Call(_) => false,
+    }
 }
 
 /// Fires the triggers that do not ask for each row.

@@ -106,7 +106,8 @@ impl Frame {
 
     fn run_with_values(&self) -> Run {
         let results = self.tables.iter().map(|table| (table.id, table.rows.clone())).collect();
-        Run { parameters: self.values.clone(), results, ..Run::default() }
+        let (parameters, sees_earlier) = (self.values.clone(), self.sees_earlier);
+        Run { parameters, results, sees_earlier, ..Run::default() }
     }
 
     /// An expression as it is bound, unless it needs a query.

@@ -34,6 +34,8 @@ pub(super) struct Frame {
     /// Rows that the function returns.
     pub(super) returned: Vec<Datum>,
     pub(super) row_count: usize,
+    /// The function is not volatile, so it does not see what the statement that calls it writes.
+    pub(super) sees_earlier: bool,
 }
 
 /// Turns a value into another type, by its text if there is no other way.
@@ -84,6 +86,7 @@ impl Frame {
             errors: Vec::new(),
             returned: Vec::new(),
             row_count: 0,
+            sees_earlier: false,
         }
     }
 

@@ -106,7 +106,7 @@ fn a_repeated_transaction_keeps_its_plans() {
 }
 
 #[test]
-fn a_kept_map_ends_when_a_trigger_writes() {
+fn a_subquery_in_returning_does_not_see_what_triggers_write() {
     let mut client = MemoryHost::default().connect();
     client.measure(
         "create table t (n int); create table log (n int);
@@ -116,7 +116,7 @@ fn a_kept_map_ends_when_a_trigger_writes() {
     );
     let insert = "insert into t select 1 from generate_series(1, 4)
                   returning (select count(*) from log where log.n = t.n)";
-    assert_eq!(client.measure(insert).0, "count\n1\n2\n3\n4\nINSERT 0 4\n");
+    assert_eq!(client.measure(insert).0, "count\n0\n0\n0\n0\nINSERT 0 4\n");
 }
 
 #[test]
