@@ -22,7 +22,7 @@ use std::sync::LazyLock;
 use sql_types::error::{Error, state};
 use sql_types::functions::{
     array, bits, bytes, citext, date, format, hstore, json, json_change, json_path, json_record,
-    math, network, numeric, operator, part, pattern, range, set, text, time_arithmetic,
+    math, network, numeric, operator, padded, part, pattern, range, set, text, time_arithmetic,
     trigonometry, unaccent,
 };
 use sql_types::value::cast::{Strictness, strictness};
@@ -139,6 +139,7 @@ fn all() -> impl Iterator<Item = &'static Function> {
             enums::FUNCTIONS,
             hash::FUNCTIONS,
             of_values(operator::FUNCTIONS),
+            of_values(padded::FUNCTIONS),
             search::FUNCTIONS,
             of_values(citext::FUNCTIONS),
             of_values(hstore::FUNCTIONS),

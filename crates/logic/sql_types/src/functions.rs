@@ -20,6 +20,7 @@ pub mod network;
 mod number_format;
 pub mod numeric;
 pub mod operator;
+pub mod padded;
 pub mod part;
 pub mod pattern;
 mod percentile;

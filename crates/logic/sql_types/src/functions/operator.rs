@@ -156,10 +156,7 @@ pub static FUNCTIONS: &[Function] = &[
         Ok(Datum::Bool(a[0].as_text().starts_with(a[1].as_text())))
     }),
     function("like_escape", &[TEXT, TEXT], TEXT, |_, a, _| like_escape(a)),
-    function("similar_to", &[TEXT, TEXT], BOOL, |_, a, _| {
-        let pattern = Datum::text(super::pattern::similar_pattern(a[1].as_text(), Some('\\')));
-        matches(&[a[0].clone(), pattern], false)
-    }),
+    function("similar_to", &[TEXT, TEXT], BOOL, |_, a, _| is_similar(a)),
     function("any_matches", &[TEXT, TEXT, ANYARRAY], BOOL, |c, a, _| quantified(c, a, true)),
     function("all_match", &[TEXT, TEXT, ANYARRAY], BOOL, |c, a, _| quantified(c, a, false)),
     function("has_no_null", &[RECORD], BOOL, |_, a, _| match &a[0] {
@@ -302,6 +299,11 @@ pub(super) fn matches(arguments: &[Datum], ignore_case: bool) -> Result<Datum> {
     Ok(Datum::Bool(matcher(pattern, ignore_case)?.is_match(text)?))
 }
 
+pub(super) fn is_similar(arguments: &[Datum]) -> Result<Datum> {
+    let pattern = Datum::text(super::pattern::similar_pattern(arguments[1].as_text(), Some('\\')));
+    matches(&[arguments[0].clone(), pattern], false)
+}
+
 /// `%` stands for any text, `_` for any character, and a backslash takes the next one as it is.
 pub(super) fn like(
     context: &mut CallContext<'_>,
@@ -383,7 +385,11 @@ pub(super) fn like_escape(arguments: &[Datum]) -> Result<Datum> {
     Ok(Datum::text(result))
 }
 
-fn quantified(context: &mut CallContext<'_>, arguments: &[Datum], any: bool) -> Result<Datum> {
+pub(super) fn quantified(
+    context: &mut CallContext<'_>,
+    arguments: &[Datum],
+    any: bool,
+) -> Result<Datum> {
     let symbol = arguments[0].as_text();
     let (negated, name) = match symbol.strip_prefix('!') {
         Some(rest) => (true, rest),

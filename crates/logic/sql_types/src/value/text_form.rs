@@ -382,7 +382,7 @@ pub(super) fn write<E>(
 }
 
 /// The blanks that fill up a char(n).
-fn padding(text: &str, data_type: DataType) -> usize {
+pub(crate) fn padding(text: &str, data_type: DataType) -> usize {
     if data_type.oid != oid::BPCHAR || data_type.modifier <= 4 {
         return 0;
     }
