@@ -1,6 +1,6 @@
 //! Values: what they are in memory, as text, in binary form, in rows and in keys.
 
-pub(crate) mod array_text;
+pub mod array_text;
 pub mod binary_form;
 pub mod bits;
 pub mod cast;

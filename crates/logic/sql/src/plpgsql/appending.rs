@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sql_types::functions::part::unshared;
+use sql_types::value::array_text::check_bounds;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::work::units;
@@ -69,8 +70,10 @@ impl Frame {
         let known = &mut Arc::make_mut(&mut self.values)[slot];
         if let (Datum::Array(array), Datum::Array(added)) = (known, added) {
             let array = unshared(array, &mut context.for_call())?;
+            let length = i32::try_from(array.values.len() + added.values.len()).unwrap_or(i32::MAX);
+            check_bounds(&[(length, array.dimensions[0].1)])?;
             array.values.extend_from_slice(&added.values);
-            array.dimensions[0].0 = i32::try_from(array.values.len()).unwrap_or(i32::MAX);
+            array.dimensions[0].0 = length;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
-use crate::value::array_text::check_array_bytes;
+use crate::value::array_text::{check_array_bytes, check_bounds};
 use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::{Array, Datum};
 use crate::value::json::Json;
@@ -157,7 +157,9 @@ fn filled(arguments: &[Datum], signature: &Signature) -> Result<Datum> {
     }
     let whole = |value: &i64| i32::try_from(*value).unwrap_or(1);
     let dimensions = lengths.iter().zip(&lowest).map(|(length, low)| (whole(length), whole(low)));
-    let (dimensions, values) = (dimensions.collect(), vec![arguments[0].clone(); count]);
+    let dimensions: Vec<(i32, i32)> = dimensions.collect();
+    check_bounds(&dimensions)?;
+    let values = vec![arguments[0].clone(); count];
     Ok(Datum::Array(Arc::new(Array { element, dimensions, values })))
 }
 
@@ -190,6 +192,7 @@ pub(super) fn joined(arguments: &[Datum]) -> Result<Datum> {
     } else {
         return refuse(state::ARRAY_SUBSCRIPT, "cannot concatenate incompatible arrays");
     };
+    check_bounds(&dimensions)?;
     let values = [left.values.clone(), right.values.clone()].concat();
     Ok(Datum::Array(Arc::new(Array { element: left.element, dimensions, values })))
 }
@@ -301,5 +304,7 @@ fn added(array: &Datum, value: Datum, signature: &Signature, first: bool) -> Res
     } else {
         1
     };
-    Ok(Datum::Array(Arc::new(Array::list(element, lower, values))))
+    let array = Array::list(element, lower, values);
+    check_bounds(&array.dimensions)?;
+    Ok(Datum::Array(Arc::new(array)))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::error::state;
 use crate::functions::{CallContext, Function, function, refuse};
+use crate::value::array_text::check_bounds;
 use crate::value::data_type::{element_of, oid::*};
 use crate::value::datum::{Array, Datum};
 use crate::work::Result;
@@ -90,6 +91,7 @@ fn with_slice(
         values.splice(..0, std::iter::repeat_n(Datum::Null, before));
         values.resize(values.len().max(end), Datum::Null);
         dimensions = vec![(whole(values.len() as i64)?, whole(first)?)];
+        check_bounds(&dimensions)?;
     }
     let mut new = source.values.iter();
     for (place, value) in values.iter_mut().enumerate() {
@@ -123,6 +125,7 @@ fn of_slice(source: &Array, element: u32, bounds: &[[Option<i64>; 2]]) -> Result
     if source.values.len() < size {
         return wrong("source array too small");
     }
+    check_bounds(&dimensions)?;
     let values = source.values[..size].to_vec();
     Ok(Datum::Array(Arc::new(Array { element, dimensions, values })))
 }
@@ -160,12 +163,14 @@ pub fn set_element(
         let at = usize::try_from(place.saturating_sub(lower)).unwrap_or(0);
         let length = missing.saturating_add(values.len()).max(at.saturating_add(1));
         check_size(length)?;
+        let lower = i32::try_from(lower.min(*place)).unwrap_or(1);
+        let grown = [(i32::try_from(length).unwrap_or(i32::MAX), lower)];
+        check_bounds(&grown)?;
         context.burn(if missing > 0 { length } else { length - values.len() } / 64)?;
         values.splice(..0, std::iter::repeat_n(Datum::Null, missing));
         values.resize(length, Datum::Null);
         values[at] = value;
-        let lower = i32::try_from(lower.min(*place)).unwrap_or(1);
-        *dimensions = vec![(i32::try_from(length).unwrap_or(i32::MAX), lower)];
+        *dimensions = grown.to_vec();
         return Ok(());
     }
     if places.len() != dimensions.len() {

@@ -56,7 +56,7 @@ pub(crate) fn read(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result
 }
 
 /// The index behind the last one must be an integer, too.
-pub(super) fn check_bounds(dimensions: &[(i32, i32)]) -> Result<(), Error> {
+pub fn check_bounds(dimensions: &[(i32, i32)]) -> Result<(), Error> {
     match dimensions.iter().find(|(length, lower)| lower.checked_add(*length).is_none()) {
         Some((_, lower)) => {
             let message = format!("array lower bound is too large: {lower}");
