@@ -10,6 +10,7 @@ mod code;
 mod compiler;
 mod conditions;
 pub(crate) mod cursors;
+mod domains;
 mod embedded;
 mod exceptions;
 mod frame;
@@ -269,6 +270,7 @@ pub(crate) fn call(
     context: &mut Context,
 ) -> Result<Datum> {
     context.burn(10)?;
+    domains::check_arguments(&call.routine, &arguments, context)?;
     if call.routine.strict && arguments.iter().any(Datum::is_null) {
         return Ok(Datum::Null);
     }
@@ -290,7 +292,14 @@ pub(crate) fn run_routine(
         frame.sees_earlier = context.programs.may_only_read() && context.statement.run.sees_earlier;
         frame.begin(arguments);
         let returned = frame.run(context)?;
-        frame.result(routine, returned, context)
+        // A query without rows gives NULL, whatever the domain says.
+        let has_value =
+            routine.language != Language::Sql || routine.returns_set || frame.row_count > 0;
+        let result = frame.result(routine, returned, context)?;
+        if has_value {
+            domains::check_result(routine, &result, context)?;
+        }
+        Ok(result)
     })
 }
 

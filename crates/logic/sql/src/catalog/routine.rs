@@ -15,6 +15,9 @@ pub(crate) struct Routine {
     pub(crate) parameters: Vec<Parameter>,
     /// RECORD if there are several OUT parameters, or the caller names the columns.
     pub(crate) result: DataType,
+    /// The domain whose base type the result has. Stored from feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) domain: Option<u32>,
     #[serde(default)]
     pub(crate) returns_set: bool,
     pub(crate) language: Language,
@@ -64,6 +67,9 @@ pub(crate) struct Parameter {
     pub(crate) name: String,
     pub(crate) mode: Mode,
     pub(crate) data_type: DataType,
+    /// As [`Routine::domain`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) domain: Option<u32>,
     /// As SQL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) default: Option<String>,

@@ -46,7 +46,7 @@ impl Catalog {
                 text.push_str(&quoted(&parameter.name));
                 text.push(' ');
             }
-            text.push_str(&self.shown_type(parameter.data_type, path));
+            text.push_str(&self.declared(parameter.data_type, parameter.domain, path));
             if let Some(default) = parameter.default.as_ref().filter(|_| with_defaults) {
                 text.push_str(&format!(" DEFAULT {}", shown_calls(default, self, path)));
             }
@@ -62,14 +62,21 @@ impl Catalog {
         }
         let columns = routine.parameters.iter().filter(|one| one.mode == Mode::Table);
         let columns = columns.map(|column| {
-            format!("{} {}", quoted(&column.name), self.shown_type(column.data_type, path))
+            let kind = self.declared(column.data_type, column.domain, path);
+            format!("{} {kind}", quoted(&column.name))
         });
         let columns = columns.collect::<Vec<_>>().join(", ");
         if !columns.is_empty() {
             return Some(format!("TABLE({columns})"));
         }
         let set = if routine.returns_set { "SETOF " } else { "" };
-        Some(format!("{set}{}", self.shown_type(routine.result, path)))
+        Some(format!("{set}{}", self.declared(routine.result, routine.domain, path)))
+    }
+
+    /// The base type stands for a domain that was dropped.
+    fn declared(&self, base: DataType, domain: Option<u32>, path: &[String]) -> String {
+        let domain = domain.filter(|oid| self.domains.contains_key(oid));
+        self.shown_type(domain.map_or(base, DataType::plain), path)
     }
 
     /// `name(integer,text)`, as `regprocedure` shows it.

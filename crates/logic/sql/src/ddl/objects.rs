@@ -174,7 +174,8 @@ pub(super) fn create_type(
 }
 
 fn attribute(context: &mut Context, name: &Ident, kind: &DataTypeName) -> Result<Column> {
-    Ok(Column::new(folded(name), crate::bind::data_type(context, kind)?))
+    let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(kind)?;
+    Ok(Column { domain, ..Column::new(folded(name), data_type) })
 }
 
 /// A composite type is a relation without rows.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
+use sqlparser::ast;
 
 use super::expression_text::Writer;
 use super::{dependents, drops, overloads, skipping, target};
@@ -20,6 +21,9 @@ use crate::plpgsql;
 
 /// Numbers of functions that only one session knows.
 const FIRST_TEMPORARY: u32 = 0x7000_0000;
+
+/// The feature level from which a function's descriptor names domains, not only their base types.
+const DOMAINS_LEVEL: u32 = 6;
 
 pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()> {
     let mut routine = described(context, create)?;
@@ -119,8 +123,15 @@ fn create_temporary(context: &mut Context, mut routine: Routine, replaces: bool)
     checked
 }
 
+/// The type that a name stands for, and its domain if that can be stored.
+fn declared_type(context: &mut Context, name: &ast::DataType) -> Result<(DataType, Option<u32>)> {
+    let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
+    let is_stored = domain.is_some() && context.transaction()?.feature_level() >= DOMAINS_LEVEL;
+    Ok((data_type, domain.filter(|_| is_stored)))
+}
+
 fn parameter(context: &mut Context, parameter: &NewParameter) -> Result<Parameter> {
-    let data_type = crate::bind::data_type(context, &parameter.data_type)?;
+    let (data_type, domain) = declared_type(context, &parameter.data_type)?;
     if parameter.is_variadic && element_of(data_type.oid).is_none() && !is_open(data_type.oid) {
         let message = "VARIADIC parameter must be an array";
         return refuse(state::INVALID_FUNCTION_DEFINITION, message);
@@ -139,7 +150,7 @@ fn parameter(context: &mut Context, parameter: &NewParameter) -> Result<Paramete
     // The length of a varchar does not belong to it.
     let data_type = DataType::plain(data_type.oid);
     let is_variadic = parameter.is_variadic;
-    Ok(Parameter { name, mode: parameter.mode, data_type, default, is_variadic })
+    Ok(Parameter { name, mode: parameter.mode, data_type, domain, default, is_variadic })
 }
 
 fn refuse_open_type(data_type: DataType) -> Result<()> {
@@ -171,8 +182,12 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
     let parameters = create.parameters.iter().map(|one| parameter(context, one));
     let parameters = parameters.collect::<Result<Vec<Parameter>>>()?;
     check_parameters(&parameters)?;
-    let returns = create.returns.as_ref().map(|kind| crate::bind::data_type(context, kind));
-    let result = result(&parameters, returns.transpose()?, create.is_procedure)?;
+    let returns = create.returns.as_ref().map(|kind| declared_type(context, kind));
+    let (returns, domain) = returns.transpose()?.unzip();
+    let result = result(&parameters, returns, create.is_procedure)?;
+    let only_output = parameters.iter().find(|one| one.mode.is_output());
+    let only_output = only_output.filter(|_| result.oid != oid::RECORD);
+    let domain = only_output.map_or(domain.flatten(), |output| output.domain);
     refuse_open_type(result)?;
     if is_open(result.oid) && !parameters.iter().any(|one| is_open(one.data_type.oid)) {
         let name = display_name(result);
@@ -195,6 +210,7 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         is_procedure: create.is_procedure,
         parameters,
         result,
+        domain,
         returns_set: create.returns_set,
         language,
         body,

@@ -23,8 +23,9 @@ impl Frame {
         context: &mut Context,
     ) -> Result<bool> {
         let &Target::Variable(slot) = target else { return Ok(false) };
+        let has_domain = self.program.slots[slot].domain.is_some();
         let (length, element) = match &self.values[slot] {
-            Datum::Array(array) if array.dimensions.len() == 1 => {
+            Datum::Array(array) if array.dimensions.len() == 1 && !has_domain => {
                 (array.values.len(), array.element)
             }
             _ => return Ok(false),

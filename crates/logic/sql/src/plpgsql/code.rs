@@ -34,6 +34,7 @@ pub(super) const SQLERRM: usize = 2;
 pub(super) struct Slot {
     pub(super) name: Arc<str>,
     pub(super) data_type: DataType,
+    pub(super) domain: Option<u32>,
     pub(super) is_constant: bool,
     pub(super) not_null: bool,
 }
@@ -123,6 +124,8 @@ pub(super) enum Step {
 
 #[derive(Debug)]
 pub(super) enum Instruction {
+    /// Sets a variable that is declared without a value to NULL.
+    Clear(usize),
     Assign {
         target: Target,
         value: Sql,

@@ -277,7 +277,13 @@ impl Compiler<'_> {
         let name: Arc<str> = Arc::from(name);
         let slot = self.slots.len();
         let (is_constant, not_null) = (false, false);
-        self.slots.push(Slot { name: name.clone(), data_type, is_constant, not_null });
+        self.slots.push(Slot {
+            name: name.clone(),
+            data_type,
+            domain: None,
+            is_constant,
+            not_null,
+        });
         self.names.push(Variable { block: Arc::from(block), name, slot });
         self.shared_names = None;
         slot
@@ -289,6 +295,7 @@ impl Compiler<'_> {
         let all: Vec<Parameter> = routine.parameters.clone();
         for parameter in all {
             let slot = self.declare(&routine.name, &parameter.name, parameter.data_type);
+            self.slots[slot].domain = parameter.domain;
             arguments.extend(parameter.mode.is_input().then_some(slot));
             outputs.extend(parameter.mode.is_output().then_some(slot));
         }
@@ -430,7 +437,7 @@ impl Compiler<'_> {
             if self.cursor(label, &name)? {
                 continue;
             }
-            let data_type = self.data_type()?;
+            let (data_type, domain) = self.data_type()?;
             if self.take_word("collate") {
                 self.name()?;
             }
@@ -440,6 +447,7 @@ impl Compiler<'_> {
             // What it begins with may refer to another variable with the same name.
             let value = if has_default { Some(self.sql_until(&[";"])?) } else { None };
             let slot = self.declare(label, &name, data_type);
+            self.slots[slot].domain = domain;
             match value {
                 Some(value) => {
                     self.code.push(Instruction::Assign { target: Target::Variable(slot), value });
@@ -452,10 +460,7 @@ impl Compiler<'_> {
                     return refuse(state::NULL_NOT_ALLOWED, message);
                 }
                 // A block may run several times.
-                None if !self.around.is_empty() => {
-                    let value = self.null()?;
-                    self.code.push(Instruction::Assign { target: Target::Variable(slot), value });
-                }
+                None if !self.around.is_empty() => self.code.push(Instruction::Clear(slot)),
                 None => {}
             }
             (self.slots[slot].is_constant, self.slots[slot].not_null) = (is_constant, not_null);
@@ -464,13 +469,8 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn null(&mut self) -> Result<Sql> {
-        let span = self.tokens[self.at.min(self.tokens.len() - 1)].span;
-        self.expression(&[TokenWithSpan { token: Token::make_keyword("NULL"), span }])
-    }
-
-    /// A type, `table.column%TYPE`, `variable%TYPE` or `table%ROWTYPE`.
-    fn data_type(&mut self) -> Result<DataType> {
+    /// A type, `table.column%TYPE`, `variable%TYPE` or `table%ROWTYPE`, with its domain.
+    fn data_type(&mut self) -> Result<(DataType, Option<u32>)> {
         let start = self.at;
         let ends = |token: &Token| {
             matches!(token, Token::SemiColon | Token::Assignment | Token::Eq | Token::EOF)
@@ -488,13 +488,17 @@ impl Compiler<'_> {
         if let [only] = &tokens[..]
             && is_word(&only.token, "record")
         {
-            return Ok(DataType::plain(oid::RECORD));
+            return Ok((DataType::plain(oid::RECORD), None));
         }
         let name = parser::parse_data_type(&tokens, &self.text)?;
-        crate::bind::data_type(self.context, &name)
+        crate::bind::Binder::new(self.context, Vec::new()).type_with_domain(&name)
     }
 
-    fn borrowed_type(&mut self, name: &[TokenWithSpan], kind: &Token) -> Result<DataType> {
+    fn borrowed_type(
+        &mut self,
+        name: &[TokenWithSpan],
+        kind: &Token,
+    ) -> Result<(DataType, Option<u32>)> {
         let parts: Vec<String> = name
             .iter()
             .filter_map(|token| match &token.token {
@@ -512,16 +516,17 @@ impl Compiler<'_> {
         if is_word(kind, "rowtype") {
             let message = format!("relation \"{}\" does not exist", parts.join("."));
             let found = relation(&parts).ok_or_else(|| Error::new(state::UNDEFINED_TABLE, message));
-            return Ok(DataType::plain(sql_types::value::data_type::row_type(found?.oid)));
+            return Ok((DataType::plain(sql_types::value::data_type::row_type(found?.oid)), None));
         }
         if let [only] = &parts[..]
             && let Some(known) = self.names.iter().rev().find(|known| *known.name == **only)
         {
-            return Ok(self.slots[known.slot].data_type);
+            return Ok((self.slots[known.slot].data_type, self.slots[known.slot].domain));
         }
         let column = parts.split_last().and_then(|(column, table)| {
             let table = relation(table)?;
-            Some(table.columns[table.column_named(column)?].data_type)
+            let column = &table.columns[table.column_named(column)?];
+            Some((column.data_type, column.domain))
         });
         let message = format!("relation \"{}\" does not exist", parts.join("."));
         column.ok_or_else(|| Error::new(state::UNDEFINED_TABLE, message).into())

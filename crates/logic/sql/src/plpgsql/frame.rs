@@ -9,9 +9,9 @@ use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows};
 use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::value::text_form::{input, to_text};
 
-use super::Shape;
 use super::code::{Destination, FOUND, Program, Sql, Target};
 use super::interpreter::{Attempt, Loop};
+use super::{Shape, domains};
 use crate::bind::{Fields, GivenTable};
 use crate::catalog::Routine;
 use crate::context::Context;
@@ -129,6 +129,7 @@ impl Frame {
                     );
                     return refuse(state::NULL_NOT_ALLOWED, message);
                 }
+                domains::check(known.domain, &value, context)?;
                 self.put(*slot, value);
                 Ok(())
             }
@@ -194,6 +195,14 @@ impl Frame {
         let value = convert(value, from, DataType::plain(element), context)?;
         let places = places.iter().map(|place| Ok(self.value(place, context)?.0.as_int()));
         let places = places.collect::<Result<Vec<Option<i64>>>>()?;
+        if let domain @ Some(_) = self.program.slots[slot].domain {
+            // A handler of the error finds the array as it was.
+            let mut array = self.values[slot].clone();
+            set_element(&mut array, element, &places, value, &mut context.for_call())?;
+            domains::check(domain, &array, context)?;
+            self.put(slot, array);
+            return Ok(());
+        }
         let array = &mut Arc::make_mut(&mut self.values)[slot];
         Ok(set_element(array, element, &places, value, &mut context.for_call())?)
     }

@@ -10,8 +10,8 @@ use sql_types::value::data_type::{DataType, oid};
 use super::code::{Instruction, Source};
 use super::frame::Frame;
 use crate::bind::plan_within;
-use crate::catalog::Routine;
 use crate::catalog::routine::{Language, Volatility};
+use crate::catalog::{Catalog, Routine};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::parser::Command;
@@ -49,8 +49,11 @@ pub(crate) fn query_of(
     let plan = plan_within(context, statement, variables, last_id)?;
     let PlanKind::Query { mut root, has_effects: false } = plan.kind else { return Ok(None) };
     let value = |slot| call.arguments.get(program.arguments.iter().position(|one| *one == slot)?);
-    let fits =
-        plan.columns.is_some_and(|columns| has_types(call, &columns)) && fill(&mut root, &value);
+    let catalog = context.catalog()?;
+    let fits = |columns: Arc<[OutputColumn]>| {
+        has_types(call, &columns) && has_domains(&call.routine, &columns, &catalog)
+    };
+    let fits = plan.columns.is_some_and(fits) && fill(&mut root, &value);
     Ok(fits.then(|| (root, Inlined { routine: call.routine.clone(), resolved: plan.resolved })))
 }
 
@@ -66,6 +69,8 @@ fn may_inline(call: &ProgramCall) -> bool {
         && routine.volatility != Volatility::Volatile
         && !routine.strict
         && routine.settings.is_empty()
+        && routine.domain.is_none()
+        && routine.inputs().all(|input| input.domain.is_none())
         && !call.arguments.iter().any(|argument| argument.contains(is_dear))
 }
 
@@ -80,6 +85,16 @@ fn has_types(call: &ProgramCall, columns: &[OutputColumn]) -> bool {
         *to == column.data_type || *to == DataType::plain(column.data_type.oid)
     };
     columns.len() == wanted.len() && columns.iter().zip(&wanted).all(fits)
+}
+
+/// Whether each field with a domain comes from a column of that domain, and so needs no check.
+fn has_domains(routine: &Routine, columns: &[OutputColumn], catalog: &Catalog) -> bool {
+    let domain_of = |column: &OutputColumn| {
+        let position = usize::try_from(column.attribute).ok()?.checked_sub(1)?;
+        catalog.relation(column.table)?.columns.get(position)?.domain
+    };
+    let mut fields = super::domains::of_fields(routine, catalog).into_iter();
+    fields.all(|(position, domain)| columns.get(position).and_then(domain_of) == Some(domain))
 }
 
 /// Puts the arguments in the place of the variables. Returns whether the query may be inlined.

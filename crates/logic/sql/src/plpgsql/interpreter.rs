@@ -126,6 +126,7 @@ impl Frame {
                     Flow::To(*to)
                 });
             }
+            Instruction::Clear(slot) => self.put(*slot, Datum::Null),
             Instruction::Assign { target, value } => {
                 if !self.append(target, value, context)? {
                     let (value, from) = self.value(value, context)?;
@@ -376,6 +377,7 @@ impl Frame {
     /// The last statement of a function in SQL.
     fn return_row(&mut self, sql: &Sql, context: &mut Context) -> Result<Flow> {
         let answer = self.answer(sql, Wanted::AtMost(1), context)?;
+        self.row_count = answer.rows.len();
         let row = match (answer.columns, answer.rows.into_iter().next()) {
             (Some(columns), Some(row)) if !self.returns_nothing() => {
                 self.shaped_row(&columns, row, context)?

@@ -40,6 +40,7 @@ pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
         is_procedure: false,
         parameters: Vec::new(),
         result: DataType::plain(oid::TRIGGER),
+        domain: None,
         returns_set: false,
         language: Language::PlPgSql,
         body: String::new(),

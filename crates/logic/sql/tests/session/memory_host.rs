@@ -26,7 +26,8 @@ struct Store {
     clock: u64,
     reads: Reads,
     /// Members of an earlier release are left.
-    is_at_level_4: bool,
+    /// `None` for the newest one.
+    feature_level: Option<u32>,
 }
 
 /// What the host was asked for, in tables and indexes.
@@ -116,7 +117,7 @@ impl RowView for View {
     }
 
     fn feature_level(&self) -> u32 {
-        if self.store.lock().unwrap().is_at_level_4 { 4 } else { 5 }
+        self.store.lock().unwrap().feature_level.unwrap_or(6)
     }
 
     fn shared_since(&self) -> Option<Timestamp> {
@@ -341,9 +342,9 @@ impl MemoryHost {
         self.locks.store.lock().unwrap().rows.contains_key(&mark[..])
     }
 
-    /// Sets the feature level of the cluster, to 4 or 5.
+    /// Sets the feature level of the cluster.
     pub(crate) fn set_feature_level(&self, level: u32) {
-        self.locks.store.lock().unwrap().is_at_level_4 = level == 4;
+        self.locks.store.lock().unwrap().feature_level = Some(level);
     }
 
     /// The number of keys that tables, indexes and witnesses have.

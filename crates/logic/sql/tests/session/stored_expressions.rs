@@ -58,3 +58,19 @@ fn stored_searches_without_a_language_are_english() {
     assert_eq!(english.query(search, ""), "count\n1\n");
     assert_eq!(simple.query(search, ""), "count\n1\n");
 }
+
+#[test]
+fn a_function_names_its_domains_from_feature_level_6_on() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    let create = "create or replace function below() returns positive language sql as 'select -1'";
+    host.set_feature_level(5);
+    all(&mut client, &["create domain positive as int check (value > 0)", create]);
+    let result = "select pg_get_function_result(oid) as t from pg_proc where proname = 'below'";
+    assert_eq!(client.query(result, ""), "t\ninteger\n");
+
+    host.set_feature_level(6);
+    all(&mut client, &[create]);
+    assert_eq!(client.query(result, ""), "t\npositive\n");
+    fails(&client.query("select below()", ""), "23514");
+}
