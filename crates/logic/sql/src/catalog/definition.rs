@@ -86,8 +86,10 @@ pub(crate) fn index(
         index_key(table, &IndexKey { operator_class, ..key.clone() }, true, form)
     });
     let keys = keys.collect::<Vec<_>>();
+    // A dump creates the indexes of the partitions itself, and attaches them.
+    let only = if table.partitioning.is_some() { "ONLY " } else { "" };
     let mut text = format!(
-        "CREATE {}INDEX {} ON {schema}{} USING {} ({})",
+        "CREATE {}INDEX {} ON {only}{schema}{} USING {} ({})",
         if index.unique && !index.excludes { "UNIQUE " } else { "" },
         quoted(&index.name),
         quoted(&table.name),
