@@ -70,7 +70,7 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     kept
 }
 
-/// `$$text$$` is `'text'` in statements whose texts are no expressions.
+/// `$$text$$` and `E'text'` are `'text'` in statements whose texts are no expressions.
 fn requote_texts(tokens: &mut [TokenWithSpan]) {
     let starts =
         [&["comment"][..], &["notify"], &["create", "type"], &["alter", "type"], &["copy"]];
@@ -78,9 +78,12 @@ fn requote_texts(tokens: &mut [TokenWithSpan]) {
         return;
     }
     for token in tokens {
-        if let Token::DollarQuotedString(text) = &mut token.token {
-            token.token = Token::SingleQuotedString(std::mem::take(&mut text.value));
-        }
+        let text = match &mut token.token {
+            Token::DollarQuotedString(text) => &mut text.value,
+            Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text) => text,
+            _ => continue,
+        };
+        token.token = Token::SingleQuotedString(std::mem::take(text));
     }
 }
 

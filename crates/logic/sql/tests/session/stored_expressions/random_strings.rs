@@ -110,10 +110,9 @@ impl Random {
         text
     }
 
-    fn literal(&mut self, text: &str, statement: &str) -> String {
+    fn literal(&mut self, text: &str) -> String {
         match self.below(4) {
-            // The parser takes no `E'…'` for the label of an enum.
-            0 if !statement.starts_with("create type") => {
+            0 => {
                 format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
             }
             1 => format!("$q${text}$q$"),
@@ -205,7 +204,7 @@ fn check_seed(seed: u64) {
     let mut first = Database::new(&text, has_functions);
     let count = if has_functions { DEFINITIONS.len() } else { WITHOUT_FUNCTIONS };
     for definition in &DEFINITIONS[..count] {
-        first.run(&definition.replace('§', &random.literal(&text, definition)));
+        first.run(&definition.replace('§', &random.literal(&text)));
     }
     first.check();
 
