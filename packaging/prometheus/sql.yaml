@@ -44,3 +44,21 @@ groups:
           severity: warning
         annotations:
           summary: "effects of committed transactions have waited {{ $value | humanizeDuration }} for {{ $labels.target }}"
+
+      # A dead letter belongs to a committed transaction, and stays until it is retried or discarded. The delay gives an
+      # application time to do that by itself.
+      - alert: QuorateDeadLetters
+        expr: max(quorate_effects_dead_letters) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "outbox messages could not be delivered: see the {{ $value }} rows of quorate_dead_letters"
+
+      # Until an upgrade to feature level 6 is finalized, such messages are lost. The node's log has the reasons.
+      - alert: QuorateEffectsDropped
+        expr: sum by (instance, target) (increase(quorate_effects_failed_total{outcome="dropped"}[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has dropped outbox messages for {{ $labels.target }}: see its log"

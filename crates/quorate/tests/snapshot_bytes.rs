@@ -144,7 +144,7 @@ fn of_topics() {
     let producer = Producer { id: 0, epoch: 1 };
     let append = |partition, producer, is_transactional: bool, bytes| {
         let (key, value) = (Some("key".into()), Some(vec![b'v'; bytes].into()));
-        let record = NewRecord { key, value, timestamp_ms: 500 };
+        let record = NewRecord { key, value, headers: Vec::new(), timestamp_ms: 500 };
         let mut batch = topics::new_batch(producer, &[record]).to_vec();
         // The attributes, and the checksum from there on.
         batch[22] |= if is_transactional { 16 } else { 0 };

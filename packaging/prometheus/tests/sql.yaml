@@ -60,3 +60,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, target: topics}
             exp_annotations: {summary: "effects of committed transactions have waited 7m 0s for topics"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_effects_dead_letters{instance="n1"}
+        values: 0 1x4 0x4 2x10
+      - series: quorate_effects_dead_letters{instance="n2"}
+        values: 0 1x4 0x4 2x10
+    alert_rule_test:
+      - {alertname: QuorateDeadLetters, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateDeadLetters
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "outbox messages could not be delivered: see the 2 rows of quorate_dead_letters"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_effects_failed_total{instance="n1",target="workflows",outcome="dead_letter"}
+        values: 0+1x20
+      - series: quorate_effects_failed_total{instance="n1",target="workflows",outcome="dropped"}
+        values: 0x10 1x10
+    alert_rule_test:
+      - {alertname: QuorateEffectsDropped, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateEffectsDropped
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, target: workflows}
+            exp_annotations: {summary: "n1 has dropped outbox messages for workflows: see its log"}

@@ -9,7 +9,7 @@ use keyspace::limits::KEY_BYTES_MAX;
 use keyspace::range::KeyRange;
 use node::{Access, NodeHandle};
 use rows::Timestamp;
-use sql::{Activity, Error, StatementCost, WorkflowStart, state};
+use sql::{Activity, Error, StatementCost, StoredStart, WorkflowStart, state};
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use store::{Caller, StoreFailure};
@@ -60,6 +60,22 @@ impl Rights<'_> {
         // Only a grant of `database:*` covers the empty name.
         !self.node.is_guarded()
             || self.node.may_use(self.caller, "database:", PermissionKind::Write).is_ok()
+    }
+
+    /// See [`sql::Outside::sees`].
+    fn sees(&self, user: &str) -> bool {
+        self.is_user(user) || self.is_administrator()
+    }
+
+    fn is_user(&self, user: &str) -> bool {
+        matches!(self.caller, Some(Caller::User { name, .. }) if name == user)
+    }
+
+    /// See [`sql::Outside::sees_message`].
+    fn sees_message(&self, resource: &str, sender: Option<&str>) -> bool {
+        let may = |kind| self.node.may_use(self.caller, resource, kind).is_ok();
+        let is_own = sender.is_some_and(|sender| self.is_user(sender));
+        may(PermissionKind::Write) && (is_own || may(PermissionKind::Read))
     }
 
     /// The id of a topic that takes such a record. Without the right, nothing tells whether the
@@ -156,8 +172,11 @@ impl sql::Outside for OutsideOfAuthor {
     }
 
     fn sees(&self, user: &str) -> bool {
-        let is_own = matches!(&self.caller, Caller::User { name, .. } if name == user);
-        is_own || Rights { node: &self.node, caller: Some(&self.caller) }.is_administrator()
+        Rights { node: &self.node, caller: Some(&self.caller) }.sees(user)
+    }
+
+    fn sees_message(&self, resource: &str, sender: Option<&str>) -> bool {
+        Rights { node: &self.node, caller: Some(&self.caller) }.sees_message(resource, sender)
     }
 
     fn activity(&self) -> Vec<Activity> {
@@ -185,6 +204,30 @@ impl sql::Outside for OutsideTables {
 
     fn start(&self, start: &WorkflowStart<'_>) -> Result<Bytes, Error> {
         Rights { node: &self.node, caller: self.caller.as_ref() }.start(start)
+    }
+
+    fn partitions(&self, topic: u128) -> Result<usize, Error> {
+        let found = self.node.cluster().and_then(|core| core.topic(topic));
+        let found = found.map_err(|error| Error::new(state::IO_ERROR, error.to_string()))?;
+        Ok(found.map_or(0, |topic| topic.partitions.len()))
+    }
+
+    fn read_start(&self, request: &Bytes) -> Option<StoredStart> {
+        sql_starts::read_request(request.clone(), |start| StoredStart {
+            namespace: start.namespace.to_owned(),
+            workflow_type: start.workflow_type.to_owned(),
+            id: start.id.to_owned(),
+            queue: start.queue.to_owned(),
+            input: start.input.map(str::to_owned),
+        })
+    }
+
+    fn sees(&self, user: &str) -> bool {
+        Rights { node: &self.node, caller: self.caller.as_ref() }.sees(user)
+    }
+
+    fn sees_message(&self, resource: &str, sender: Option<&str>) -> bool {
+        Rights { node: &self.node, caller: self.caller.as_ref() }.sees_message(resource, sender)
     }
 
     fn for_author(&self, user: &str) -> Option<Arc<dyn sql::Outside>> {

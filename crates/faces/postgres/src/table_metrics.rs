@@ -1,10 +1,13 @@
-//! Metrics of tables: this member's sessions, and the effects that wait in the outbox.
+//! Metrics of tables: this member's sessions, and the messages of the outbox that wait or
+//! have failed.
 
 use crate::connection::now_micros;
 use crate::front_end::Shared;
+use clocks::GroupId;
 use node::{LabelledGauge, NodeHandle, monotonic_now};
-use outbox::{Lane, LaneWatch, WaitingEffects};
+use outbox::{DeadLetter, Lane, LaneWatch, WaitingEffects};
 use sql::Activity;
+use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 use store::StoreFailure;
 
@@ -26,19 +29,28 @@ impl OutboxWatch {
         &self,
         node: &NodeHandle,
     ) -> Result<Vec<(&'static str, WaitingEffects)>, StoreFailure> {
-        let groups = node.cluster()?.groups()?;
-        let first = groups.values().find(|group| group.kind == rows::CODE);
-        let Some(first) = first.filter(|first| node.engine().holds(first.id)) else {
-            return Ok(Vec::new());
-        };
+        let Some(first) = local_outbox(node)? else { return Ok(Vec::new()) };
         let mut lanes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Under the lock, so that no look has an older state than the one before.
-        let (reader, now) = (rows::Reader::open(node.engine(), first.id)?, monotonic_now());
+        let (reader, now) = (rows::Reader::open(node.engine(), first)?, monotonic_now());
         lanes
             .iter_mut()
             .map(|(lane, watch)| Ok((target(*lane), watch.look(&reader, now)?)))
             .collect()
     }
+}
+
+/// The group with the outbox, if this member has a copy of it.
+fn local_outbox(node: &NodeHandle) -> Result<Option<GroupId>, StoreFailure> {
+    let groups = node.cluster()?.groups()?;
+    let first = groups.values().find(|group| group.kind == rows::CODE).map(|group| group.id);
+    Ok(first.filter(|first| node.engine().holds(*first)))
+}
+
+/// How many dead letters all databases have. `None` at a member without a copy of the outbox.
+pub(crate) fn dead_letters(node: &NodeHandle) -> Result<Option<u64>, StoreFailure> {
+    let count = |first| DeadLetter::count(&rows::Reader::open(node.engine(), first)?);
+    local_outbox(node)?.map(count).transpose()
 }
 
 fn target(lane: Lane) -> &'static str {
@@ -83,5 +95,25 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let mut gauge = LabelledGauge::begin(text, "quorate_effects_oldest_seconds", help);
     for (target, waiting) in &effects {
         gauge.sample(&[("target", target)], waiting.oldest.as_secs_f64());
+    }
+    render_failures(node, shared, text);
+}
+
+fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {
+    let help = "Undeliverable outbox messages that wait to be retried or discarded.";
+    let mut gauge = LabelledGauge::begin(text, "quorate_effects_dead_letters", help);
+    if let Ok(Some(count)) = dead_letters(node) {
+        gauge.sample(&[], count as f64);
+    }
+    let name = "quorate_effects_failed_total";
+    let help = "Outbox messages that this member could not deliver.";
+    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+    // The keyspace refuses no message permanently.
+    for lane in [Lane::Topics, Lane::Workflows] {
+        let (target, counts) = (target(lane), shared.tables.undelivered().of(lane));
+        for (outcome, count) in [("dead_letter", counts.dead_letters), ("dropped", counts.dropped)]
+        {
+            let _ = writeln!(text, "{name}{{target=\"{target}\",outcome=\"{outcome}\"}} {count}");
+        }
     }
 }

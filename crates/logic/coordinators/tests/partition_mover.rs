@@ -93,7 +93,7 @@ impl World {
     }
 
     fn send(&mut self, id: i64, epoch: i16) -> Result<u64, Refusal> {
-        let record = NewRecord { key: None, value: None, timestamp_ms: 5 };
+        let record = NewRecord { key: None, value: None, headers: Vec::new(), timestamp_ms: 5 };
         let batch = new_batch(Producer { id, epoch }, &[record]);
         let (group, partition) = self.seat();
         let appends = vec![Append { partition, batch }];

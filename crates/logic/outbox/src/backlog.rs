@@ -4,9 +4,9 @@
 //! storage of their own, numbered in the order of their commits. The first ones form the batch that
 //! the partition gets now.
 
+use crate::message::Message;
 use bytes::{BufMut, Bytes, BytesMut};
 use rows::{ReadError, Reader};
-use std::ops::Range;
 use store::codec::{get_u32, get_u64, get_u128};
 use store::{DecodeError, StoreFailure};
 use topics::TopicPartition;
@@ -28,10 +28,6 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    pub(crate) fn batch(&self) -> Range<u64> {
-        self.first..self.batch_end
-    }
-
     pub(crate) fn encode(&self, partition: &TopicPartition, out: &mut BytesMut) {
         out.put_u128(partition.topic);
         out.put_u32(partition.index);
@@ -73,4 +69,16 @@ pub(crate) fn read(
         Err(ReadError::Failed(failure)) => Err(failure),
         _ => Err(reader.corrupt("a backlog of effects")),
     }
+}
+
+/// The messages of the batch that the partition gets now.
+pub(crate) fn read_batch(
+    reader: &Reader,
+    partition: &TopicPartition,
+    backlog: &Backlog,
+) -> Result<Vec<Message>, StoreFailure> {
+    let message = |number| {
+        Message::decode(read(reader, partition, number)?).map_err(|_| reader.corrupt("an effect"))
+    };
+    (backlog.first..backlog.batch_end).map(message).collect()
 }

@@ -3,7 +3,6 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_i64, get_u8, get_u128, put_bytes};
-use topics::NewRecord;
 
 /// Effects of one lane are delivered in the order of their commits. Lanes do not wait for each
 /// other.
@@ -66,18 +65,17 @@ impl Effect {
     /// in the order of their numbers.
     #[must_use]
     pub fn row(&self, session: u64, number: u64) -> (Bytes, Bytes) {
+        let mut value = BytesMut::new();
+        self.encode(&mut value);
+        (self.key(session, number), value.freeze())
+    }
+
+    pub(crate) fn key(&self, session: u64, number: u64) -> Bytes {
         let mut key = BytesMut::with_capacity(20);
         key.put_u32(self.lane().storage());
         key.put_u64(session);
         key.put_u64(number);
-        (key.freeze(), self.encode())
-    }
-
-    /// What a topic gets.
-    pub(crate) fn record(&self) -> Option<NewRecord> {
-        let Effect::Send { key, value, timestamp_ms, .. } = self else { return None };
-        let (key, value, timestamp_ms) = (key.clone(), value.clone(), *timestamp_ms);
-        Some(NewRecord { key, value, timestamp_ms })
+        key.freeze()
     }
 
     /// Bytes of key and value.
@@ -90,8 +88,7 @@ impl Effect {
         }
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
+    pub(crate) fn encode(&self, out: &mut BytesMut) {
         match self {
             Effect::Send { topic, key, value, timestamp_ms } => {
                 out.put_u8(SEND);
@@ -99,19 +96,18 @@ impl Effect {
                 out.put_i64(*timestamp_ms);
                 let flag = |field: &Option<Bytes>, flag| if field.is_some() { flag } else { 0 };
                 out.put_u8(flag(key, HAS_KEY) | flag(value, HAS_VALUE));
-                [key, value].into_iter().flatten().for_each(|field| put_bytes(&mut out, field));
+                [key, value].into_iter().flatten().for_each(|field| put_bytes(out, field));
             }
             Effect::Put { key, value } => {
                 out.put_u8(PUT);
-                put_bytes(&mut out, key);
-                put_bytes(&mut out, value);
+                put_bytes(out, key);
+                put_bytes(out, value);
             }
             Effect::Start { request } => {
                 out.put_u8(START);
-                put_bytes(&mut out, request);
+                put_bytes(out, request);
             }
         }
-        out.freeze()
     }
 
     pub(crate) fn decode(mut bytes: Bytes) -> Result<Effect, DecodeError> {

@@ -9,13 +9,16 @@
 //! The pattern is the transactional outbox with a message relay. The relay numbers rounds of
 //! effects in the rows' own group before it delivers them. Another relay therefore repeats exactly
 //! the round that its predecessor left, and the receivers know the number. Partitions that do not
-//! answer keep their last batch until they do, and get a backlog; the others go on. This crate does
-//! no I/O. NOTIFY leaves rows here as well, which nodes with listeners read by themselves.
+//! answer keep their last batch until they do, and get a backlog; the others go on. What can never
+//! be delivered becomes a dead letter. This crate does no I/O. NOTIFY leaves rows here as well,
+//! which nodes with listeners read by themselves.
 #![forbid(unsafe_code)]
 
 mod backlog;
+mod dead_letter;
 mod effect;
 pub mod limits;
+mod message;
 mod next_round;
 mod notification;
 mod partitioner;
@@ -24,9 +27,13 @@ mod round;
 mod unanswered;
 mod waiting;
 
+pub use dead_letter::{DeadLetter, Failures};
 pub use effect::{Effect, Lane};
+pub use message::{Envelope, Message, RecordOptions};
 pub use notification::{NOTIFICATION_STORAGE, Notification, REMOVED_NOTIFICATIONS};
+pub use partitioner::{Partitioner, Partitioning};
 pub use relay::{Errand, Relay, Topic};
 pub use round::{LastRounds, last_rounds};
+pub use topics::RecordHeader;
 pub use unanswered::Shipment;
 pub use waiting::{LaneWatch, WaitingEffects};

@@ -17,10 +17,9 @@ pub const PATIENCE: Duration = Duration::from_millis(500);
 pub const BACKLOGS_MAX: usize = 4096;
 /// The feature level from which rounds go on without partitions that do not answer.
 pub(crate) const BACKLOGS_LEVEL: u32 = 4;
+/// The feature level from which messages have envelopes, and undeliverable ones are kept.
+pub const ENVELOPE_LEVEL: u32 = 6;
 
-// A relay finds all effects of a round when it reads the first ones. Each takes up to 200 bytes
-// more in memory.
-const _: () = assert!(ROUND_BYTES + 200 * ROUND_EFFECTS <= READ_BYTES);
 const _: () = assert!(52 * (BACKLOGS_MAX + ROUND_EFFECTS) <= ROUND_BYTES);
 
 /// Rows of a lane that are followed to tell how long effects wait.

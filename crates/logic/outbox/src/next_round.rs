@@ -1,11 +1,14 @@
 //! Next Round: what the group of the rows notes when a round begins.
 //!
 //! Delivered effects are deleted. Those of partitions that have not answered join their backlogs,
-//! and so do new ones for such partitions.
+//! and so do new ones for such partitions. Undeliverable ones are set aside (`dead_letter`).
 
 use crate::backlog::{self, Backlog};
+use crate::dead_letter::Undeliverable;
 use crate::effect::Effect;
 use crate::limits::{ROUND_BYTES, ROUND_EFFECTS};
+use crate::message::Message;
+use crate::partitioner::Partitioning;
 use crate::round::RoundRecord;
 use crate::unanswered::{State, Unanswered};
 use clocks::Term;
@@ -17,7 +20,8 @@ use topics::TopicPartition;
 pub(crate) struct NextRound<'a> {
     pub(crate) record: RoundRecord,
     pub(crate) writes: Vec<Write>,
-    pub(crate) effects: Vec<(FeedPosition, Effect)>,
+    pub(crate) effects: Vec<(FeedPosition, Message)>,
+    pub(crate) undeliverable: Vec<Undeliverable>,
     unanswered: &'a mut Unanswered,
 }
 
@@ -32,12 +36,17 @@ impl<'a> NextRound<'a> {
         let number = if is_outdated { last.next_producer(term) } else { last.next_number(term) };
         let backlogs = last.backlogs.clone();
         let record = RoundRecord { number, last: None, topics, backlogs };
-        NextRound { record, writes: Vec::new(), effects: Vec::new(), unanswered }
+        let (writes, effects, undeliverable) = (Vec::new(), Vec::new(), Vec::new());
+        NextRound { record, writes, effects, undeliverable, unanswered }
     }
 
     /// Deletes what partitions with a backlog have got, and begins their next batches. The one that
-    /// had its turn longest ago comes first.
-    pub(crate) fn go_on_with_backlogs(&mut self, reader: &Reader) -> Result<(), StoreFailure> {
+    /// had its turn longest ago comes first. The round writes `written_bytes` of messages besides.
+    pub(crate) fn go_on_with_backlogs(
+        &mut self,
+        reader: &Reader,
+        mut written_bytes: usize,
+    ) -> Result<(), StoreFailure> {
         let mut answered = Vec::new();
         for (partition, backlog) in &mut self.record.backlogs {
             match self.unanswered.state(partition) {
@@ -52,7 +61,18 @@ impl<'a> NextRound<'a> {
             if deleted.max(begun) >= ROUND_EFFECTS || bytes >= ROUND_BYTES {
                 break;
             }
-            let Backlog { first, batch_end, end, .. } = self.record.backlogs[&partition];
+            let backlog = self.record.backlogs[&partition];
+            if self.unanswered.is_given_up(&partition) {
+                let messages = backlog::read_batch(reader, &partition, &backlog)?;
+                let is_alone = written_bytes == 0;
+                written_bytes += messages.iter().map(Message::bytes).sum::<usize>();
+                if !is_alone && written_bytes > ROUND_BYTES {
+                    break;
+                }
+                self.undeliverable
+                    .extend(messages.into_iter().map(Undeliverable::of_deleted_topic));
+            }
+            let Backlog { first, batch_end, end, .. } = backlog;
             let delete = |number| Write { key: backlog::row(&partition, number), value: None };
             self.writes.extend((first..batch_end).map(delete));
             deleted += (batch_end - first) as usize;
@@ -74,24 +94,43 @@ impl<'a> NextRound<'a> {
         Ok(())
     }
 
-    /// Takes an effect of the round before from the outbox. `partition` is the one that it was for.
+    /// Takes an effect of the round before from the outbox. `refusal` is why its receiver
+    /// has refused it.
     pub(crate) fn end(
         &mut self,
-        (position, effect): (FeedPosition, Effect),
-        (partition, round): (Option<TopicPartition>, u64),
+        last: &RoundRecord,
+        (position, message): (FeedPosition, Message),
+        refusal: Option<String>,
     ) {
         self.writes.push(Write { key: position.key, value: None });
-        let Some(partition) = partition else { return };
+        let Effect::Send { topic, .. } = message.effect else {
+            self.undeliverable.extend(refusal.map(|reason| Undeliverable { message, reason }));
+            return;
+        };
+        let Some(partition) = last.partition(&message) else {
+            let has_topic = last.topics.get(&topic).is_some_and(|partitions| *partitions > 0);
+            self.undeliverable.push(match message.partitioning() {
+                Partitioning::Fixed(index) if has_topic => {
+                    Undeliverable::of_missing_partition(message, index)
+                }
+                _ => Undeliverable::of_deleted_topic(message),
+            });
+            return;
+        };
+        if self.unanswered.is_given_up(&partition) {
+            self.undeliverable.push(Undeliverable::of_deleted_topic(message));
+            return;
+        }
         let Some(state) = self.unanswered.state(&partition) else { return };
-        let round = if state == State::Outdated { self.record.number } else { round };
+        let round = if state == State::Outdated { self.record.number } else { last.number };
         let new = Backlog { round, first: 0, batch_end: 0, end: 0 };
         let backlog = self.record.backlogs.entry(partition).or_insert(new);
         backlog.batch_end += 1;
-        self.put_off(partition, &effect);
+        self.put_off(partition, &message);
     }
 
     /// Adds an effect from the outbox. All of the round before must have ended.
-    pub(crate) fn begin(&mut self, position: FeedPosition, effect: Effect) {
+    pub(crate) fn begin(&mut self, position: FeedPosition, effect: Message) {
         let partition = self.record.partition(&effect);
         match partition.filter(|partition| self.record.backlogs.contains_key(partition)) {
             Some(partition) => {
@@ -108,7 +147,7 @@ impl<'a> NextRound<'a> {
         }
     }
 
-    fn put_off(&mut self, partition: TopicPartition, effect: &Effect) {
+    fn put_off(&mut self, partition: TopicPartition, effect: &Message) {
         let backlog = self.record.backlogs.get_mut(&partition).expect("it has a backlog");
         let key = backlog::row(&partition, backlog.end);
         backlog.end += 1;

@@ -1,11 +1,85 @@
-//! Partitioner: which partition a record goes to, as Kafka's clients choose it by default.
+//! Partitioner: which partition a record goes to, as Kafka clients choose it.
+//!
+//! Clients differ in their default: Java's hashes keys with MurmurHash2, librdkafka's with CRC-32,
+//! Sarama's with FNV-1a. The names are those of librdkafka's setting `partitioner`.
 
-/// The partition of a key. Records that a Kafka client sends with the same key go there too.
-///
-/// # Panics
-/// If there are no partitions.
-pub(crate) fn partition_of(key: &[u8], partitions: u32) -> u32 {
-    (murmur2(key) & 0x7fff_ffff) % partitions
+/// How a record finds its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitioning {
+    By(Partitioner),
+    Fixed(u32),
+}
+
+impl Default for Partitioning {
+    fn default() -> Partitioning {
+        Partitioning::By(Partitioner::Murmur2Random)
+    }
+}
+
+/// The numbers are stored. Those with `Random` send a record without a key to any partition; the
+/// others hash it as an empty key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitioner {
+    Murmur2Random = 1,
+    Murmur2 = 2,
+    /// An empty key counts as none.
+    ConsistentRandom = 3,
+    Consistent = 4,
+    Fnv1aRandom = 5,
+    Fnv1a = 6,
+    /// Ignores the key.
+    Random = 7,
+}
+
+impl Partitioner {
+    pub const ALL: [Partitioner; 7] = [
+        Partitioner::Murmur2Random,
+        Partitioner::Murmur2,
+        Partitioner::ConsistentRandom,
+        Partitioner::Consistent,
+        Partitioner::Fnv1aRandom,
+        Partitioner::Fnv1a,
+        Partitioner::Random,
+    ];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Partitioner::Murmur2Random => "murmur2_random",
+            Partitioner::Murmur2 => "murmur2",
+            Partitioner::ConsistentRandom => "consistent_random",
+            Partitioner::Consistent => "consistent",
+            Partitioner::Fnv1aRandom => "fnv1a_random",
+            Partitioner::Fnv1a => "fnv1a",
+            Partitioner::Random => "random",
+        }
+    }
+
+    /// The partition of a key; `None` if any partition may get the record.
+    ///
+    /// # Panics
+    /// If there are no partitions.
+    pub(crate) fn partition_of(self, key: Option<&[u8]>, partitions: u32) -> Option<u32> {
+        let key = match self {
+            Partitioner::Random => return None,
+            Partitioner::ConsistentRandom => key.filter(|key| !key.is_empty())?,
+            Partitioner::Murmur2Random | Partitioner::Fnv1aRandom => key?,
+            _ => key.unwrap_or_default(),
+        };
+        let hash = match self {
+            Partitioner::Murmur2Random | Partitioner::Murmur2 => murmur2(key) & 0x7fff_ffff,
+            Partitioner::Fnv1aRandom | Partitioner::Fnv1a => {
+                fnv1a(key).cast_signed().unsigned_abs()
+            }
+            _ => crc32fast::hash(key),
+        };
+        Some(hash % partitions)
+    }
+}
+
+/// FNV-1a of 32 bits (Fowler, Noll and Vo). The crate `fnv` has only that of 64 bits.
+fn fnv1a(data: &[u8]) -> u32 {
+    data.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
 
 /// MurmurHash2 of 32 bits (Austin Appleby), with the seed of Kafka's Java client.
@@ -47,6 +121,32 @@ mod tests {
         for (text, hash) in known {
             assert_eq!(murmur2(text.as_bytes()).cast_signed(), hash, "{text}");
         }
-        assert_eq!(partition_of(b"abc", 10), 7);
+        assert_eq!(Partitioner::Murmur2Random.partition_of(Some(b"abc"), 10), Some(7));
+    }
+
+    /// Where `kcat -P -X partitioner=NAME` (librdkafka 2.0.2) puts keys among 97 partitions.
+    #[test]
+    fn partitions_are_those_of_librdkafka() {
+        let keys =
+            ["a", "7", "21", "abc", "order-7", "foobar", "ünï", "a-little-bit-longer-string"];
+        let murmur2 = [49, 31, 41, 77, 62, 13, 35, 47];
+        let crc32 = [80, 64, 80, 62, 29, 41, 42, 28];
+        let fnv1a = [49, 73, 65, 41, 69, 0, 77, 8];
+        let known = [
+            ("murmur2_random", murmur2, Some(35), None),
+            ("murmur2", murmur2, Some(35), Some(35)),
+            ("consistent_random", crc32, None, None),
+            ("consistent", crc32, Some(0), Some(0)),
+            ("fnv1a_random", fnv1a, Some(68), None),
+            ("fnv1a", fnv1a, Some(68), Some(68)),
+        ];
+        for (partitioner, (name, of_keys, of_empty, of_null)) in Partitioner::ALL.iter().zip(known)
+        {
+            let of = |key: Option<&str>| partitioner.partition_of(key.map(str::as_bytes), 97);
+            assert_eq!(partitioner.name(), name);
+            assert_eq!(keys.map(|key| of(Some(key))), of_keys.map(Some), "{name}");
+            assert_eq!((of(Some("")), of(None)), (of_empty, of_null), "{name}");
+        }
+        assert_eq!(Partitioner::Random.partition_of(Some(b"a"), 97), None);
     }
 }

@@ -7,13 +7,20 @@
 //! Rounds go on without partitions that do not answer for a while (`backlog`). Their last batch may
 //! have arrived. So it is repeated as it was until it is answered, and later effects wait behind
 //! it.
+//!
+//! A message whose topic or partition does not exist, or whose workflow is refused, leaves the
+//! outbox with its round like any other, and becomes a dead letter in that commit (`dead_letter`).
 
 use crate::backlog;
+use crate::dead_letter::{self, Failures};
 use crate::effect::{Effect, Lane};
 use crate::limits::{
-    BACKLOGS_LEVEL, BACKLOGS_MAX, READ_BYTES, ROUND_BYTES, ROUND_EFFECTS, SHIPMENT_BYTES,
+    BACKLOGS_LEVEL, BACKLOGS_MAX, ENVELOPE_LEVEL, READ_BYTES, ROUND_BYTES, ROUND_EFFECTS,
+    SHIPMENT_BYTES,
 };
+use crate::message::Message;
 use crate::next_round::NextRound;
+use crate::partitioner::Partitioning;
 use crate::round::{RoundRecord, producer, record_key};
 use crate::unanswered::{Shipment, State, Unanswered};
 use bytes::Bytes;
@@ -29,7 +36,10 @@ use topics::{Append, NewRecord, TopicPartition, new_batch, stamp_append_time};
 pub enum Errand {
     /// Tell the relay about these topics ([`Relay::describe`]).
     Describe(Vec<u128>),
-    /// Write this to the group of the rows. The relay sees there what became of it.
+    /// The same, once this member knows all changes of topics that were made before.
+    Refresh(Vec<u128>),
+    /// Write this to the group of the rows. The relay sees there what became of it. See
+    /// [`Relay::take_failures`].
     Record(rows::Command),
     /// Send each of these until it is answered ([`Relay::on_answer`]), and go on meanwhile.
     Deliver(Vec<Shipment>),
@@ -38,8 +48,9 @@ pub enum Errand {
     /// Write this to the keyspace until it is answered ([`Relay::on_written`]).
     Write(Delivery),
     /// Start these workflows until it is answered ([`Relay::on_started`]). The group of workflows
-    /// must drop a round whose number it knows.
-    Start { round: u64, requests: Vec<Bytes> },
+    /// must drop a round whose number it knows. With `keeps_refusals` it must tell each time which
+    /// starts it has refused ([`Relay::on_refused`]).
+    Start { round: u64, requests: Vec<Bytes>, keeps_refusals: bool },
     /// There is nothing to do until a transaction commits or a shipment is answered.
     Rest,
 }
@@ -68,8 +79,12 @@ pub struct Relay {
     outbox: GroupId,
     /// The last round, as this relay has found or recorded it, and its effects.
     round: RoundRecord,
-    effects: Vec<(FeedPosition, Effect)>,
+    effects: Vec<(FeedPosition, Message)>,
     progress: Progress,
+    /// Why effects of the round were refused, by their place in it.
+    refusals: BTreeMap<usize, String>,
+    /// Of the round before, until the host takes them.
+    failures: Option<Failures>,
     /// What partitions have not answered, of this round and of earlier ones.
     unanswered: Unanswered,
     /// Effects of later rounds.
@@ -77,6 +92,8 @@ pub struct Relay {
     /// Where the feed goes on after them.
     next: FeedPosition,
     topics: BTreeMap<u128, Topic>,
+    /// The topics that were refreshed since the waiting effects were read.
+    refreshed: BTreeSet<u128>,
 }
 
 impl Relay {
@@ -89,10 +106,13 @@ impl Relay {
             round: RoundRecord::default(),
             effects: Vec::new(),
             progress: Progress::Sending,
+            refusals: BTreeMap::new(),
+            failures: None,
             unanswered: Unanswered::default(),
             waiting: VecDeque::new(),
             next: FeedPosition::default(),
             topics: BTreeMap::new(),
+            refreshed: BTreeSet::new(),
         }
     }
 
@@ -117,7 +137,7 @@ impl Relay {
         let is_outdated = match self.lane {
             Lane::Keyspace | Lane::Workflows => {
                 if self.round.last.is_some() && self.progress == Progress::Sending {
-                    return Ok(self.hand_over());
+                    return Ok(self.hand_over(reader));
                 }
                 self.progress == Progress::Outdated
             }
@@ -137,7 +157,7 @@ impl Relay {
             let again = RoundRecord { number, ..self.round.clone() };
             return Ok(self.record(reader, &again, Vec::new()));
         }
-        self.begin_round(reader)
+        self.begin_round(reader, now_ms)
     }
 
     /// Whether the lane has effects. It takes one look, so a relay that rests can ask often.
@@ -148,7 +168,7 @@ impl Relay {
         Ok(reader.count(self.lane.storage())?.rows > 0)
     }
 
-    /// Answers [`Errand::Describe`].
+    /// Answers [`Errand::Describe`] and [`Errand::Refresh`].
     pub fn describe(&mut self, id: u128, topic: Topic) {
         self.topics.insert(id, topic);
     }
@@ -179,13 +199,25 @@ impl Relay {
         self.progress = if is_last { Progress::Delivered } else { Progress::Outdated };
     }
 
+    /// The start at this place of [`Errand::Start`] was refused.
+    pub fn on_refused(&mut self, place: usize, reason: String) {
+        self.refusals.insert(place, reason);
+    }
+
+    /// The undeliverable messages that the last [`Errand::Record`] takes from the outbox, if it
+    /// commits.
+    pub fn take_failures(&mut self) -> Option<Failures> {
+        self.failures.take()
+    }
+
     /// The round for the only group that gets it.
-    fn hand_over(&self) -> Errand {
+    fn hand_over(&self, reader: &Reader) -> Errand {
         if self.lane == Lane::Keyspace {
             return Errand::Write(self.round.delivery(&self.effects));
         }
         let requests = RoundRecord::starts(&self.effects);
-        Errand::Start { round: self.round.number, requests }
+        let keeps_refusals = reader.feature_level() >= ENVELOPE_LEVEL;
+        Errand::Start { round: self.round.number, requests, keeps_refusals }
     }
 
     /// Begins with the round that another relay has left.
@@ -196,7 +228,7 @@ impl Relay {
         }
         if let Some(last) = &round.last {
             // The effects of earlier rounds are gone, so this round's are the first ones.
-            self.read(reader)?;
+            while self.read(reader)? > 0 && self.next < *last {}
             let count = self.waiting.partition_point(|(position, _)| position <= last);
             self.effects = decoded(reader, self.waiting.drain(..count))?;
         }
@@ -207,11 +239,14 @@ impl Relay {
         Ok(())
     }
 
-    fn read(&mut self, reader: &Reader) -> Result<(), StoreFailure> {
+    /// Reads the next effects of the feed. Returns how many it has found.
+    fn read(&mut self, reader: &Reader) -> Result<usize, StoreFailure> {
         let feed = reader.feed(self.lane.storage(), &self.next, READ_BYTES)?;
+        let found = feed.rows.len();
         self.waiting.extend(feed.rows);
         self.next = feed.next;
-        Ok(())
+        self.refreshed.clear();
+        Ok(found)
     }
 
     /// Sends the batches whose groups can take them now.
@@ -241,7 +276,10 @@ impl Relay {
             let load = loads.entry(*group).or_default();
             let Some(round) = round.filter(|_| !load.is_full) else { continue };
             let records = match self.round.backlogs.get(&partition) {
-                Some(backlog) => backlogged(reader, &partition, backlog.batch())?,
+                Some(backlog) => {
+                    let messages = backlog::read_batch(reader, &partition, backlog)?;
+                    messages.iter().filter_map(Message::record).collect()
+                }
                 None => shares.remove(&partition).expect("its effects are in the round"),
             };
             let mut batch = new_batch(producer(self.outbox, round), &records);
@@ -281,22 +319,23 @@ impl Relay {
     }
 
     /// Records the next round, and gives up the effects of the one before.
-    fn begin_round(&mut self, reader: &Reader) -> Result<Errand, StoreFailure> {
+    fn begin_round(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
         if self.waiting.is_empty() {
             self.read(reader)?;
         }
         let has_answered =
             |partition| matches!(self.unanswered.state(partition), None | Some(State::Outdated));
         let is_delivered = self.round.last.is_none();
-        let count = self.next_effects();
+        let left_bytes = self.left_bytes();
+        let count = self.next_effects(left_bytes);
         if count == 0 && is_delivered && !self.round.backlogs.keys().any(has_answered) {
             return Ok(Errand::Rest);
         }
         let effects = decoded(reader, self.waiting.iter().take(count).cloned())?;
         let mut topics = BTreeMap::new();
         let mut unknown = BTreeSet::new();
-        for (_, effect) in &effects {
-            let Effect::Send { topic, .. } = effect else { continue };
+        for (_, message) in &effects {
+            let Effect::Send { topic, .. } = &message.effect else { continue };
             match self.topics.get(topic) {
                 Some(known) => drop(topics.insert(*topic, known.partitions.len() as u32)),
                 None => drop(unknown.insert(*topic)),
@@ -305,16 +344,23 @@ impl Relay {
         if !unknown.is_empty() {
             return Ok(Errand::Describe(unknown.into_iter().collect()));
         }
+        let doubtful = self.doubtful_topics(&effects, &topics);
+        if !doubtful.is_empty() {
+            self.refreshed.extend(&doubtful);
+            return Ok(Errand::Refresh(doubtful.into_iter().collect()));
+        }
         self.waiting.drain(..count);
         let last = (&self.round, reader.applied().term);
         let mut next = NextRound::new(last, topics, &mut self.unanswered);
-        next.go_on_with_backlogs(reader)?;
-        for (position, effect) in self.effects.drain(..) {
-            let partition = self.round.partition(&effect);
-            next.end((position, effect), (partition, self.round.number));
+        next.go_on_with_backlogs(reader, left_bytes)?;
+        let mut refusals = std::mem::take(&mut self.refusals);
+        for (place, effect) in self.effects.drain(..).enumerate() {
+            next.end(&self.round, effect, refusals.remove(&place));
         }
         effects.into_iter().for_each(|(position, effect)| next.begin(position, effect));
-        let NextRound { record, writes, effects, .. } = next;
+        let NextRound { record, mut writes, effects, undeliverable, .. } = next;
+        self.failures = dead_letter::keep(reader, self.lane, undeliverable, now_ms, &mut writes)?;
+        self.unanswered.retain_given_up(|partition| record.backlogs.contains_key(partition));
         self.unanswered.renew_outdated(record.number);
         self.effects = effects;
         self.progress = Progress::Sending;
@@ -323,18 +369,39 @@ impl Relay {
         Ok(errand)
     }
 
-    /// How many of the waiting effects the next round has. Those of this one that join backlogs
-    /// take part of its space. With too many backlogs, the next round only goes on with these.
-    fn next_effects(&self) -> usize {
-        if self.round.backlogs.len() > BACKLOGS_MAX {
+    /// The topics that seem to lack a partition that a record names. The sender's member may have
+    /// known more partitions than this one.
+    fn doubtful_topics(
+        &self,
+        effects: &[(FeedPosition, Message)],
+        partitions: &BTreeMap<u128, u32>,
+    ) -> BTreeSet<u128> {
+        let lacking = |(_, message): &(FeedPosition, Message)| {
+            let Effect::Send { topic, .. } = message.effect else { return None };
+            let Partitioning::Fixed(index) = message.partitioning() else { return None };
+            (1..=index).contains(&partitions[&topic]).then_some(topic)
+        };
+        effects.iter().filter_map(lacking).filter(|topic| !self.refreshed.contains(topic)).collect()
+    }
+
+    /// Bytes of this round's effects that are written again: to backlogs, or as dead letters.
+    fn left_bytes(&self) -> usize {
+        let is_left = |place, message: &Message| match self.round.partition(message) {
+            Some(one) => self.unanswered.state(&one).is_some() || self.unanswered.is_given_up(&one),
+            None => self.lane == Lane::Topics || self.refusals.contains_key(&place),
+        };
+        let all = self.effects.iter().map(|(_, message)| message).enumerate();
+        all.filter(|(place, message)| is_left(*place, message)).map(|(_, one)| one.bytes()).sum()
+    }
+
+    /// How many of the waiting effects the next round has, if it writes `bytes` of this one's. It
+    /// only goes on with backlogs if there are too many, or if one becomes dead letters.
+    fn next_effects(&self, mut bytes: usize) -> usize {
+        let backlogs = &self.round.backlogs;
+        let is_given_up = |partition| self.unanswered.is_given_up(partition);
+        if backlogs.len() > BACKLOGS_MAX || backlogs.keys().any(is_given_up) {
             return 0;
         }
-        let joins = |effect: &Effect| {
-            let partition = self.round.partition(effect);
-            partition.is_some_and(|partition| self.unanswered.state(&partition).is_some())
-        };
-        let left = self.effects.iter().filter(|(_, effect)| joins(effect));
-        let mut bytes: usize = left.map(|(_, effect)| effect.bytes()).sum();
         let fits = |(_, effect): &&(FeedPosition, Bytes)| {
             let is_first = bytes == 0;
             bytes += effect.len();
@@ -375,26 +442,12 @@ impl Load {
     }
 }
 
-/// These records of a partition's backlog.
-fn backlogged(
-    reader: &Reader,
-    partition: &TopicPartition,
-    numbers: std::ops::Range<u64>,
-) -> Result<Vec<NewRecord>, StoreFailure> {
-    let mut records = Vec::new();
-    for number in numbers {
-        let effect = Effect::decode(backlog::read(reader, partition, number)?);
-        records.extend(effect.map_err(|_| reader.corrupt("an effect"))?.record());
-    }
-    Ok(records)
-}
-
 fn decoded(
     reader: &Reader,
     rows: impl Iterator<Item = (FeedPosition, Bytes)>,
-) -> Result<Vec<(FeedPosition, Effect)>, StoreFailure> {
+) -> Result<Vec<(FeedPosition, Message)>, StoreFailure> {
     let effect = |(position, value): (FeedPosition, Bytes)| {
-        let effect = Effect::decode(value).map_err(|_| reader.corrupt("an effect"))?;
+        let effect = Message::decode(value).map_err(|_| reader.corrupt("an effect"))?;
         Ok((position, effect))
     };
     rows.map(effect).collect()

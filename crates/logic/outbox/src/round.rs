@@ -9,7 +9,8 @@
 
 use crate::backlog::Backlog;
 use crate::effect::{Effect, Lane};
-use crate::partitioner::partition_of;
+use crate::message::Message;
+use crate::partitioner::Partitioning;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Term};
 use keyspace::Delivery;
@@ -128,9 +129,9 @@ impl RoundRecord {
 
     /// The writes to the keyspace: one transaction for each timestamp, with the last value of each
     /// key.
-    pub(crate) fn delivery(&self, effects: &[(FeedPosition, Effect)]) -> Delivery {
+    pub(crate) fn delivery(&self, effects: &[(FeedPosition, Message)]) -> Delivery {
         let mut transactions: BTreeMap<Timestamp, BTreeMap<Bytes, Bytes>> = BTreeMap::new();
-        for (FeedPosition { at, .. }, effect) in effects {
+        for (FeedPosition { at, .. }, Message { effect, .. }) in effects {
             if let Effect::Put { key, value } = effect {
                 transactions.entry(*at).or_default().insert(key.clone(), value.clone());
             }
@@ -140,22 +141,27 @@ impl RoundRecord {
     }
 
     /// The workflows that start, in the order of their transactions.
-    pub(crate) fn starts(effects: &[(FeedPosition, Effect)]) -> Vec<Bytes> {
-        let request = |(_, effect): &(FeedPosition, Effect)| match effect {
+    pub(crate) fn starts(effects: &[(FeedPosition, Message)]) -> Vec<Bytes> {
+        let request = |(_, message): &(FeedPosition, Message)| match &message.effect {
             Effect::Start { request } => Some(request.clone()),
             _ => None,
         };
         effects.iter().filter_map(request).collect()
     }
 
-    /// The partition that gets an effect. Records without a key go to one partition a round, to
-    /// each in turn; those with a backlog are passed over if there is another one.
-    pub(crate) fn partition(&self, effect: &Effect) -> Option<TopicPartition> {
-        let Effect::Send { topic, key, .. } = effect else { return None };
+    /// The partition that gets a record, if it exists. Records that may go anywhere go to one
+    /// partition a round, to each in turn; those with a backlog are passed over if there is another
+    /// one.
+    pub(crate) fn partition(&self, message: &Message) -> Option<TopicPartition> {
+        let Effect::Send { topic, key, .. } = &message.effect else { return None };
         let partitions = self.topics.get(topic).copied().filter(|partitions| *partitions > 0)?;
         let at = |index| TopicPartition { topic: *topic, index };
-        if let Some(key) = key {
-            return Some(at(partition_of(key, partitions)));
+        let chosen = match message.partitioning() {
+            Partitioning::Fixed(index) => Some(index),
+            Partitioning::By(partitioner) => partitioner.partition_of(key.as_deref(), partitions),
+        };
+        if let Some(index) = chosen {
+            return (index < partitions).then_some(at(index));
         }
         let turn = (self.number % u64::from(partitions)) as u32;
         let in_turn = || (turn..partitions).chain(0..turn).map(at);

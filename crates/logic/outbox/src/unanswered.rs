@@ -55,10 +55,13 @@ pub(crate) struct Unanswered {
     busy: BTreeSet<GroupId>,
     /// Those that rounds do not wait for.
     slow: BTreeSet<GroupId>,
+    /// Partitions that were deleted before they answered, until their batches are dead letters.
+    deleted: BTreeSet<TopicPartition>,
 }
 
 impl Unanswered {
     pub(crate) fn add(&mut self, partition: TopicPartition, round: u64) {
+        self.deleted.remove(&partition);
         self.batches.insert(partition, Batch { round, state: State::Recorded, group: None });
     }
 
@@ -102,6 +105,16 @@ impl Unanswered {
     /// The partition does not exist any more.
     pub(crate) fn give_up(&mut self, partition: &TopicPartition) {
         self.batches.remove(partition);
+        self.deleted.insert(*partition);
+    }
+
+    pub(crate) fn is_given_up(&self, partition: &TopicPartition) -> bool {
+        self.deleted.contains(partition)
+    }
+
+    /// Forgets the deleted partitions whose batches are not stored any more.
+    pub(crate) fn retain_given_up(&mut self, is_stored: impl Fn(&TopicPartition) -> bool) {
+        self.deleted.retain(is_stored);
     }
 
     pub(crate) fn on_sent(&mut self, shipment: &Shipment) {

@@ -4,16 +4,19 @@
 mod world;
 
 use clocks::{GroupId, Monotonic};
-use outbox::limits::{BACKLOGS_MAX, NOTED_ROWS_MAX, ROUND_EFFECTS};
-use outbox::{Effect, Errand, Lane, LaneWatch, Shipment, Topic};
+use outbox::limits::{BACKLOGS_MAX, ENVELOPE_LEVEL, NOTED_ROWS_MAX, ROUND_EFFECTS};
+use outbox::{
+    Effect, Envelope, Errand, Lane, LaneWatch, Message, Partitioning, RecordOptions, Shipment,
+    Topic,
+};
 use std::time::Duration;
 use world::{GROUPS, Group, ROWS, TOPICS, Worker, Workers, World};
 
 #[test]
 fn a_relay_may_die_after_each_of_its_steps() {
     for steps in 0..40 {
-        for is_late in [false, true] {
-            let mut world = World::new();
+        for (is_late, level) in [false, true].into_iter().flat_map(|late| [(late, 4), (late, 6)]) {
+            let mut world = World::of_level(level);
             (0..3).for_each(|_| world.commit());
             let mut first = Workers::new();
             for step in 0..steps {
@@ -221,8 +224,8 @@ fn partitions_with_a_backlog_take_turns() {
 }
 
 #[test]
-fn what_waits_for_a_topic_is_dropped_with_it() {
-    let mut world = World::new();
+fn below_feature_level_6_what_waits_for_a_topic_is_dropped_with_it() {
+    let mut world = World::of_level(5);
     let mut workers = Workers::new();
     world.silent.insert(GROUPS[1]);
     for _ in 0..5 {
@@ -239,7 +242,68 @@ fn what_waits_for_a_topic_is_dropped_with_it() {
             errand => drop(world.perform(worker, errand)),
         }
     }
-    assert_eq!(world.waiting(), 0);
+    assert_eq!((world.waiting(), world.dropped, world.dead_letters()), (0, 5, Vec::new()));
+}
+
+/// A record of this size for a partition of the first topic. Its key is its number.
+fn addressed(number: u8, partition: u32, bytes: usize) -> Message {
+    let (key, value) = (Some(vec![number].into()), Some(vec![0; bytes].into()));
+    let options =
+        RecordOptions { headers: Vec::new(), partitioning: Partitioning::Fixed(partition) };
+    let envelope = Envelope { topic: "t".to_owned(), options, ..Envelope::default() };
+    let effect = Effect::Send { topic: TOPICS[0], key, value, timestamp_ms: 9 };
+    Message { effect, envelope: Some(envelope) }
+}
+
+/// Records are in backlogs, in the round and behind it when their topic is deleted.
+#[test]
+fn what_waits_for_a_deleted_topic_becomes_dead_letters_once_wherever_the_relay_dies() {
+    let sizes = [900_000, 0, 300_000, 7];
+    let sent =
+        Vec::from_iter((0..12).map(|n| addressed(n, u32::from(n % 3), sizes[n as usize % 4])));
+    for steps in 0..30 {
+        let (mut world, mut first) = (World::of_level(ENVELOPE_LEVEL), Workers::new());
+        world.silent.extend(GROUPS);
+        for message in sent[..9].iter().filter(|one| one.envelope != sent[2].envelope) {
+            world.commit_message(message);
+            world.finish(&mut first);
+        }
+        sent[..9].iter().skip(2).step_by(3).for_each(|message| world.commit_message(message));
+        (0..2).for_each(|_| _ = world.step(&mut first));
+        sent[9..].iter().for_each(|message| world.commit_message(message));
+        world.deleted.insert(TOPICS[0]);
+        let mut second = Workers::new();
+        (0..steps).for_each(|_| _ = world.step(&mut second));
+        // Its last errand arrives after another relay has begun.
+        let errand = world.next(&mut second.0[0]);
+        let mut third = Workers::new();
+        (0..steps % 7).for_each(|_| _ = world.step(&mut third));
+        world.perform(&mut second.0[0], errand);
+        world.finish(&mut third);
+        world.finish(&mut second);
+
+        let mut found = world.dead_letters();
+        assert!(found.iter().all(|letter| letter.reason == "topic \"t\" was deleted"));
+        let partition =
+            |message: &Message| sent.iter().position(|one| one.envelope == message.envelope);
+        let mut expected = Vec::from_iter(&sent);
+        expected.sort_by_key(|message| partition(message));
+        found.sort_by_key(|letter| partition(&letter.message));
+        assert!(found.iter().map(|letter| &letter.message).eq(expected), "after {steps} steps");
+        assert_eq!((world.waiting(), world.dropped), (0, 0));
+    }
+}
+
+/// Trap: the sender's member may know more partitions than the relay's.
+#[test]
+fn only_a_partition_that_no_member_knows_is_missing() {
+    let mut world = World::of_level(ENVELOPE_LEVEL);
+    world.known_partitions = 1;
+    (1..4).for_each(|partition| world.commit_message(&addressed(0, partition, 2)));
+    world.finish(&mut Workers::new());
+    assert_eq!((world.record_counts(), world.waiting()), ([0, 1, 1], 0));
+    let found = Vec::from_iter(world.dead_letters().into_iter().map(|letter| letter.reason));
+    assert_eq!(found, ["topic \"t\" has no partition 3"]);
 }
 
 /// Trap: a member that does not know a new partition yet took it for a deleted one.

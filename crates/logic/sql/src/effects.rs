@@ -3,15 +3,20 @@
 //! The transaction keeps them as rows (`outbox`), so a rollback takes them back. The host knows
 //! what they are about, and who may do it.
 
+mod dead_letters;
+mod record_options;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outbox::Effect;
+use outbox::Message;
 use rows::Timestamp;
 use sql_types::error::Error;
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 
+pub(crate) use self::dead_letters::VisibleLetter;
+pub(crate) use self::record_options::record_options;
 use crate::activity::{Activity, StatementCost};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -27,11 +32,26 @@ pub struct WorkflowStart<'a> {
     pub input: Option<&'a str>,
 }
 
+/// A [`WorkflowStart`] that was read back from its request.
+#[derive(Clone, Debug)]
+pub struct StoredStart {
+    pub namespace: String,
+    pub workflow_type: String,
+    pub id: String,
+    pub queue: String,
+    pub input: Option<String>,
+}
+
 /// What the host knows outside the tables. It answers from memory.
 pub trait Outside: Send + Sync {
     /// The id of a topic, if it takes such a record and the user may write to it. `bytes` are those
-    /// of key and value.
+    /// of key, value and headers.
     fn topic(&self, name: &str, has_key: bool, bytes: usize) -> Result<u128, Error>;
+
+    /// How many partitions the topic with this id has.
+    fn partitions(&self, _topic: u128) -> Result<usize, Error> {
+        Err(Error::unsupported("A partition here"))
+    }
 
     /// Whether the user may write this to etcd's keyspace.
     fn check_put(&self, key: &Bytes, value: &Bytes) -> Result<(), Error>;
@@ -40,6 +60,17 @@ pub trait Outside: Send + Sync {
     /// workflows in it.
     fn start(&self, _start: &WorkflowStart<'_>) -> Result<Bytes, Error> {
         Err(Error::unsupported("A workflow here"))
+    }
+
+    /// Reads a request of [`Outside::start`].
+    fn read_start(&self, _request: &Bytes) -> Option<StoredStart> {
+        None
+    }
+
+    /// Whether the user may see, retry and discard a message for a resource such as `topic:NAME`:
+    /// with the permission to write it, and to read it unless the user is the sender.
+    fn sees_message(&self, _resource: &str, _sender: Option<&str>) -> bool {
+        false
     }
 
     /// The same for another user, who has written a function that is running. `None` if the host
@@ -102,9 +133,9 @@ impl Outside for Nothing {
 
 impl Context {
     /// Has this done when the transaction commits.
-    pub(crate) fn add_effect(&mut self, effect: &Effect) -> Result<()> {
+    pub(crate) fn add_effect(&mut self, message: &Message) -> Result<()> {
         self.effects_made += 1;
-        let (key, value) = effect.row(self.session_number(), self.effects_made);
+        let (key, value) = message.row(self.session_number(), self.effects_made);
         self.transaction()?.put(key, value);
         Ok(())
     }

@@ -83,7 +83,7 @@ mod temporary;
 mod write;
 
 pub use activity::{Activity, StatementCost};
-pub use effects::{Outside, WorkflowStart};
+pub use effects::{Outside, StoredStart, WorkflowStart};
 pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use related_tables::{Family, families};
 pub use session::{Login, Session};

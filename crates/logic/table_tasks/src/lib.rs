@@ -21,6 +21,7 @@ mod shard_moves;
 mod silent_groups;
 mod snapshot_view;
 mod table_reservations;
+mod undelivered;
 mod workflow_starts;
 
 pub use attempts::Attempts;
@@ -32,6 +33,7 @@ pub use outbox::{Notification, last_rounds};
 pub use settlement::{MetObstacle, Obstacle};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
+pub use undelivered::{Undelivered, UndeliveredCounts};
 
 use crate::limits::{CLUSTER_TIMEOUT, COPY_TIMEOUT, OPENING_INTERVAL, PART_BYTES};
 use clocks::{GroupId, NodeId};
@@ -67,6 +69,7 @@ pub struct Tables {
     locks: locks::MemberLocks,
     /// The locks of all members, if this one leads.
     keeper: lock_leader::Keeper,
+    undelivered: Undelivered,
 }
 
 /// The routes, with what their tables of shards had counted then.
@@ -152,6 +155,7 @@ impl Tables {
             dead: Mutex::default(),
             locks: locks::MemberLocks::default(),
             keeper: lock_leader::Keeper::default(),
+            undelivered: Undelivered::default(),
         }
     }
 
@@ -159,6 +163,12 @@ impl Tables {
     #[must_use]
     pub fn first(&self) -> Option<GroupId> {
         self.first.get().copied()
+    }
+
+    /// The outbox messages that this member's relays could not deliver.
+    #[must_use]
+    pub fn undelivered(&self) -> &Undelivered {
+        &self.undelivered
     }
 
     /// Which group has which rows, as far as this member knew last.

@@ -8,7 +8,7 @@ use crate::limits::{DELIVERY_TIMEOUT, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL}
 use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::PATIENCE;
-use outbox::{Errand, Lane, Relay, Shipment, Topic};
+use outbox::{Errand, Failures, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
 use rows::Reader;
 use std::future::pending;
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use store::{Caller, Proposal, StoreFailure};
 use tasks::join::{UnderWay, first_of};
 use tasks::{Host, SharedHost};
+use workflows::sql_starts::{Round, Started};
 
 /// Why a relay begins anew.
 #[derive(Debug)]
@@ -74,14 +75,13 @@ async fn deliver(
         (relay, errand) = next.await.ok_or_else(|| Interrupted("the node stops".to_owned()))??;
         match errand {
             Errand::Record(command) => {
-                let command = Proposal::from(command);
-                host.write_within::<rows::Command>(None, outbox, command, DELIVERY_TIMEOUT).await?;
+                record(host, tables, (outbox, lane), command, relay.take_failures()).await?;
                 is_silent_at = host.now().after(PATIENCE);
             }
-            Errand::Describe(topics) => {
-                for id in topics {
-                    relay.describe(id, topic(host, id).await?);
-                }
+            Errand::Describe(topics) => describe(host, &mut relay, topics).await?,
+            Errand::Refresh(topics) => {
+                host.barrier_within(GroupId::CONSISTENT_CORE, DELIVERY_TIMEOUT).await?;
+                describe(host, &mut relay, topics).await?;
             }
             Errand::Deliver(shipments) => {
                 let send = |shipment| send(host, (outbox, term), shipment);
@@ -100,8 +100,9 @@ async fn deliver(
                 );
                 relay.on_written(&written.await?);
             }
-            Errand::Start { round, requests } => {
-                relay.on_started(workflow_starts::run(host, round, requests).await?);
+            Errand::Start { round, requests, keeps_refusals } => {
+                let round = Round { number: round, requests, keeps_refusals };
+                on_started(tables, &mut relay, workflow_starts::run(host, round).await?);
             }
             Errand::Rest if under_way.is_empty() => {
                 await_effects(host, tables, &relay, outbox, seen, is_silent_at).await?;
@@ -113,6 +114,36 @@ async fn deliver(
         }
     }
     Ok(())
+}
+
+/// Records a round, and reports the undeliverable messages that leave the outbox with it.
+async fn record(
+    host: &dyn Host,
+    tables: &Tables,
+    (outbox, lane): (GroupId, Lane),
+    command: rows::Command,
+    failures: Option<Failures>,
+) -> Result<(), Interrupted> {
+    // No trace of these is left afterwards, so a report too many is better than none.
+    if let Some(Failures::Dropped(reasons)) = &failures {
+        tables.undelivered.on_dropped(lane, reasons);
+    }
+    let command = Proposal::from(command);
+    let outcome =
+        host.write_within::<rows::Command>(None, outbox, command, DELIVERY_TIMEOUT).await?;
+    if let (rows::Outcome::Committed(_), Some(Failures::DeadLetters(reasons))) = (outcome, failures)
+    {
+        tables.undelivered.on_dead_letters(lane, &reasons);
+    }
+    Ok(())
+}
+
+fn on_started(tables: &Tables, relay: &mut Relay, started: Started) {
+    tables.undelivered.on_dropped(Lane::Workflows, &started.refused);
+    for refusal in started.refusals {
+        relay.on_refused(refusal.place as usize, refusal.reason);
+    }
+    relay.on_started(!started.is_outdated);
 }
 
 /// Lets commits without effects pass, so that they cost the relay no job on another thread. Returns
@@ -145,6 +176,13 @@ async fn news(host: &dyn Host, outbox: GroupId, seen: LogIndex) {
     first_of(host.applied_beyond(outbox, seen), host.pause(LEAD_INTERVAL)).await;
 }
 
+async fn describe(host: &dyn Host, relay: &mut Relay, ids: Vec<u128>) -> Result<(), Interrupted> {
+    for id in ids {
+        relay.describe(id, topic(host, id).await?);
+    }
+    Ok(())
+}
+
 async fn topic(host: &dyn Host, id: u128) -> Result<Topic, Interrupted> {
     let mut found = host.cluster()?.topic(id)?;
     if found.is_none() {
@@ -152,10 +190,7 @@ async fn topic(host: &dyn Host, id: u128) -> Result<Topic, Interrupted> {
         host.barrier_within(GroupId::CONSISTENT_CORE, DELIVERY_TIMEOUT).await?;
         found = host.cluster()?.topic(id)?;
     }
-    let Some(found) = found else {
-        tracing::warn!("a topic was deleted before it got all records of committed transactions");
-        return Ok(Topic::default());
-    };
+    let Some(found) = found else { return Ok(Topic::default()) };
     let time = found.settings.get("message.timestamp.type");
     Ok(Topic {
         partitions: found.partitions.iter().map(|place| (place.group, place.id)).collect(),

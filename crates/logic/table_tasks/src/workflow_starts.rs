@@ -2,7 +2,6 @@
 
 use crate::limits::{CLUSTER_TIMEOUT, DELIVERY_TIMEOUT};
 use crate::relay::Interrupted;
-use bytes::Bytes;
 use clocks::GroupId;
 use prost::Message;
 use store::Proposal;
@@ -11,14 +10,10 @@ use tasks::{GroupKind, Host, found_groups};
 use workflows::Answer;
 use workflows::sql_starts::{Round, Started};
 
-/// Has the leader start a round. Returns whether it knows no later one.
-pub(crate) async fn run(
-    host: &dyn Host,
-    number: u64,
-    requests: Vec<Bytes>,
-) -> Result<bool, Interrupted> {
+/// Has the leader start a round.
+pub(crate) async fn run(host: &dyn Host, round: Round) -> Result<Started, Interrupted> {
     let group = group(host).await?;
-    let body = Round { number, requests }.ask().encode_to_vec().into();
+    let body = round.ask().encode_to_vec().into();
     let request = Proposal::from(Request { takes_space: true, body });
     let answer = host.write_within::<Request>(None, group, request, DELIVERY_TIMEOUT).await?;
     let Outcome::Done(answer) = answer else {
@@ -29,11 +24,7 @@ pub(crate) async fn run(
     if code != 0 {
         return Err(Interrupted(text));
     }
-    let Started { is_outdated, refused } = Started::decode(message).map_err(garbled)?;
-    for why in refused {
-        tracing::warn!("a committed transaction could not start workflow {why}");
-    }
-    Ok(!is_outdated)
+    Started::decode(message).map_err(garbled)
 }
 
 /// The group of workflows, which is founded for the first one.

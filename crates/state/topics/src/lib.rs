@@ -38,7 +38,7 @@ pub use command::{
 pub use in_sync::record_in_sync;
 pub use known_producers::KnownProducer;
 pub use move_command::MoveCommand;
-pub use new_batch::{NewRecord, new_batch};
+pub use new_batch::{NewRecord, RecordHeader, new_batch};
 pub use partition::{Partition, Presence};
 pub use partition_move::CopiedPart;
 pub use reader::{Fetched, OpenTransaction, Reader, Segment};

@@ -5,14 +5,21 @@ use crate::record_batch::{HEADER_BYTES, LENGTH_FROM, MAGIC, seal};
 use crate::records::put_varint;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// A record without headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewRecord {
     pub key: Option<Bytes>,
     /// `None` deletes the key in a compacted topic.
     pub value: Option<Bytes>,
+    pub headers: Vec<RecordHeader>,
     /// In milliseconds since 1970.
     pub timestamp_ms: i64,
+}
+
+/// A record may have several headers of one name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordHeader {
+    pub name: Bytes,
+    pub value: Option<Bytes>,
 }
 
 /// The first batch of an idempotent producer's epoch: its sequence numbers begin at 0.
@@ -32,8 +39,11 @@ pub fn new_batch(producer: Producer, records: &[NewRecord]) -> Bytes {
         put_varint(&mut one, offset as i64);
         put_field(&mut one, record.key.as_deref());
         put_field(&mut one, record.value.as_deref());
-        // No headers.
-        put_varint(&mut one, 0);
+        put_varint(&mut one, record.headers.len() as i64);
+        for header in &record.headers {
+            put_field(&mut one, Some(&header.name));
+            put_field(&mut one, header.value.as_deref());
+        }
         put_varint(&mut body, one.len() as i64);
         body.put_slice(&one);
     }
@@ -78,6 +88,7 @@ mod tests {
         let record = |key: Option<&'static str>, timestamp_ms| NewRecord {
             key: key.map(|key| Bytes::from_static(key.as_bytes())),
             value: key.map(|_| Bytes::from(vec![7; 300])),
+            headers: vec![RecordHeader { name: "h".into(), value: key.map(Bytes::from) }],
             timestamp_ms,
         };
         let records = [record(Some("a"), 50), record(Some(""), 40), record(None, 60)];
@@ -89,6 +100,7 @@ mod tests {
         let read = Records::of(&batch, &header).expect("the records are valid");
         let keys: Vec<_> = read.iter().map(|record| (record.key, record.is_tombstone)).collect();
         assert_eq!(keys, [(Some(&b"a"[..]), false), (Some(&b""[..]), false), (None, true)]);
+        assert!(batch.ends_with(b"\x02\x02h\x01"), "one header, whose value is null");
         assert!(check_keys(&batch).is_err(), "one has no key");
         assert!(check_keys(&new_batch(Producer { id: 9, epoch: 4 }, &records[..2])).is_ok());
     }

@@ -45,7 +45,7 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         name: "outbox",
         ours: &["clocks", "keyspace", "rows", "store", "topics"],
-        external: &["bytes"],
+        external: &["bytes", "crc32fast"],
         development: &[],
     },
     Row {

@@ -3,7 +3,7 @@
 
 use crate::connection::now_micros;
 use crate::front_end::Shared;
-use crate::table_metrics::state_of;
+use crate::table_metrics::{dead_letters, state_of};
 use node::data_page::{first_rows, unavailable};
 use node::{NodeHandle, ReportError};
 use serde_json::{Value, json};
@@ -61,7 +61,7 @@ pub(super) fn of_member(node: &NodeHandle, shared: &Shared) -> Result<Value, Rep
     }))
 }
 
-/// Answers `tables.findings`: effects that are late.
+/// Answers `tables.findings`: effects that are late, and dead letters.
 pub(super) fn deliveries(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {
     let lanes = shared.outbox.look(node).map_err(unavailable)?;
     let late = lanes.iter().filter(|(_, waiting)| waiting.oldest >= LATE_DELIVERY);
@@ -75,7 +75,16 @@ pub(super) fn deliveries(node: &NodeHandle, shared: &Shared) -> Result<Value, Re
             "remedy": format!("Check that the groups of {target} have leaders and space."),
         })
     });
-    Ok(json!({ "findings": findings.collect::<Vec<_>>() }))
+    let failed = dead_letters(node).map_err(unavailable)?.filter(|count| *count > 0).map(|count| {
+        let messages = if count == 1 { "message" } else { "messages" };
+        json!({
+            "tone": "warn",
+            "subject": "Dead letters",
+            "cause": format!("{count} outbox {messages} could not be delivered"),
+            "remedy": "Read the view quorate_dead_letters, then retry or discard them.",
+        })
+    });
+    Ok(json!({ "findings": findings.chain(failed).collect::<Vec<_>>() }))
 }
 
 fn shortened(text: &str) -> String {

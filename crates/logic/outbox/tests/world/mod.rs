@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
-use outbox::{Effect, Errand, Lane, Relay, Shipment, Topic};
+use outbox::limits::ENVELOPE_LEVEL;
+use outbox::{DeadLetter, Effect, Errand, Failures, Lane, Message, Relay, Shipment, Topic};
 use rows::{Commit, Write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,6 +78,12 @@ pub(crate) struct World {
     pub(crate) silent: BTreeSet<GroupId>,
     /// How many partitions each topic has.
     pub(crate) partitions: usize,
+    /// The relay's member knows only so many, unless it refreshes the topic.
+    pub(crate) known_partitions: usize,
+    /// Topics that were deleted since.
+    pub(crate) deleted: BTreeSet<u128>,
+    /// How many messages relays have reported as dropped.
+    pub(crate) dropped: usize,
     /// What committed transactions have sent.
     sent: Values,
     next_value: u16,
@@ -117,6 +124,9 @@ impl World {
             starts: (0, Vec::new()),
             silent: BTreeSet::new(),
             partitions: GROUPS.len(),
+            known_partitions: GROUPS.len(),
+            deleted: BTreeSet::new(),
+            dropped: 0,
             sent: BTreeMap::new(),
             next_value: 0,
             session: 10_000,
@@ -140,6 +150,11 @@ impl World {
         let writes = writes.into_iter().map(write).collect();
         self.rows.enter(&rows::Command::Commit(Commit { writes, ..Commit::default() }));
         self.session -= 1;
+    }
+
+    /// Commits a transaction with this message, which [`World::check`] does not expect.
+    pub(crate) fn commit_message(&mut self, message: &Message) {
+        self.write(vec![message.row(self.session, 0)]);
     }
 
     /// Commits a transaction that sends one record.
@@ -181,12 +196,22 @@ impl World {
         match errand {
             Errand::Describe(topics) => {
                 for id in topics {
-                    worker.relay.describe(id, self.topic(id));
+                    let mut topic = self.topic(id);
+                    topic.partitions.truncate(self.known_partitions);
+                    worker.relay.describe(id, topic);
                 }
+            }
+            Errand::Refresh(topics) => {
+                self.known_partitions = GROUPS.len();
+                topics.into_iter().for_each(|id| worker.relay.describe(id, self.topic(id)));
             }
             Errand::Record(command) => {
                 let rows::Command::Commit(commit) = &command else { panic!("it is a commit") };
                 self.most_changes = self.most_changes.max(commit.writes.len());
+                assert!(command.to_bytes().len() < 2 << 20, "a round writes too much at once");
+                if let Some(Failures::Dropped(reasons)) = worker.relay.take_failures() {
+                    self.dropped += reasons.len();
+                }
                 self.rows.enter(&command);
             }
             Errand::Deliver(shipments) => worker.under_way.extend(shipments),
@@ -194,8 +219,13 @@ impl World {
                 let answer = self.keys.enter(&delivery).unpack().expect("it is answered");
                 worker.relay.on_written(&answer);
             }
-            Errand::Start { round, requests } => {
+            Errand::Start { round, requests, keeps_refusals } => {
                 let (last, started) = &mut self.starts;
+                for (place, request) in requests.iter().enumerate() {
+                    if keeps_refusals && round >= *last && is_refused(request[0]) {
+                        worker.relay.on_refused(place, format!("refused {}", request[0]));
+                    }
+                }
                 worker.relay.on_started(round >= *last);
                 if round > *last {
                     *last = round;
@@ -258,7 +288,7 @@ impl World {
     pub(crate) fn topic(&self, id: u128) -> Topic {
         let partitions = GROUPS.map(|group| (group, id as u64))[..self.partitions].to_vec();
         let topic = Topic { partitions, keeps_append_time: false };
-        if TOPICS.contains(&id) { topic } else { Topic::default() }
+        if TOPICS.contains(&id) && !self.deleted.contains(&id) { topic } else { Topic::default() }
     }
 
     /// The values in the topics. Those of each partition must be there once and in order.
@@ -303,6 +333,7 @@ impl World {
             return;
         }
         assert_eq!(self.starts.1, Vec::from_iter(1..=self.transactions), "{what}");
+        self.check_dead_letters(what);
         let keys = keyspace::Reader::of(self.keys.machine.view()).expect("it is readable");
         let key = keyspace::range::KeyRange::Key(Bytes::from_static(b"last"));
         let found = keys.range(&keyspace::range::Range::of(key)).expect("memory does not fail");
@@ -312,12 +343,47 @@ impl World {
         assert_eq!(found, [(i64::from(transactions), &[transactions][..])], "{what}");
     }
 
+    /// Each transaction of [`World::commit`] has a record for a deleted topic.
+    fn check_dead_letters(&self, what: &str) {
+        let mut expected = Vec::new();
+        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        if reader.feature_level() >= ENVELOPE_LEVEL {
+            let all = || 1..=self.transactions;
+            expected.extend(all().map(|_| "the topic was deleted".to_owned()));
+            expected
+                .extend(all().filter(|one| is_refused(*one)).map(|one| format!("refused {one}")));
+        }
+        let mut found = self.dead_letters();
+        found.sort_by_key(|letter| matches!(letter.message.effect, Effect::Start { .. }));
+        for letter in &found {
+            if let Effect::Start { request } = &letter.message.effect {
+                assert_eq!(letter.reason, format!("refused {}", request[0]), "{what}");
+            }
+        }
+        let reasons = Vec::from_iter(found.into_iter().map(|letter| letter.reason));
+        assert_eq!(reasons, expected, "{what}");
+    }
+
+    /// In the order of their ids.
+    pub(crate) fn dead_letters(&self) -> Vec<DeadLetter> {
+        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        let (span, direction) = (DeadLetter::span(), rows::Direction::Ascending);
+        let rows = reader.scan(&span, direction, 100_000, reader.clock()).expect("it is settled");
+        let letter = |(key, value)| DeadLetter::decode(key, value).expect("it is a dead letter");
+        rows.into_iter().map(letter).collect()
+    }
+
     /// The number of effects that wait.
     pub(crate) fn waiting(&self) -> u64 {
         let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
         let count = |storage| reader.count(storage).expect("memory does not fail").rows;
         STORAGES.map(count).into_iter().sum()
     }
+}
+
+/// Whether the group of workflows refuses the start of this transaction.
+fn is_refused(transaction: u8) -> bool {
+    transaction.is_multiple_of(2)
 }
 
 /// Keys and values of a batch whose numbers all fit into two bytes.

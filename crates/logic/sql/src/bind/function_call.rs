@@ -1,5 +1,7 @@
 //! Function calls: plain functions, aggregates, window functions and functions that return rows.
 
+mod send_arguments;
+
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
@@ -307,6 +309,7 @@ impl Binder<'_> {
     ) -> Result<Option<Vec<Typed>>> {
         match name {
             "make_interval" => self.units_by_name(function),
+            "quorate.send" => self.send_arguments(function),
             _ if name.starts_with("jsonb_path_") => self.path_arguments(function),
             _ => Ok(None),
         }

@@ -5,6 +5,7 @@
 
 mod activity;
 mod constraints;
+mod dead_letters;
 mod dependencies;
 mod functions;
 mod partitions;
@@ -153,6 +154,7 @@ pub(crate) fn rows(
         "pg_rewrite" => dependencies::rules(&catalog, &mut table),
         "pg_database" => database_rows(context, &mut table)?,
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
+        "quorate_dead_letters" => dead_letters::rows(context, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "pg_am" => {
             let indexes = ["btree", "hash", inverted::METHOD];

@@ -47,6 +47,46 @@ fn only_what_commits_is_sent() {
     fails(&sent(&mut client, "select send('orders', 'k', 'v')", 11), "42883");
 }
 
+#[test]
+fn options_of_a_record_are_rejected_below_feature_level_6() {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(5);
+    let mut client = host.connect();
+    let mut send = |more| client.query(&format!("select quorate.send('orders', {more})"), "");
+    for more in [
+        "'k', 'v', headers => '{\"a\": \"b\"}'",
+        "'k', 'v', partition => 0",
+        "'k', 'v', partitioner => 'consistent_random'",
+        "null, 'v', partitioner => 'murmur2'",
+    ] {
+        let answer = send(more);
+        fails(&answer, "0A000");
+        assert!(answer.contains("quorate upgrade finalize"), "{answer}");
+    }
+    for more in [
+        "value => 'v', key => 'k'",
+        "'k', 'v', '{}', null",
+        "'k', 'v', partitioner => 'murmur2'",
+        "null, 'v', partitioner => 'murmur2_random'",
+    ] {
+        assert_eq!(send(more), "send\n\n", "{more} needs no new format");
+    }
+    for (more, code) in [
+        ("'k', 'v', header => '{}'", "42883"),
+        ("'k', headers => '{}'", "42883"),
+        ("'k', 'v', key => 'k'", "42601"),
+        ("key => 'k', 'v'", "42601"),
+        ("'k', 'v', headers => '7'", "22023"),
+        ("'k', 'v', headers => '[[1, 2]]'", "22023"),
+        ("'k', 'v', partition => -1", "22023"),
+        ("'k', 'v', partitioner => 'crc'", "22023"),
+        ("'k', 'v', partition => 0, partitioner => 'random'", "22023"),
+    ] {
+        fails(&send(more), code);
+    }
+    assert_eq!(client.effects(), 4);
+}
+
 /// A view or default runs with the rights of its user, who may have more than its author.
 #[test]
 fn what_others_run_has_no_effects() {

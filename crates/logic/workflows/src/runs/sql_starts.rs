@@ -3,7 +3,8 @@
 //!
 //! They come in rounds with growing numbers (`outbox`), and the group remembers the last one. So
 //! the sender repeats a round until it is answered. A start that the rules refuse by then is left
-//! out: the transaction has committed.
+//! out, since the transaction has committed. The sender makes a dead letter of it, so each
+//! repetition of the round is told the same refusals.
 
 use crate::exchange::{Answer, Ask, Call};
 use crate::failure::{Failure, Result};
@@ -30,6 +31,9 @@ pub struct Round {
     /// See [`request`].
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub requests: Vec<Bytes>,
+    /// Asks for [`Started::refusals`]. They are stored, so senders set it from feature level 6 on.
+    #[prost(bool, tag = "3")]
+    pub keeps_refusals: bool,
 }
 
 /// What became of a round.
@@ -38,9 +42,21 @@ pub struct Started {
     /// A later round came first, and nothing has happened.
     #[prost(bool, tag = "1")]
     pub is_outdated: bool,
-    /// Why workflows did not start.
+    /// Why workflows did not start, without [`Round::keeps_refusals`]. A repetition is not told.
     #[prost(string, repeated, tag = "2")]
     pub refused: Vec<String>,
+    /// The starts that were refused, with [`Round::keeps_refusals`].
+    #[prost(message, repeated, tag = "3")]
+    pub refusals: Vec<RefusedStart>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct RefusedStart {
+    /// In [`Round::requests`].
+    #[prost(uint32, tag = "1")]
+    pub place: u32,
+    #[prost(string, tag = "2")]
+    pub reason: String,
 }
 
 /// The last round that was taken.
@@ -48,6 +64,8 @@ pub struct Started {
 struct LastRound {
     #[prost(uint64, tag = "1")]
     number: u64,
+    #[prost(message, repeated, tag = "2")]
+    refusals: Vec<RefusedStart>,
 }
 
 impl Round {
@@ -104,6 +122,19 @@ pub fn request(start: &SqlStart<'_>) -> std::result::Result<Bytes, String> {
     Ok(request.encode_to_vec().into())
 }
 
+/// Passes on what [`request`] was made from. `None` if these bytes are no such request.
+pub fn read_request<T>(request: Bytes, read: impl FnOnce(SqlStart<'_>) -> T) -> Option<T> {
+    let request = StartWorkflowExecutionRequest::decode(request).ok()?;
+    let input = request.input.as_ref().and_then(|input| input.payloads.first());
+    Some(read(SqlStart {
+        namespace: &request.namespace,
+        workflow_type: &request.workflow_type.as_ref()?.name,
+        id: &request.workflow_id,
+        queue: &request.task_queue.as_ref()?.name,
+        input: input.map(|payload| std::str::from_utf8(&payload.data)).transpose().ok()?,
+    }))
+}
+
 /// Whether there is such a namespace.
 ///
 /// # Errors
@@ -116,14 +147,15 @@ pub(crate) fn start_all(work: &mut Work<'_>, round: Round) -> Result<Answer> {
     let last = work.draft.get(names::SQL_ROUND)?;
     let last: Option<LastRound> =
         last.map(|record| work.decode(record, "the last round of starts")).transpose()?;
-    let last = last.unwrap_or_default().number;
-    if round.number <= last {
-        let is_outdated = round.number < last;
-        return Ok(Answer::of(&Started { is_outdated, refused: Vec::new() }));
+    let last = last.unwrap_or_default();
+    if round.number < last.number {
+        return Ok(Answer::of(&Started { is_outdated: true, ..Started::default() }));
     }
-    work.put(Bytes::from_static(names::SQL_ROUND), &LastRound { number: round.number });
-    let mut refused = Vec::new();
-    for request in round.requests {
+    if round.number == last.number {
+        return Ok(Answer::of(&Started { refusals: last.refusals, ..Started::default() }));
+    }
+    let (mut refused, mut refusals) = (Vec::new(), Vec::new());
+    for (place, request) in (0..).zip(round.requests) {
         let request = StartWorkflowExecutionRequest::decode(request).unwrap_or_default();
         let id = request.workflow_id.clone();
         // Whatever refuses a start does so before anything has changed.
@@ -131,9 +163,14 @@ pub(crate) fn start_all(work: &mut Work<'_>, round: Round) -> Result<Answer> {
             .and_then(|namespace| starts::start(work, namespace, request));
         match started {
             Ok(_) => {}
+            Err(Failure::Refused(refusal)) if round.keeps_refusals => {
+                refusals.push(RefusedStart { place, reason: refusal.text });
+            }
             Err(Failure::Refused(refusal)) => refused.push(format!("{id}: {}", refusal.text)),
             Err(failure) => return Err(failure),
         }
     }
-    Ok(Answer::of(&Started { is_outdated: false, refused }))
+    let last = LastRound { number: round.number, refusals };
+    work.put(Bytes::from_static(names::SQL_ROUND), &last);
+    Ok(Answer::of(&Started { is_outdated: false, refused, refusals: last.refusals }))
 }

@@ -391,7 +391,7 @@ fn a_round_of_starts_from_sql_takes_place_once() {
     };
     let first = vec![start("default", "a"), start("gone", "b"), start("default", "a")];
     let mut run = |number, requests: &[_]| {
-        let round = Round { number, requests: requests.to_vec() };
+        let round = Round { number, requests: requests.to_vec(), keeps_refusals: false };
         let started: Started = server.done(Call::StartRound, &round);
         (started.is_outdated, started.refused.len())
     };
@@ -402,6 +402,29 @@ fn a_round_of_starts_from_sql_takes_place_once() {
     let tasks = [(); 3].map(|()| server.poll().0.map(|task| task.workflow_execution));
     let ids = tasks.map(|task| task.flatten().map(|execution| execution.workflow_id));
     assert_eq!(ids, [Some("a".to_owned()), Some("d".to_owned()), None]);
+}
+
+#[test]
+fn a_repeated_round_of_starts_is_told_the_same_refusals() {
+    let mut server = Server::new();
+    let run = |server: &mut Server, number, starts: &[(&str, &str)]| {
+        let start = |&(namespace, id)| {
+            let start = SqlStart { namespace, workflow_type: "Pay", id, queue: "q", input: None };
+            request(&start).expect("it is in order")
+        };
+        let round =
+            Round { number, requests: starts.iter().map(start).collect(), keeps_refusals: true };
+        server.done::<Started>(Call::StartRound, &round).refusals
+    };
+    let starts = [("default", "a"), ("gone", "b"), ("default", "c"), ("default", "a")];
+    let refusals = run(&mut server, 5, &starts);
+    assert_eq!(Vec::from_iter(refusals.iter().map(|refusal| refusal.place)), [1, 3]);
+    assert!(refusals[1].reason.contains("already running"), "{refusals:?}");
+    server.change_leader();
+    assert_eq!(run(&mut server, 5, &starts), refusals);
+    assert_eq!(run(&mut server, 4, &starts), [], "they are not those of an earlier round");
+    assert_eq!(run(&mut server, 6, &[("default", "d")]), []);
+    assert_eq!(run(&mut server, 6, &[("default", "d")]), []);
 }
 
 /// Trap: a member reads a task when it hands it over, which may be after later questions.
