@@ -91,6 +91,7 @@ pub(super) const POSTGRES: &[Step] = &[
     ("nodes", shard_steps::nodes),
     ("backups", backup_steps::run),
     ("outbox", outbox_steps::run),
+    ("outbox-kills", outbox_steps::kills),
 ];
 
 /// Tables whose rows move between groups.

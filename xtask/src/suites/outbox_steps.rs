@@ -1,4 +1,4 @@
-//! Effects of SQL transactions on topics and on the keyspace, while nodes are killed.
+//! Effects of SQL transactions on topics, keys and workflows, while nodes are killed.
 
 use super::Context;
 use super::client_cluster::{AnnouncedMember, ClientCluster};
@@ -6,6 +6,9 @@ use super::client_suites::{python_program, told};
 use super::tally::Tally;
 
 const TRANSACTIONS: &str = "10000";
+const MESSAGES: &str = "200000";
+/// Each node takes ten ports, below those that the system hands out.
+const FIRST_PORT: &str = "5800";
 
 pub(super) fn run(context: &Context, tally: &mut Tally) {
     let mut run = || {
@@ -21,5 +24,18 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
     };
     if let Err(why) = run() {
         tally.fail("outbox: the suite runs to its end", &why);
+    }
+}
+
+/// Messages of mixed sizes, and ten kills of the leader while more wait than a relay reads at once.
+pub(super) fn kills(context: &Context, tally: &mut Tally) {
+    let mut run = || {
+        let mut checks = python_program(context, "healing", "outbox_kills.py")?;
+        let directory = context.scratch("outbox-kills")?;
+        checks.arg(MESSAGES).arg(context.binary()).arg(&directory).arg(FIRST_PORT);
+        told(tally, "outbox", &mut checks)
+    };
+    if let Err(why) = run() {
+        tally.fail("outbox: the kills of the leader run to their end", &why);
     }
 }
