@@ -1,15 +1,16 @@
 //! Commands for those who look after a server: ACL, SLOWLOG, LATENCY, and others that have little
 //! to do here.
 
+pub(crate) mod replica_counts;
+
 use crate::call_statistics::Called;
 use crate::command_info::{categories, in_category, unknown_subcommand};
 use crate::connection::Connection;
-use crate::front_end::Shared;
 use crate::own_commands::{error, text, wrong_number};
 use crate::structure_group::now;
 use bytes::Bytes;
 use commands::Answer;
-use node::{Access, NodeHandle};
+use node::Access;
 
 fn status(text: &'static str) -> Answer {
     Answer::Status(Bytes::from_static(text.as_bytes()))
@@ -22,15 +23,6 @@ impl Connection {
             ("acl", [subcommand, rest @ ..]) => self.rights(subcommand, rest),
             ("slowlog", [subcommand, rest @ ..]) => self.slow_log(subcommand, rest),
             ("latency", [subcommand, rest @ ..]) => self.latency(subcommand, rest),
-            ("wait", [wanted, timeout]) => match (number(wanted), number(timeout)) {
-                (Some(_), Some(0..)) => Answer::count(others_with_all(&self.node, &self.shared)),
-                (Some(_), Some(_)) => error("ERR timeout is negative"),
-                _ => error("ERR value is not an integer or out of range"),
-            },
-            ("waitaof", [_, _, _]) => {
-                let others = Answer::count(others_with_all(&self.node, &self.shared));
-                Answer::List(vec![Answer::Integer(1), others])
-            }
             ("role", []) => {
                 // Every node takes writes.
                 Answer::List(vec![text("master"), Answer::Integer(0), Answer::List(Vec::new())])
@@ -149,18 +141,4 @@ fn histogram(called: &Called) -> [Answer; 2] {
 
 pub(crate) fn number(text: &Bytes) -> Option<i64> {
     std::str::from_utf8(text).ok()?.parse().ok()
-}
-
-/// How many other nodes have every acknowledged write on their disks at least.
-fn others_with_all(node: &NodeHandle, shared: &Shared) -> usize {
-    let kind = if shared.slots.is_some() { cluster::SLOTS_KIND } else { structures::CODE };
-    let copies = node.cluster().and_then(|core| {
-        let groups = core.groups()?;
-        let placed = groups.values().find(|group| group.kind == kind);
-        match placed.map_or(0, |group| group.placement.len()) {
-            0 => Ok(core.listed_members()?.iter().filter(|member| !member.learner).count()),
-            placed => Ok(placed),
-        }
-    });
-    copies.unwrap_or(0) / 2
 }

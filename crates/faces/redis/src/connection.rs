@@ -397,10 +397,13 @@ impl Connection {
 
     /// A script may reach no database that its client may not use.
     fn call(&self, mut database: u8, command: &Command, arguments: Vec<Bytes>) -> Call {
+        // Settings belong to no database. That of a message only decides which users hear it, and a
+        // leader of an older release refuses an available one.
         if command.name == "config"
-            || command.merging == Merging::Apart && self.shared.available.is_available(database)
+            || command.merging == Merging::Apart
+                && self.shared.available.is_available(database)
+                && !self.node.is_guarded()
         {
-            // Settings belong to no database, and messages not to one that is available.
             database = 0;
         }
         let may_all = || self.session.login.check(&self.node, None, (true, true)).is_ok();
@@ -419,7 +422,9 @@ impl Connection {
     ) -> Result<(), Ended> {
         let only_reads = command.only_reads(&arguments);
         let call = self.call(self.session.database, command, arguments);
-        let is_other = run.calls.last().is_some_and(|last| last.index() != call.index());
+        let is_other = run.calls.last().is_some_and(|last| {
+            last.index() != call.index() || self.is_merged(last) != self.is_merged(&call)
+        });
         if !run.calls.is_empty() && (run.only_reads != only_reads || is_other) {
             self.finish(run).await?;
         }
@@ -538,7 +543,7 @@ impl Connection {
 
     async fn run(&mut self, run: &Run) -> Result<Ending, String> {
         let (Run { calls, only_reads, .. }, database) = (run, run.calls[0].index());
-        if self.shared.available.is_available(database) {
+        if self.is_merged(&calls[0]) {
             return Box::pin(self.run_available(*only_reads, calls)).await;
         }
         let ending = match only_reads {

@@ -1,6 +1,6 @@
 //! Commands that concern the connection: its login, database, protocol and transaction.
 
-use crate::administration::number;
+use crate::administration::replica_counts::Blocking;
 use crate::client_commands::{WRONG_NAME, is_name};
 use crate::command_info;
 use crate::connection::{Connection, Session, TOO_LARGE};
@@ -181,16 +181,7 @@ impl Connection {
             ("sentinel", arguments) => self.answer_as_sentinel(arguments),
             ("info", _) if self.shared.sentinel.is_some() => self.report_as_sentinel(),
             ("info", sections) => self.info(sections).await,
-            ("wait", [wanted, millis])
-                if self.shared.available.is_available(self.session.database) =>
-            {
-                match (number(wanted), number(millis)) {
-                    (Some(wanted), Some(millis @ 0..)) => {
-                        self.wait_for_copies(wanted, millis).await
-                    }
-                    _ => self.administer(name, arguments),
-                }
-            }
+            ("wait" | "waitaof", numbers) => self.wait_for_copies(numbers, Blocking::Allowed).await,
             (name, arguments) => self.administer(name, arguments),
         }
     }
@@ -264,7 +255,10 @@ impl Connection {
             return error("ERR the answers of this transaction are too large");
         }
         let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
-        let answer = self.run_own(&name, &arguments[1..]).await;
+        let answer = match &*name {
+            "wait" | "waitaof" => self.wait_for_copies(&arguments[1..], Blocking::Denied).await,
+            _ => self.run_own(&name, &arguments[1..]).await,
+        };
         own.bytes += answer.weight();
         // Other clients of this thread get their turn.
         tokio::task::coop::consume_budget().await;
@@ -278,7 +272,7 @@ impl Connection {
         if self.shared.slots.is_some() {
             return self.run_transaction_in_slots(queued, watched).await;
         }
-        let is_available = |call: &Call| self.shared.available.is_available(call.index());
+        let is_available = |call: &Call| self.is_merged(call);
         if queued.calls.iter().any(is_available) {
             if !watched.is_empty() || !queued.calls.iter().all(is_available) {
                 return Err(MIXED.to_owned());

@@ -116,11 +116,10 @@ impl Connection {
 
     fn put_message(&mut self, heard: Heard) {
         let Heard { topic, subscribed, message } = heard;
-        let database = Some(message.database);
         // The news of a Sentinel are for all who have logged in, as is a general distrust.
         let is_general = self.shared.sentinel.is_some() && message.channel == SWITCHED
             || topic == Topic::Changes && message.changed_keys().is_none();
-        if !is_general && self.session.login.check(&self.node, database, (true, false)).is_err() {
+        if !is_general && !self.may_hear(message.database) {
             return;
         }
         if topic == Topic::Changes {
@@ -142,6 +141,12 @@ impl Connection {
                 self.put_push(&[text("pmessage"), pattern, channel, said]);
             }
         }
+    }
+
+    /// Whether the client may read a database. For a view, that includes the database it shows.
+    fn may_hear(&self, database: u8) -> bool {
+        let may_read = |one| self.session.login.check(&self.node, Some(one), (true, false)).is_ok();
+        may_read(database) && self.shared.available.shown_by(database).is_none_or(may_read)
     }
 
     fn put_push(&mut self, items: &[Answer]) {

@@ -2,6 +2,7 @@
 //! they only read.
 
 use crate::answer::Answer;
+use crate::command::Merging;
 use crate::command_table::find;
 use crate::failure::{Failure, Result};
 use crate::keys::expiry;
@@ -358,7 +359,10 @@ pub(crate) fn call_in(state: &mut State<'_>, call: &Call) -> Result<Answer> {
     let command = find(&call.arguments[0]).map_err(Failure::Refused)?;
     command.check(&call.arguments).map_err(Failure::Refused)?;
     state.is_confined = call.database != call.index();
-    state.select(call.index())?;
+    match command.merging {
+        Merging::Apart => state.select_without_keys(call.index())?,
+        _ => state.select(call.index())?,
+    }
     state.touched.clear();
     let answer = (command.run)(state, &call.arguments)?;
     events::tell_all(state, &command.events, &call.arguments)?;

@@ -105,6 +105,15 @@ impl<'a> State<'a> {
         Ok(())
     }
 
+    /// The same for a call that uses no key, so that the database may be an available one.
+    pub(crate) fn select_without_keys(&mut self, index: u8) -> Result<()> {
+        if index >= DATABASES {
+            return refuse("ERR DB index is out of range");
+        }
+        (self.index, self.database) = (index, self.database_at(index)?);
+        Ok(())
+    }
+
     pub(crate) fn database_at(&self, index: u8) -> Result<DatabaseRecord> {
         match &self.scope {
             None => self.records.database(index),

@@ -1,5 +1,7 @@
 //! Available databases: each part of a cluster goes on alone, and all nodes show the same later.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::ask_redis_in;
@@ -60,6 +62,26 @@ fn each_part_of_a_cluster_counts_alone_and_all_nodes_show_the_sum() {
     assert_eq!(add(2, "incr visits"), "8");
     // Kills them.
     drop(nodes);
-    let _nodes = [0, 1, 2].map(|node| start(node, &scratch));
+    let [_first, others @ ..] = [0, 1, 2].map(|node| start(node, &scratch));
     (0..NODES).for_each(|node| until_it_says(node, "get visits", "8"));
+
+    let copied = "select 8,set a 1,wait 2 0,waitaof 1 2 0,select 0,waitaof 1 2 0";
+    assert_eq!(converse(copied), "+OK +OK :2 *2 :1 :2 +OK *2 :1 :1");
+    drop(others);
+    let alone = "select 8,set a 2,waitaof 1 1 50,multi,waitaof 1 1 0,exec,select 0,wait 1 50";
+    assert_eq!(converse(alone), "+OK +OK *2 :1 :0 +OK +QUEUED *1 *2 :1 :0 +OK :0");
+    let give_up = Instant::now() + PATIENCE;
+    while converse("wait 1 50,waitaof 1 1 50") != ":0 *2 :1 :0" {
+        assert!(Instant::now() < give_up, "nodes that are gone are counted");
+    }
+}
+
+/// Sends commands, separated by commas, on one connection to node 0. Returns all lines of answers.
+fn converse(commands: &str) -> String {
+    let mut stream = TcpStream::connect(port(0, 3)).expect("the node listens");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    let requests = commands.replace(',', "\r\n") + "\r\nquit\r\n";
+    stream.write_all(requests.as_bytes()).expect("the node reads");
+    let answers = std::io::read_to_string(stream).expect("it answers");
+    answers.strip_suffix("\r\n+OK\r\n").expect("QUIT is answered").replace("\r\n", " ")
 }

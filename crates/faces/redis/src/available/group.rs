@@ -3,15 +3,19 @@
 use crate::available::Available;
 use crate::connection::Connection;
 use crate::structure_group::Failed;
-use crate::waiting_pops::left;
 use bytes::Bytes;
-use commands::{Answer, Call, Command, Ending, declared_by, find, needs_one_order};
+use commands::{Answer, Call, Command, Ending, Merging, declared_by, find, named, needs_one_order};
 use node::NodeHandle;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 const MIXED_VIEW: &str = "ERR a transaction in a quorum view can use no other database";
+const OLD_LEADER: &str = "ERR while authentication is on, messages in an available database need \
+     a leader that has been upgraded";
+
+fn is_about_keys(call: &Call) -> bool {
+    named(&call.arguments[0]).is_none_or(|command| command.merging != Merging::Apart)
+}
 
 /// Whether the strong databases have refused all calls, since theirs has its keys elsewhere.
 pub(crate) fn has_moved(ending: &Result<Ending, Failed>, database: u8) -> bool {
@@ -42,6 +46,11 @@ impl Connection {
         }
     }
 
+    /// Whether a call uses the keys of an available database. Its messages go through the leader.
+    pub(crate) fn is_merged(&self, call: &Call) -> bool {
+        self.shared.available.is_available(call.index()) && is_about_keys(call)
+    }
+
     /// Runs calls that are all on available databases.
     pub(crate) async fn run_available(
         &mut self,
@@ -62,7 +71,9 @@ impl Connection {
             return Ok(ending);
         }
         if !only_reads {
-            let (ending, written) = self.shared.available.change(calls.to_vec()).await?;
+            let changed = self.shared.available.change(calls.to_vec()).await;
+            // A write that has failed may have taken effect, and WAIT cannot count its copies.
+            let (ending, written) = changed.inspect_err(|_| self.session.written = None)?;
             self.session.written = written.or(self.session.written.take());
             return Ok(ending);
         }
@@ -75,21 +86,6 @@ impl Connection {
         self.shared.group.answers(&self.node, is_long, read).await
     }
 
-    /// Waits until so many other nodes have what this connection has written last in an available
-    /// database. Tells how many have it. The time is in milliseconds, and 0 stands for ever.
-    pub(crate) async fn wait_for_copies(&self, wanted: i64, millis: i64) -> Answer {
-        let Some(written) = &self.session.written else { return Answer::Integer(0) };
-        let within = u64::try_from(millis).ok().filter(|millis| *millis > 0);
-        let wanted = usize::try_from(wanted).unwrap_or(0);
-        let copies =
-            self.shared.available.copies_of(written, wanted, within.map(Duration::from_millis));
-        tokio::select! {
-            copies = copies => Answer::count(copies),
-            () = left(&self.stream) => Answer::Integer(0),
-            () = self.node.stopping() => Answer::Integer(0),
-        }
-    }
-
     /// Runs calls again that the strong databases have refused ([`has_moved`]), once this node has
     /// heard that their database is available. `None`: it does not hear so soon.
     pub(crate) async fn run_after_news(
@@ -98,6 +94,9 @@ impl Connection {
         calls: &[Call],
     ) -> Option<Result<Ending, Failed>> {
         let database = calls.first()?.index();
+        if !calls.iter().all(is_about_keys) {
+            return Some(Err(OLD_LEADER.to_owned()));
+        }
         if !self.shared.available.hears_of(&self.node, database).await {
             return None;
         }

@@ -182,3 +182,51 @@ fn a_new_password_ends_logins() {
     server.change_accounts([change]);
     assert!(ann.say("get a").starts_with("-NOAUTH"));
 }
+
+#[test]
+fn a_message_reaches_only_those_who_may_read_its_database() {
+    let server = Server::start();
+    let mut root = server.connect();
+    for (name, kind) in
+        [("database-8", "available w=1"), ("database-9", "view-of 8 w=quorum r=quorum")]
+    {
+        assert_eq!(root.ask(&["config", "set", name, kind].map(str::as_bytes)), "+OK");
+    }
+    let both = PermissionKind::ReadWrite;
+    let users =
+        [("ann", "database:0", both), ("bob", "database:8", both), ("eve", "database:9", both)];
+    guard(&server, &users);
+    let log_in = |name: &str| {
+        let mut client = server.connect();
+        assert_eq!(client.say(&format!("auth {name} {name}")), "+OK");
+        client
+    };
+    let [mut ann, mut bob, mut eve, mut root] = ["ann", "bob", "eve", "root"].map(log_in);
+    for listener in [&mut ann, &mut bob, &mut eve, &mut root] {
+        assert_eq!(listener.say("subscribe news"), "*[subscribe news :1]");
+    }
+    let mut sender = log_in("bob");
+    let lines =
+        ["select 8", "set a 1", "publish news one", "incr a", "multi", "publish news two", "exec"];
+    sender.write(&lines.map(typed).concat());
+    assert_eq!(
+        lines.map(|_| sender.answer()),
+        ["+OK", "+OK", ":4", ":2", "+OK", "+QUEUED", "*[:4]"]
+    );
+    let mut sender = log_in("root");
+    for line in ["select 9", "publish news three", "select 0", "publish news four"] {
+        assert!(!sender.say(line).starts_with('-'), "{line}");
+    }
+    let heard = [
+        (&mut root, "one two three four"),
+        (&mut ann, "four"),
+        (&mut bob, "one two"),
+        (&mut eve, ""),
+    ];
+    for (listener, texts) in heard {
+        for text in texts.split_whitespace() {
+            assert_eq!(listener.answer(), format!("*[message news {text}]"));
+        }
+        assert_eq!(listener.say("ping"), "*[pong ]");
+    }
+}
