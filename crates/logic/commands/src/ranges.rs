@@ -25,7 +25,7 @@ mod scope;
 mod serving;
 mod steps;
 
-pub use crate::scripts::store::{MissingScripts, missing_scripts};
+pub use crate::scripts::store::{EvaluatedScript, MissingScripts, missing_scripts};
 pub use crate::value::{SLOTS, slot};
 pub use order::{Order, SlotCall, SlotProgram, Step};
 pub use pass::Pass;

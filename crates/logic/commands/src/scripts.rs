@@ -217,7 +217,7 @@ impl<'a> Code<'a> {
     }
 
     /// Whether the first line of a script says that it only reads, as in `#!lua flags=no-writes`.
-    fn promises_to_read(&self) -> Result<bool> {
+    fn promises_to_read(&self, state: &State<'_>) -> Result<bool> {
         const FLAGS: [&str; 5] =
             ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
         let first = self.body.split(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -239,6 +239,9 @@ impl<'a> Code<'a> {
                 if !FLAGS.contains(&flag) {
                     return refuse(format!("ERR Unexpected flag in script shebang: {flag}"));
                 }
+                if flag == "no-cluster" && state.scope.is_some() {
+                    return refuse("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+                }
                 only_reads |= flag == "no-writes";
             }
         }
@@ -248,7 +251,7 @@ impl<'a> Code<'a> {
 
 /// Runs a script with the arguments behind it: the number of keys, the keys, and others.
 fn run(state: &mut State<'_>, code: Code<'_>, given: &[Bytes], may: May) -> Result<Answer> {
-    let may = if code.promises_to_read()? { May::Read } else { may };
+    let may = if code.promises_to_read(state)? { May::Read } else { may };
     let mut arguments = Arguments::all(given);
     let Ok(count) = usize::try_from(arguments.integer()?) else {
         return refuse("ERR Number of keys can't be negative");

@@ -10,6 +10,12 @@ pub(crate) const LONGEST_PAUSE: Duration = Duration::from_millis(64);
 /// How long group 0 may take for a change of the map, or to found a group.
 pub(crate) const MAP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Scripts that a member remembers for groups that lack them: as many as a group keeps.
+pub(crate) const CACHED_SCRIPTS_MAX: usize = 500;
+/// Their bytes. One decision takes them all.
+pub(crate) const CACHED_SCRIPT_BYTES: usize = 8 << 20;
+const _: () = assert!(CACHED_SCRIPT_BYTES < structures::limits::DECISION_BYTES);
+
 /// A mover sends parts of about this size …
 pub(crate) const PART_BYTES: usize = 1 << 20;
 /// … and fences the range after a pass with fewer bytes than this …

@@ -7,6 +7,7 @@
 use crate::controller::found;
 use crate::groups::{self, CORE, Unserved, answers};
 use crate::limits::{FIRST_PAUSE, FOLLOWED_FOR, LONGEST_PAUSE};
+use crate::script_cache::ScriptCache;
 use clocks::{GroupId, LogIndex};
 use cluster::SlotMap;
 use commands::ranges::{SlotCall, range_of};
@@ -26,6 +27,7 @@ pub type Served = Result<Answer, Unserved>;
 pub struct Router {
     /// The map as of this entry of group 0, or a later one.
     known: Mutex<Option<(LogIndex, Arc<SlotMap>)>>,
+    pub scripts: ScriptCache,
 }
 
 /// The places of calls in their list, by the groups that get them next.
@@ -69,6 +71,7 @@ impl Router {
             Ok(map) => map,
             Err(why) => return vec![Err(why); calls.len()],
         };
+        self.scripts.remember(calls);
         let mut served = vec![Err(Unserved::Moving); calls.len()];
         let mut left: Vec<(usize, Option<GroupId>)> =
             (0..calls.len()).map(|at| (at, None)).collect();
@@ -85,7 +88,8 @@ impl Router {
                 round.entry(group).or_default().push(at);
             }
             let sent = round.into_iter().map(|(group, places)| {
-                let ending = send(group, places.iter().map(|at| calls[*at].clone()).collect());
+                let calls: Vec<SlotCall> = places.iter().map(|at| calls[*at].clone()).collect();
+                let ending = self.send_after_scripts(host, group, calls, &send);
                 async move { (group, places, ending.await) }
             });
             for (group, places, ending) in join::all(sent.collect::<Vec<_>>()).await {
@@ -118,6 +122,21 @@ impl Router {
             map = self.known(host).ok().flatten().unwrap_or(map);
         }
         served
+    }
+
+    /// No call runs unless the group has the scripts that this member knows for them.
+    async fn send_after_scripts<F: Future<Output = Result<Ending, Unserved>>>(
+        &self,
+        host: &dyn Host,
+        group: GroupId,
+        calls: Vec<SlotCall>,
+        send: impl Fn(GroupId, Vec<SlotCall>) -> F,
+    ) -> Result<Ending, Unserved> {
+        let lacking = self.scripts.lacking(group, &calls);
+        if !lacking.is_empty() {
+            Box::pin(self.scripts.supply(host, group, lacking)).await?;
+        }
+        send(group, calls).await
     }
 
     /// Whether the map names another group now. Only a planted bug concludes from this that a call

@@ -130,22 +130,32 @@ impl Connection {
         Ok(step(next.map_or(0, |slot| u64::from(slot) << SLOT_SHIFT), found))
     }
 
-    /// A script exists if every group with keys has it.
+    /// A script exists if every group with keys has it, or would get it from this node.
     async fn run_for_scripts(&self, call: &Call) -> Served {
         let (node, router) = (&self.node, &self.shared.slots().router);
         if !call.only_reads() {
             let takes_space = call.arguments[1].eq_ignore_ascii_case(b"load");
-            return in_all_groups(node, router, takes_space, &call.arguments).await;
+            let served = in_all_groups(node, router, takes_space, &call.arguments).await;
+            if call.arguments[1].eq_ignore_ascii_case(b"flush") && served == Ok(Answer::OK) {
+                router.scripts.flush();
+            }
+            return served;
         }
         let map = router.map(node).await?;
         let owners: BTreeSet<GroupId> = map.places().map(|(_, place)| place.owner).collect();
         let mut exist: Option<Vec<Answer>> = None;
         for group in owners {
             let calls = vec![SlotCall::new(None, call.arguments.clone())];
-            let here = match only_answer(self.shared.read_in(node, group, calls, false).await?)? {
+            let mut here = match only_answer(self.shared.read_in(node, group, calls, false).await?)?
+            {
                 Answer::List(here) => here,
                 refused => return Ok(refused),
             };
+            for (exists, digest) in here.iter_mut().zip(&call.arguments[2..]) {
+                if router.scripts.will_supply(group, digest) {
+                    *exists = Answer::Integer(1);
+                }
+            }
             let both = |(one, other)| if one == Answer::Integer(1) { other } else { one };
             exist = Some(match exist {
                 None => here,

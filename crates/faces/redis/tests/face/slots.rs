@@ -3,7 +3,7 @@
 
 use crate::client::{Client, PATIENCE, Server, typed};
 use crate::logins::guard;
-use commands::ranges::{range_of, slot, slots_of};
+use commands::ranges::{EvaluatedScript, range_of, slot, slots_of};
 use keyspace::command::PermissionKind;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -122,6 +122,35 @@ fn scripts_move_along_and_a_move_ends_watches_and_copies() {
     assert_eq!(client.say(&format!("evalsha {digest} 1 k")), ":1");
     assert_eq!(cache.answer(), ">[invalidate *[k]]");
     assert_eq!(client.say(&format!("script exists {digest} none")), "*[:1 :0]");
+}
+
+#[test]
+fn a_node_knows_an_evaluated_script_in_all_groups() {
+    let two = TwoGroups::start();
+    two.move_key("b");
+    let owner = |key: &[u8]| two.server.slot_map().place(range_of(slot(key))).owner;
+    assert_ne!(owner(b"a"), owner(b"b"));
+    let mut client = two.server.connect();
+    let script = "return(redis.call('strlen',KEYS[1]))";
+    let digest = EvaluatedScript::new(script.as_bytes()).expect("it is short").digest;
+    let digest = String::from_utf8_lossy(&digest).to_ascii_uppercase();
+    let (by_digest, reading) =
+        (format!("evalsha {digest} 1 b"), format!("evalsha_ro {digest} 1 b"));
+    for (lines, last) in [
+        (vec!["multi", "set b 123", &by_digest, "exec"], "*[+OK :3]"),
+        (vec![&by_digest], ":3"),
+        (vec![&reading], ":3"),
+    ] {
+        assert_eq!(client.say(&format!("eval {script} 1 a")), ":0");
+        assert_eq!(client.say(&format!("script exists {digest}")), "*[:1]");
+        let answers: Vec<String> = lines.into_iter().map(|line| client.say(line)).collect();
+        assert_eq!(answers.last().expect("there are lines"), last);
+        assert_eq!(client.say(&format!("eval {script} 1 a")), ":0");
+        assert_eq!(client.say("script flush"), "+OK");
+        refused(&mut client, &by_digest, "-NOSCRIPT");
+    }
+    let flagged = ["eval", "#!lua flags=no-cluster\nreturn 1", "1", "a"].map(str::as_bytes);
+    assert!(client.ask(&flagged).contains("'no-cluster' flag is set"));
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use super::digest::hexadecimal_digest;
 use crate::decider::reading;
 use crate::failure::{Failure, Result, refuse};
-use crate::limits::{EVALUATED_MAX, LOADED_BYTES_MAX, LOADED_SCRIPT_BYTES};
+use crate::limits::{EVALUATED_MAX, LOADED_BYTES_MAX, LOADED_SCRIPT_BYTES, SCRIPT_BYTES_MAX};
 use crate::records::key_reader::KeyReader;
 use crate::state::State;
 use crate::surroundings::Surroundings;
@@ -149,6 +149,25 @@ pub(super) fn keep(
     }
     shelf.put(state);
     Ok(())
+}
+
+/// A script that EVAL has brought.
+#[derive(Clone, Debug)]
+pub struct EvaluatedScript {
+    pub digest: Bytes,
+    /// For [`crate::ranges::Order::Scripts`].
+    pub record: Bytes,
+}
+
+impl EvaluatedScript {
+    /// `None` if the script is too long to be run.
+    #[must_use]
+    pub fn new(body: &[u8]) -> Option<EvaluatedScript> {
+        (body.len() <= SCRIPT_BYTES_MAX).then(|| EvaluatedScript {
+            digest: hexadecimal_digest(body),
+            record: [&[Since::Evaluated as u8][..], body].concat().into(),
+        })
+    }
 }
 
 /// Scripts that one group has and another one lacks.
