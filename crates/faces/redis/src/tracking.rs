@@ -98,7 +98,7 @@ impl Connection {
         if self.shared.sentinel.is_some() {
             return error("ERR a Sentinel has no keys to track");
         }
-        let wanted = match Wanted::parse(options) {
+        let wanted = match Wanted::parse(options).and_then(|wanted| self.add_tracked(wanted)) {
             Ok(wanted) => wanted,
             Err(why) => return error(why),
         };
@@ -134,6 +134,21 @@ impl Connection {
         self.session.tracking =
             Some(Tracking { counted: wanted.counted, has_prefixes, next: None });
         Answer::OK
+    }
+
+    /// A client that tracks keys already still has their copies, so it goes on hearing of them.
+    fn add_tracked(&self, mut wanted: Wanted) -> Result<Wanted, &'static str> {
+        let Some(tracking) = &self.session.tracking else { return Ok(wanted) };
+        if tracking.has_prefixes != wanted.prefixes.is_some() {
+            return Err("ERR You can't switch BCAST mode on/off before disabling tracking for \
+                 this client, and then re-enabling it with a different mode.");
+        }
+        if let (Some(prefixes), Some(listener)) = (&mut wanted.prefixes, &self.listener) {
+            prefixes.extend(listener.prefixes());
+            prefixes.sort_unstable();
+            prefixes.dedup();
+        }
+        Ok(wanted)
     }
 
     pub(crate) fn end_tracking(&mut self) {

@@ -176,7 +176,10 @@ fn config(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 fn get(state: &State<'_>, patterns: &[Bytes]) -> Result<Answer> {
     const PATTERNS: usize = 1000;
     const NAME_BYTES_MAX: usize = 1000;
-    let patterns = patterns.iter().take(PATTERNS).map(|pattern| pattern.to_ascii_lowercase());
+    if patterns.len() > PATTERNS {
+        return refuse(format!("ERR CONFIG GET takes at most {PATTERNS} patterns"));
+    }
+    let patterns = patterns.iter().map(|pattern| pattern.to_ascii_lowercase());
     let patterns: Vec<_> = patterns.filter(|pattern| pattern.len() < NAME_BYTES_MAX).collect();
     let changed = changed(state)?;
     let asked = KNOWN

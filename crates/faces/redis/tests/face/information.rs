@@ -92,6 +92,9 @@ fn programs_that_watch_servers_find_their_fields() {
     assert!(client.say("info commandstats").contains("cmdstat_get:calls=2,usec="));
     assert!(client.say("info latencystats").contains("latency_percentiles_usec_get:p50="));
     assert_eq!(client.say("wait 1 100"), ":0", "there is no other node");
+    assert_eq!(client.say("waitaof 1 1 100"), "*[:1 :0]");
+    assert_eq!(client.say("waitaof 1 1 -1"), "-ERR timeout is negative");
+    assert!(client.say(&format!("config get{}", " a".repeat(1001))).contains("at most 1000"));
     assert_eq!(client.say("role"), "*[master :0 *[]]");
     assert_eq!(client.say("latency latest"), "*[]");
     assert_eq!([client.say("slowlog reset"), client.say("slowlog get 0")], ["+OK", "*[]"]);

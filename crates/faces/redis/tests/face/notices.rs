@@ -114,3 +114,16 @@ fn expired_keys_are_counted() {
     assert!(report.contains("\nexpired_keys:2\r"), "{report}");
     assert!(report.contains("\nmaxclients:") && !report.contains("maxclients:0"), "{report}");
 }
+
+#[test]
+fn more_prefixes_are_tracked_beside_the_earlier_ones() {
+    let server = Server::start();
+    let (mut cache, mut writer) = (server.connect(), server.connect());
+    cache.say("hello 3");
+    for prefix in ["a", "b"] {
+        assert_eq!(cache.say(&format!("client tracking on bcast prefix {prefix}")), "+OK");
+    }
+    assert!(cache.say("client tracking on").starts_with("-ERR You can't switch BCAST mode"));
+    assert_eq!([writer.say("set a1 x"), writer.say("set b1 x")], ["+OK", "+OK"]);
+    assert_eq!([cache.answer(), cache.answer()], [">[invalidate *[a1]]", ">[invalidate *[b1]]"]);
+}
