@@ -18,6 +18,7 @@ use crate::runs::run::Run;
 use crate::runs::starts::{self, Begun, Policies};
 use crate::runs::workflow_task::schedule as schedule_task;
 use crate::schedules::calendar::{Calendar, Next, STEPS_MAX, jitter_ms};
+use crate::versioning::routing::Course;
 use crate::work::{Deed, Work};
 use bytes::Bytes;
 use prost::Message;
@@ -135,6 +136,7 @@ fn checked(work: &Work<'_>, namespace: &str, schedule: Option<Schedule>) -> Resu
     if info.workflow_id.is_empty() || info.workflow_type.is_none() || info.task_queue.is_none() {
         return invalid("a schedule starts a workflow with an id, a type and a task queue");
     }
+    Course::chosen(info.versioning_override.as_ref())?;
     if let Some(Action::StartWorkflow(info)) =
         schedule.action.as_mut().and_then(|action| action.action.as_mut())
     {
@@ -493,6 +495,10 @@ fn start(
         continued_failure: outcome.failure,
         priority: info.priority,
         user_metadata: info.user_metadata,
+        // Older releases have stored any.
+        versioning_override: info
+            .versioning_override
+            .filter(|one| Course::chosen(Some(one)).is_ok()),
         ..StartWorkflowExecutionRequest::default()
     };
     let mut beginning = starts::from_request(request)?;

@@ -11,7 +11,9 @@ use crate::retry;
 use crate::runs::closing::all;
 use crate::runs::run::Run;
 use crate::runs::signals::current;
-use crate::runs::starts::{Beginning, Begun, TimeLimits, begin, inherited_priority, policies_of};
+use crate::runs::starts::{
+    Beginning, Begun, TimeLimits, begin, first_by_cron, inherited_priority, policies_of,
+};
 use crate::runs::workflow_task::{hear, queue_named, schedule};
 use crate::versioning::routing::Course;
 use crate::work::{Deed, Effect, Work};
@@ -49,6 +51,9 @@ pub(crate) fn initiate(
     if command.workflow_id.is_empty() || command.workflow_type.is_none() {
         return bad("WorkflowId and WorkflowType are required.");
     }
+    if let Err(Failure::Refused(refusal)) = check(&command, work.now_ms) {
+        return bad(&refusal.text);
+    }
     if run.record.children >= PENDING_MAX {
         let text = format!("a run has at most {PENDING_MAX} open children");
         return Err(Failure::BadCommand(Cause::PendingChildWorkflowsLimitExceeded as i32, text));
@@ -73,6 +78,14 @@ pub(crate) fn initiate(
     work.put(run.part(Part::Child, event_id as u64), &child);
     work.later_with(run, event_id, (&child.workflow, 0), deed, user_metadata);
     Ok(())
+}
+
+/// SDKs know no event for a child that does not start for one of these reasons.
+fn check(command: &StartChildWorkflowExecutionCommandAttributes, now_ms: u64) -> Result<()> {
+    if !command.cron_schedule.is_empty() {
+        first_by_cron(&command.cron_schedule, now_ms)?;
+    }
+    Course::chosen(command.versioning_override.as_ref()).map(drop)
 }
 
 /// The event of the command, with its defaults filled in.
@@ -114,6 +127,7 @@ fn initiated(
         search_attributes: command.search_attributes,
         inherit_build_id: command.inherit_build_id,
         priority: command.priority,
+        versioning_override: command.versioning_override,
         ..Initiated::default()
     }
 }
@@ -133,7 +147,10 @@ pub(crate) fn start(work: &mut Work<'_>, effect: &Effect, initiated: Initiated) 
     let mut beginning = beginning(&parent, effect.event_id, initiated);
     beginning.user_metadata = effect.user_metadata.clone();
     let queue = beginning.event.task_queue.clone().unwrap_or_default().name;
-    beginning.course = Course::of_child(work, &parent, &queue)?;
+    beginning.course = match Course::chosen(beginning.event.versioning_override.as_ref()) {
+        Ok(chosen) if chosen != Course::default() => chosen,
+        _ => Course::of_child(work, &parent, &queue)?,
+    };
     // A child can have its parent's workflow id, which is then found to be taken.
     work.keep(parent);
     let begun = begin(work, effect.namespace, beginning, policies_of(reuse));
@@ -204,6 +221,7 @@ fn beginning(parent: &Run, initiated_event_id: i64, initiated: Initiated) -> Beg
         search_attributes: initiated.search_attributes,
         header: initiated.header,
         priority: inherited_priority(initiated.priority, &parent.record),
+        versioning_override: initiated.versioning_override,
         attempt: 1,
         ..WorkflowExecutionStartedEventAttributes::default()
     };

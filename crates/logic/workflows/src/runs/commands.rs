@@ -113,6 +113,9 @@ pub(crate) fn complete(
     token: &Token,
     mut request: RespondWorkflowTaskCompletedRequest,
 ) -> Result<Answer> {
+    if request.intermediate_page || request.page_number != 0 {
+        return Err(Refusal::new(Code::Unimplemented, "pages of commands are not supported").into());
+    }
     if let Some(given) = given_before(work, token)? {
         return Ok(Answer { given, ..Answer::default() });
     }
@@ -623,6 +626,7 @@ fn continued(
         workflow_task_timeout: duration(limits.task_ms),
         backoff_start_interval: command.backoff_start_interval,
         initiator: command.initiator,
+        failure: command.failure.clone(),
         last_completion_result: command.last_completion_result.clone(),
         header: command.header.clone(),
         memo: command.memo.clone(),
@@ -639,6 +643,7 @@ fn continue_as_new(
     event_id: i64,
 ) -> Result<()> {
     namespaces::name_types(work, &run.record.namespace, &mut command.search_attributes)?;
+    command.failure.iter_mut().for_each(shorten);
     let before = beginning(work, run)?;
     let continued = continued(run, &before, &command);
     // SDKs repeat the memo, the attributes and the retry policy if the next run is to have them.
@@ -657,6 +662,7 @@ fn continue_as_new(
         continued_execution_run_id: run.id(),
         initiator: ContinueAsNewInitiator::Workflow as i32,
         last_completion_result: command.last_completion_result,
+        continued_failure: command.failure,
         first_execution_run_id: run.record.first_run_id.clone(),
         retry_policy: command.retry_policy,
         attempt: 1,

@@ -28,7 +28,8 @@ pub(crate) fn start_and_update(
     let (
         Some(Some(Operation::StartWorkflow(mut start))),
         Some(Some(Operation::UpdateWorkflow(update))),
-    ) = (operations.next(), operations.next())
+        None,
+    ) = (operations.next(), operations.next(), operations.next())
     else {
         return invalid("Operations have to be exactly [Start, Update].");
     };

@@ -16,6 +16,7 @@ use crate::runs::closing::{self, all};
 use crate::runs::commands::beginning;
 use crate::runs::run::Run;
 use crate::runs::run_ids::run_id;
+use crate::runs::run_options;
 use crate::runs::signals::{current, find_run};
 use crate::runs::starts::{self, Beginning};
 use crate::runs::workflow_task::{self, abandon, buffered, schedule};
@@ -31,10 +32,13 @@ use temporal_api::failure::v1::failure::FailureInfo;
 use temporal_api::failure::v1::{Failure, ResetWorkflowFailureInfo};
 use temporal_api::history::v1::history_event::Attributes;
 use temporal_api::history::v1::{
-    History, HistoryEvent, WorkflowExecutionTerminatedEventAttributes,
-    WorkflowTaskFailedEventAttributes, WorkflowTaskStartedEventAttributes,
+    History, HistoryEvent, WorkflowExecutionSignaledEventAttributes,
+    WorkflowExecutionTerminatedEventAttributes, WorkflowTaskFailedEventAttributes,
+    WorkflowTaskStartedEventAttributes,
 };
 use temporal_api::update::v1::{Outcome, Request};
+use temporal_api::workflow::v1::PostResetOperation;
+use temporal_api::workflow::v1::post_reset_operation::Variant;
 use temporal_api::workflowservice::v1::{
     ResetWorkflowExecutionRequest, ResetWorkflowExecutionResponse,
 };
@@ -253,10 +257,34 @@ pub(crate) fn reset(
     for event in later {
         tell_again(work, &mut run, event, (signals, updates))?;
     }
+    for operation in request.post_reset_operations {
+        let event = operate(&mut run, operation, &request.identity)?;
+        workflow_task::append(work, &mut run, vec![event.at(0, work.now_ms)])?;
+    }
     schedule(work, &mut run, None)?;
     let response = ResetWorkflowExecutionResponse { run_id: run.id() };
     work.keep(run);
     Ok(response)
+}
+
+/// Carries out what the caller wants done before the new run's first task. Returns its event.
+fn operate(run: &mut Run, operation: PostResetOperation, identity: &str) -> Result<Event> {
+    match operation.variant {
+        Some(Variant::SignalWorkflow(signal)) => Ok(WorkflowExecutionSignaledEventAttributes {
+            signal_name: signal.signal_name,
+            input: signal.input,
+            header: signal.header,
+            identity: identity.to_owned(),
+            ..WorkflowExecutionSignaledEventAttributes::default()
+        }
+        .into()),
+        Some(Variant::UpdateWorkflowOptions(update)) => {
+            let updated =
+                run_options::change(run, update.workflow_execution_options, update.update_mask);
+            updated.map(Event::from)
+        }
+        None => invalid("an operation after the reset is empty or unknown"),
+    }
 }
 
 /// Divides a run's history before the end of a workflow task.
@@ -338,6 +366,8 @@ fn copy(
     let (mut record, _) = starts::first_state(beginning, number, work.now_ms)?;
     record.cluster = work.lines.cluster();
     record.priority.clone_from(&base.record.priority);
+    record.pinned_to.clone_from(&base.record.pinned_to);
+    record.is_unpinned = base.record.is_unpinned;
     let mut run = Run::created(base.namespace, number, record);
     let scheduled_before = match copied.last().and_then(|event| event.attributes.as_ref()) {
         Some(Attributes::WorkflowTaskStartedEventAttributes(started)) => {

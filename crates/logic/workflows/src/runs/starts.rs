@@ -2,7 +2,7 @@
 
 use crate::events::{Event, SERVER_IDENTITY, duration, millis, text_payloads, timestamp};
 use crate::exchange::Given;
-use crate::failure::{Code, Failure, Refusal, Result, invalid, shorten};
+use crate::failure::{Code, Failure, Refusal, Result, invalid, refuse, shorten};
 use crate::limits::{NAME_BYTES, RUN_INTERVAL_MS, TASK_TIMEOUT, TASK_TIMEOUT_MAX};
 use crate::names::{self, Due, DueAt};
 use crate::namespaces;
@@ -180,6 +180,9 @@ pub(crate) fn as_started(known: &Current) -> StartWorkflowExecutionResponse {
 }
 
 pub(crate) fn from_request(mut request: StartWorkflowExecutionRequest) -> Result<Beginning> {
+    if !request.completion_callbacks.is_empty() {
+        return refuse(Code::Unimplemented, "completion callbacks are not supported");
+    }
     request.continued_failure.iter_mut().for_each(shorten);
     let delay_ms = millis(request.workflow_start_delay.as_ref());
     let begins_at_once = delay_ms == 0 && request.cron_schedule.is_empty();
@@ -253,15 +256,27 @@ pub(crate) fn next_by_cron(text: &str, after_ms: u64) -> Result<Option<u64>> {
     Ok(calendar.times(after_ms).next())
 }
 
+/// When the first run of such a workflow begins. A schedule without any time is refused.
+pub(crate) fn first_by_cron(text: &str, after_ms: u64) -> Result<u64> {
+    let never = || invalid(format!("Invalid CronSchedule: no time to come satisfies {text:?}"));
+    next_by_cron(text, after_ms)?.map_or_else(never, Ok)
+}
+
 /// Begins a run if the workflow's last one allows it. Its first workflow task is still to be
 /// scheduled.
 pub(crate) fn begin(
     work: &mut Work<'_>,
     namespace: u32,
-    beginning: Beginning,
+    mut beginning: Beginning,
     policies: Policies,
 ) -> Result<Begun> {
     check(&beginning)?;
+    let event = &mut beginning.event;
+    if !event.cron_schedule.is_empty() {
+        let after_ms = work.now_ms + millis(event.first_workflow_task_backoff.as_ref());
+        let first_ms = first_by_cron(&event.cron_schedule, after_ms)?;
+        event.first_workflow_task_backoff = duration(first_ms - work.now_ms);
+    }
     let number = work.number();
     if let Some(known) = current(work, namespace, &beginning.workflow)? {
         let is_repeated = known.request_id == beginning.request_id;
@@ -469,8 +484,10 @@ pub(crate) fn signal_with_start(
         header: request.header.clone(),
         ..WorkflowExecutionSignaledEventAttributes::default()
     };
-    let conflict = Conflict::try_from(request.workflow_id_conflict_policy).unwrap_or_default();
-    let replaces = conflict == Conflict::TerminateExisting;
+    let conflict = match Conflict::try_from(request.workflow_id_conflict_policy) {
+        Ok(Conflict::Unspecified) | Err(_) => Conflict::UseExisting,
+        Ok(conflict) => conflict,
+    };
     let start = StartWorkflowExecutionRequest {
         namespace: request.namespace,
         workflow_id: request.workflow_id,
@@ -493,7 +510,6 @@ pub(crate) fn signal_with_start(
         versioning_override: request.versioning_override,
         ..StartWorkflowExecutionRequest::default()
     };
-    let conflict = if replaces { conflict } else { Conflict::UseExisting };
     let policies = Policies::of(request.workflow_id_reuse_policy, conflict as i32);
     let beginning = from_request(start)?;
     if let Some(known) = signaled_before(work, namespace, &beginning)? {

@@ -59,7 +59,11 @@ impl Field {
             };
             let (start, end) = match range.split_once('-') {
                 _ if ["*", "?"].contains(&range) => (self.least, self.greatest.min(self.last())),
-                Some((start, end)) => (self.value(start)?, self.value(end)?),
+                Some((start, end)) => match (self.value(start)?, self.value(end)?) {
+                    // As in `fri-sun` or `22-0`.
+                    (start @ 1.., 0) => (start, self.last() + 1),
+                    range => range,
+                },
                 // With a step, it goes on to the end.
                 None if step > 0 => (self.value(range)?, self.last()),
                 None => (self.value(range)?, 0),
@@ -69,7 +73,7 @@ impl Field {
             }
             ranges.push(Range { start, end, step });
         }
-        if self.greatest == 7 { Ok(sundays(ranges)) } else { Ok(ranges) }
+        Ok(wrapped(ranges, self.last() + 1))
     }
 
     fn last(&self) -> i32 {
@@ -77,15 +81,15 @@ impl Field {
     }
 }
 
-/// The seventh day is the first one.
-fn sundays(ranges: Vec<Range>) -> Vec<Range> {
+/// The value behind a field's last one stands for 0: the seventh day is Sunday.
+fn wrapped(ranges: Vec<Range>, cycle: i32) -> Vec<Range> {
     let split = |range: Range| match range {
-        Range { start: 7, .. } => vec![Range::default()],
-        Range { end: 7, start, step } if (7 - start) % step.max(1) == 0 => {
-            vec![Range { start, end: 6, step }, Range::default()]
+        Range { start, .. } if start == cycle => vec![Range::default()],
+        Range { end, .. } if end != cycle => vec![range],
+        Range { start, step, .. } if (cycle - start) % step.max(1) == 0 => {
+            vec![Range { end: cycle - 1, ..range }, Range::default()]
         }
-        Range { end: 7, .. } => vec![Range { end: 6, ..range }],
-        range => vec![range],
+        _ => vec![Range { end: cycle - 1, ..range }],
     };
     ranges.into_iter().flat_map(split).collect()
 }
@@ -280,6 +284,9 @@ mod tests {
         assert_eq!(of(&calendar.month), [(1, 0, 0), (3, 0, 0)]);
         assert_eq!(of(&calendar.day_of_week), [(1, 6, 0), (0, 0, 0)]);
         assert_eq!(calendar.comment, "early");
+        let nights = &compiled("0 22-0 * * fri-sun").expect("right").structured_calendar[0];
+        assert_eq!(of(&nights.hour), [(22, 23, 0), (0, 0, 0)]);
+        assert_eq!(of(&nights.day_of_week), [(5, 6, 0), (0, 0, 0)]);
     }
 
     #[test]

@@ -1,15 +1,16 @@
 //! When runs begin: after a delay, by a cron schedule, or after the run before.
 
-use crate::callers::{named, update};
+use crate::callers::{child, named, update};
 use crate::histories::signal_other;
 use crate::server::{Server, queue, start};
 use crate::{events_of, seconds, signal};
 use temporal_api::command::v1::FailWorkflowExecutionCommandAttributes;
 use temporal_api::command::v1::command::Attributes;
+use temporal_api::enums::v1::WorkflowIdConflictPolicy;
 use temporal_api::failure::v1::Failure;
 use temporal_api::query::v1::WorkflowQuery;
 use temporal_api::workflowservice::v1::*;
-use workflows::{Ask, Call};
+use workflows::{Ask, Call, Code};
 
 pub(crate) fn continue_as_new() -> Attributes {
     Attributes::ContinueAsNewWorkflowExecutionCommandAttributes(Box::default())
@@ -127,6 +128,90 @@ fn a_cron_schedule_needs_either_its_day_or_its_weekday() {
         let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
         assert_eq!(first.first_workflow_task_backoff.expect(cron).seconds / 86_400, days, "{cron}");
     }
+}
+
+#[test]
+fn a_cron_schedule_without_a_time_to_come_starts_nothing() {
+    for cron in ["0 0 30 2 *", "0 0 31 4,6 *", "0 0 1 1 * 2020"] {
+        let mut server = Server::new();
+        for workflow_start_delay in [None, seconds(5)] {
+            let cron_schedule = cron.to_owned();
+            let start =
+                StartWorkflowExecutionRequest { cron_schedule, workflow_start_delay, ..start("a") };
+            let refused = server.ask(Call::StartWorkflow, &start, Ask::default());
+            assert!(refused.text.contains("no time to come satisfies"), "{cron}: {refused:?}");
+        }
+        server.start("a");
+        let task = server.poll().0.expect("it is scheduled");
+        let mut command = child("b");
+        if let Attributes::StartChildWorkflowExecutionCommandAttributes(child) = &mut command {
+            child.cron_schedule = cron.to_owned();
+        }
+        server.complete(&task, vec![command]);
+        let failed = events_of!(server, "a", WorkflowTaskFailedEventAttributes).remove(0);
+        assert!(failed.failure.expect("it says why").message.contains("no time to come"), "{cron}");
+    }
+}
+
+/// The tests begin at 22:13:20.
+#[test]
+fn a_delayed_cron_workflow_begins_at_its_first_time_after_the_delay() {
+    let mut server = Server::new();
+    let (cron_schedule, workflow_start_delay) = ("@hourly".to_owned(), seconds(3600));
+    let start = StartWorkflowExecutionRequest { cron_schedule, workflow_start_delay, ..start("a") };
+    server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &start);
+    let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
+    assert_eq!(first.first_workflow_task_backoff, seconds(6400));
+}
+
+#[test]
+fn a_signal_with_start_fails_on_a_conflict_if_it_says_so() {
+    let mut server = Server::new();
+    for (request_id, code) in [("1", 0), ("1", 0), ("2", Code::AlreadyExists as i32)] {
+        let request = SignalWithStartWorkflowExecutionRequest {
+            namespace: "default".to_owned(),
+            workflow_id: "a".to_owned(),
+            workflow_type: start("a").workflow_type,
+            task_queue: queue("q"),
+            signal_name: "go".to_owned(),
+            request_id: request_id.to_owned(),
+            workflow_id_conflict_policy: WorkflowIdConflictPolicy::Fail as i32,
+            ..Default::default()
+        };
+        assert_eq!(server.ask(Call::SignalWithStart, &request, Ask::default()).code, code);
+    }
+}
+
+#[test]
+fn callbacks_and_pages_of_commands_are_refused() {
+    let mut server = Server::new();
+    let completion_callbacks = vec![Default::default()];
+    let start = StartWorkflowExecutionRequest { completion_callbacks, ..start("a") };
+    let unimplemented = Code::Unimplemented as i32;
+    assert_eq!(server.ask(Call::StartWorkflow, &start, Ask::default()).code, unimplemented);
+    server.start("a");
+    let page = RespondWorkflowTaskCompletedRequest {
+        namespace: "default".to_owned(),
+        task_token: server.poll().0.expect("it is scheduled").task_token,
+        intermediate_page: true,
+        ..Default::default()
+    };
+    assert_eq!(server.ask(Call::CompleteWorkflowTask, &page, Ask::default()).code, unimplemented);
+}
+
+#[test]
+fn a_run_that_continues_as_new_passes_on_its_failure() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    let failure = Some(Failure { message: "bad".to_owned(), ..Failure::default() });
+    let mut command = continue_as_new();
+    if let Attributes::ContinueAsNewWorkflowExecutionCommandAttributes(next) = &mut command {
+        next.failure.clone_from(&failure);
+    }
+    server.complete(&task, vec![command]);
+    let first = events_of!(server, "a", WorkflowExecutionStartedEventAttributes).remove(0);
+    assert_eq!(first.continued_failure, failure);
 }
 
 /// A signal keeps a run from closing. Returns the next task.

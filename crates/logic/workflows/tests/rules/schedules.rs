@@ -56,6 +56,17 @@ fn a_schedule_with_countless_excluded_times_fires_after_them() {
 }
 
 #[test]
+fn a_schedule_without_any_time_never_fires() {
+    let mut server = Server::new();
+    let mut create = mostly_excluded();
+    let spec = create.schedule.as_mut().and_then(|schedule| schedule.spec.as_mut());
+    spec.expect("it has one").interval.clear();
+    server.done::<()>(Call::CreateSchedule, &create);
+    server.pass(2 * 366 * 86_400);
+    assert_eq!(firings(&server), 0);
+}
+
+#[test]
 fn a_backfill_includes_both_of_its_ends() {
     let mut server = Server::new();
     server.done::<()>(Call::CreateSchedule, &every_ten_seconds(ScheduleOverlapPolicy::AllowAll));

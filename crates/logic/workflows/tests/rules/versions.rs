@@ -1,14 +1,25 @@
 //! Which version of workers gets the tasks of a workflow.
 
+use crate::callers::child;
+use crate::dates::every_ten_seconds;
+use crate::operators::reset;
 use crate::server::{Server, queue, start};
 use crate::{activity, complete, signal};
 use temporal_api::command::v1::Command;
+use temporal_api::command::v1::command::Attributes;
 use temporal_api::common::v1::{Memo, Payload};
 use temporal_api::deployment::v1::{WorkerDeploymentOptions, WorkerDeploymentVersion};
 use temporal_api::enums::v1::{
-    VersioningBehavior as Behavior, WorkerDeploymentVersionStatus as Status, WorkerVersioningMode,
+    ScheduleOverlapPolicy, VersioningBehavior as Behavior, WorkerDeploymentVersionStatus as Status,
+    WorkerVersioningMode,
 };
-use temporal_api::workflow::v1::{VersioningOverride, versioning_override};
+use temporal_api::schedule::v1::schedule_action::Action;
+use temporal_api::workflow::v1::post_reset_operation::{
+    SignalWorkflow, UpdateWorkflowOptions, Variant,
+};
+use temporal_api::workflow::v1::{
+    PostResetOperation, VersioningOverride, WorkflowExecutionOptions, versioning_override,
+};
 use temporal_api::workflowservice::v1::*;
 use workflows::{Ask, Call, GivenKind, deployment_reading};
 
@@ -19,6 +30,20 @@ fn version(build: &str) -> Option<WorkerDeploymentOptions> {
         deployment_name: name.to_owned(),
         build_id: build.to_owned(),
         worker_versioning_mode: WorkerVersioningMode::Versioned as i32,
+    })
+}
+
+fn pinned_to(build: &str) -> Option<VersioningOverride> {
+    let chosen = versioning_override::PinnedOverride {
+        behavior: versioning_override::PinnedOverrideBehavior::Pinned as i32,
+        version: Some(WorkerDeploymentVersion {
+            deployment_name: "shop".to_owned(),
+            build_id: build.to_owned(),
+        }),
+    };
+    Some(VersioningOverride {
+        r#override: Some(versioning_override::Override::Pinned(chosen)),
+        ..VersioningOverride::default()
     })
 }
 
@@ -44,7 +69,7 @@ impl Server {
         build: &str,
         task: &PollWorkflowTaskQueueResponse,
         behavior: Behavior,
-        commands: Vec<temporal_api::command::v1::command::Attributes>,
+        commands: Vec<Attributes>,
     ) {
         let command = |attributes| Command { attributes: Some(attributes), ..Command::default() };
         let request = RespondWorkflowTaskCompletedRequest {
@@ -132,18 +157,8 @@ fn a_caller_can_choose_a_version() {
     assert_eq!(server.poll_as("1"), None);
     assert_eq!(server.poll_as("2"), None);
     server.set_current("1");
-    let chosen = versioning_override::PinnedOverride {
-        behavior: versioning_override::PinnedOverrideBehavior::Pinned as i32,
-        version: Some(WorkerDeploymentVersion {
-            deployment_name: "shop".to_owned(),
-            build_id: "2".to_owned(),
-        }),
-    };
-    let chosen = VersioningOverride {
-        r#override: Some(versioning_override::Override::Pinned(chosen)),
-        ..VersioningOverride::default()
-    };
-    let request = StartWorkflowExecutionRequest { versioning_override: Some(chosen), ..start("a") };
+    let request =
+        StartWorkflowExecutionRequest { versioning_override: pinned_to("2"), ..start("a") };
     let seen = server.reader().progress().number;
     server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &request);
     assert_eq!(server.poll_as("1"), None);
@@ -161,6 +176,63 @@ fn a_caller_can_choose_a_version() {
     server.tell("a", "1");
     assert_eq!(server.served(seen).len(), 1, "version 1 gets it, since it waits");
     assert_eq!(server.poll_as("2"), None);
+}
+
+#[test]
+fn a_parent_and_a_schedule_can_choose_a_version() {
+    let mut server = Server::new();
+    server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    let mut command = child("b");
+    if let Attributes::StartChildWorkflowExecutionCommandAttributes(child) = &mut command {
+        child.versioning_override = pinned_to("2");
+    }
+    server.complete(&task, vec![command]);
+    let mut create = every_ten_seconds(ScheduleOverlapPolicy::Skip);
+    let action =
+        create.schedule.as_mut().and_then(|schedule| schedule.action.as_mut()?.action.as_mut());
+    let Action::StartWorkflow(info) = action.expect("it has one");
+    info.versioning_override = pinned_to("3");
+    server.done::<()>(Call::CreateSchedule, &create);
+    server.pass(10);
+    for (build, name) in [("2", "Part"), ("3", "Order")] {
+        let task = server.poll_as(build).expect("it is pinned");
+        assert_eq!(task.workflow_type.expect("it has one").name, name);
+    }
+}
+
+#[test]
+fn a_reset_keeps_the_chosen_version_unless_its_operations_change_it() {
+    let mut server = Server::new();
+    let request =
+        StartWorkflowExecutionRequest { versioning_override: pinned_to("2"), ..start("a") };
+    server.done::<StartWorkflowExecutionResponse>(Call::StartWorkflow, &request);
+    let task = server.poll_as("2").expect("it is pinned");
+    server.finish_as("2", &task, Behavior::AutoUpgrade, Vec::new());
+    server.done::<ResetWorkflowExecutionResponse>(Call::Reset, &reset(4, "1"));
+    assert!(server.poll_as("2").is_some());
+
+    let options =
+        WorkflowExecutionOptions { versioning_override: pinned_to("3"), ..Default::default() };
+    let variants = [
+        Variant::UpdateWorkflowOptions(UpdateWorkflowOptions {
+            workflow_execution_options: Some(options),
+            update_mask: Some(prost_types::FieldMask {
+                paths: vec!["versioning_override".to_owned()],
+            }),
+        }),
+        Variant::SignalWorkflow(SignalWorkflow {
+            signal_name: "go".to_owned(),
+            ..Default::default()
+        }),
+    ];
+    let post_reset_operations =
+        variants.map(|one| PostResetOperation { variant: Some(one) }).into();
+    let request = ResetWorkflowExecutionRequest { post_reset_operations, ..reset(4, "2") };
+    server.done::<ResetWorkflowExecutionResponse>(Call::Reset, &request);
+    let added = ["workflow_execution_options_updated", "workflow_execution_signaled"];
+    assert_eq!(server.history("a", "")[4..6], added);
+    assert!(server.poll_as("3").is_some());
 }
 
 #[test]
