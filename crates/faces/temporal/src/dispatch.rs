@@ -10,6 +10,7 @@ use crate::shared::Shared;
 use bytes::Bytes;
 use node::{CallSummary, NodeHandle, TraceParent};
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -35,6 +36,7 @@ pub(crate) struct Dispatch {
     pub(crate) shared: Arc<Shared>,
     /// The user of the client's certificate.
     pub(crate) certified: Option<String>,
+    pub(crate) from: Option<SocketAddr>,
 }
 
 fn find(path: &str) -> Result<&'static Served, Status> {
@@ -93,9 +95,9 @@ impl Call {
         if self.is_health {
             return Ok(());
         }
-        let Dispatch { node, shared, certified } = &self.dispatch;
+        let Dispatch { node, shared, certified, from } = &self.dispatch;
         let (served, begun) = (self.served.clone()?, Instant::now());
-        let caller = shared.logins.caller(node, certified.as_deref(), &self.headers).await;
+        let caller = shared.logins.caller(node, certified.as_deref(), *from, &self.headers).await;
         caller.map(drop).inspect_err(|_| shared.calls.add(served.name, begun.elapsed(), true))
     }
 }
@@ -105,7 +107,7 @@ impl UnaryService<Bytes> for Call {
     type Future = BoxFuture<tonic::Response<Bytes>, Status>;
 
     fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
-        let Dispatch { node, shared, certified } = self.dispatch.clone();
+        let Dispatch { node, shared, certified, from } = self.dispatch.clone();
         let (served, headers) = (self.served.clone(), std::mem::take(&mut self.headers));
         if self.is_health {
             return Box::pin(async { Ok(tonic::Response::new(Bytes::from_static(SERVING))) });
@@ -118,7 +120,8 @@ impl UnaryService<Bytes> for Call {
             let begun = Instant::now();
             let trace = node.begin_trace(|| TraceParent::of_headers(&headers));
             let answered = async {
-                let caller = shared.logins.caller(&node, certified.as_deref(), &headers).await?;
+                let caller =
+                    shared.logins.caller(&node, certified.as_deref(), from, &headers).await?;
                 let client =
                     Client { caller, is_worker: is_worker(&headers), deadline: deadline(&headers) };
                 served.answer(&node, &shared, client, request.into_inner()).await

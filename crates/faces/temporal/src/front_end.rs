@@ -68,7 +68,8 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
     shared.is_prepared.get_or_init(|| initial_setup::prepare(&node, &shared)).await;
     let handle = node.clone();
     let served = port.serve(&node, move |client: ClientConnection| {
-        let dispatch = Dispatch { node: handle.clone(), shared, certified: client.user };
+        let (certified, from) = (client.user, client.stream.peer());
+        let dispatch = Dispatch { node: handle.clone(), shared, certified, from };
         grpc::serve(handle, client.stream, grpc::connection_builder(None), dispatch)
     });
     let served = served.await;

@@ -8,6 +8,7 @@ use keyspace::command::PermissionKind;
 use keyspace::reply::AuthError;
 use node::{Access, Mechanism, NodeHandle, ScramVerifier};
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 use store::Caller;
@@ -46,6 +47,7 @@ impl Logins {
         &self,
         node: &NodeHandle,
         certified: Option<&str>,
+        from: Option<SocketAddr>,
         headers: &HeaderMap,
     ) -> Result<Option<Caller>, Status> {
         if !node.is_guarded() {
@@ -60,14 +62,18 @@ impl Logins {
         if let Some(caller) = self.remembered(&key, node.accounts().revision()) {
             return Ok(Some(caller));
         }
-        let (user, password) =
-            credentials(header).ok_or_else(|| Status::unauthenticated(NOT_LOGGED_IN))?;
+        let Some((user, password)) = credentials(header) else {
+            // The whole key may be a secret.
+            node::warn_of_wrong_password("", from);
+            return Err(Status::unauthenticated(NOT_LOGGED_IN));
+        };
         let unknown = || (ScramVerifier::of_unknown_user(&user, Mechanism::Sha256), 0);
         let (verifier, revision) =
             node.verifier(&user, Mechanism::Sha256).unwrap_or_else(|_| unknown());
         // It takes some milliseconds, for unknown users too.
         let checked = tokio::task::spawn_blocking(move || verifier.is_password(&password)).await;
         if !checked.is_ok_and(|is_right| is_right) {
+            node::warn_of_wrong_password(&user, from);
             return Err(Status::unauthenticated("the API key names no user with this password"));
         }
         let caller = node.proved(&user, revision);
