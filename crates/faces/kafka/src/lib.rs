@@ -36,6 +36,8 @@ mod sasl;
 mod service;
 mod settings;
 mod slow_answer;
+#[cfg(test)]
+mod test_node;
 mod topic_metrics;
 mod transactions;
 mod upkeep;

@@ -8,3 +8,4 @@ pub(crate) mod nearby_replica;
 pub(crate) mod newest_record;
 pub(crate) mod produce_service;
 pub(crate) mod record_check;
+pub(crate) mod retention;

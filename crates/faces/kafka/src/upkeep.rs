@@ -6,7 +6,7 @@ use crate::front_end::Shared;
 use crate::groups::idle_groups::IdleGroups;
 use crate::limits::CALL_TIMEOUT;
 use crate::records::log_compaction;
-use crate::settings::topic_settings::Settings;
+use crate::records::retention::Retention;
 use crate::transactions::hanging_transactions::abort_hanging;
 use clocks::GroupId;
 use node::NodeHandle;
@@ -14,8 +14,7 @@ use replica::RequestError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use store::StoreFailure;
-use topics::{Command, Reader};
+use topics::Command;
 
 const INTERVAL: Duration = Duration::from_secs(30);
 /// Rounds between two searches for idle producers: an hour.
@@ -24,11 +23,10 @@ const PRODUCER_ROUNDS: u32 = 120;
 const PRODUCER_SILENCE_MS: i64 = 24 * 60 * 60 * 1000;
 /// Partitions in one command.
 const PARTITIONS_AT_ONCE: usize = 1000;
-/// Segments of one partition that are deleted in one round.
-const SEGMENTS_AT_ONCE: usize = 4096;
 
 pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
     let (mut led_groups, mut idle_groups) = (LedGroups::default(), IdleGroups::default());
+    let mut retention = Retention::default();
     loop {
         tokio::select! {
             () = tokio::time::sleep(INTERVAL) => {}
@@ -37,7 +35,8 @@ pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
         let directory = shared.directories.get(&node);
         let settings = shared.settings.read();
         let defaults = settings.as_ref().map(|settings| &settings.topic_defaults);
-        if let Err(error) = keep_up(&node, (&directory, defaults), &mut led_groups).await {
+        let kept_up = keep_up(&node, (&directory, defaults), &mut led_groups, &mut retention);
+        if let Err(error) = kept_up.await {
             // The next round tries again.
             tracing::debug!(%error, "upkeep of topics was put off");
         }
@@ -55,6 +54,7 @@ async fn keep_up(
     node: &NodeHandle,
     (directory, defaults): (&Directory, Option<&BTreeMap<String, String>>),
     led_groups: &mut LedGroups,
+    retention: &mut Retention,
 ) -> Result<(), RequestError> {
     let led = |group: GroupId| node.leader(group) == Some(node.member_id());
     let now_ms = node::wall_now().0 as i64;
@@ -64,7 +64,7 @@ async fn keep_up(
     if let Some(defaults) = defaults {
         let topics = (directory, defaults);
         // A state that cannot be read stops the node by itself.
-        let starts = expired(node, topics, led, now_ms).unwrap_or_default();
+        let starts = retention.expired(node, directory, defaults, led, now_ms).unwrap_or_default();
         for (group, starts) in starts {
             for starts in starts.chunks(PARTITIONS_AT_ONCE) {
                 node.write(group, Command::Trim(starts.to_vec()), CALL_TIMEOUT).await?;
@@ -116,67 +116,6 @@ impl LedGroups {
         }
         searched
     }
-}
-
-/// Where partitions led here are to begin.
-fn expired(
-    node: &NodeHandle,
-    (directory, defaults): (&Directory, &BTreeMap<String, String>),
-    led: impl Fn(GroupId) -> bool,
-    now_ms: i64,
-) -> Result<BTreeMap<GroupId, Vec<(u64, u64)>>, StoreFailure> {
-    let mut starts: BTreeMap<GroupId, Vec<(u64, u64)>> = BTreeMap::new();
-    let mut readers: BTreeMap<GroupId, Reader> = BTreeMap::new();
-    for topic in directory.topics() {
-        let settings = Settings::of(topic, defaults);
-        if !settings.deletes {
-            continue;
-        }
-        for place in topic.partitions.iter().filter(|place| led(place.group)) {
-            let reader = match readers.remove(&place.group) {
-                Some(reader) => reader,
-                None => Reader::open(node.engine(), place.group)?,
-            };
-            if let Some(start) = new_start(&reader, place.id, &settings, now_ms)? {
-                starts.entry(place.group).or_default().push((place.id, start));
-            }
-            readers.insert(place.group, reader);
-        }
-    }
-    Ok(starts)
-}
-
-/// The offset behind the last segment that is too old, or too much.
-fn new_start(
-    reader: &Reader,
-    id: u64,
-    settings: &Settings,
-    now_ms: i64,
-) -> Result<Option<u64>, StoreFailure> {
-    let partition = reader.partition(id)?;
-    if partition.start == partition.end {
-        return Ok(None);
-    }
-    let is_old = |newest: i64| {
-        settings.retention_ms.is_some_and(|kept| newest < now_ms.saturating_sub(kept))
-    };
-    // Compaction may have removed a part of the partition and of its segments.
-    let held = reader.held_bytes(id, &partition)?;
-    let segments = reader.segments(id, partition.start, SEGMENTS_AT_ONCE)?;
-    let before = segments.first().map_or(0, |first| first.bytes_until - first.bytes);
-    let is_too_much = |bytes_until: u64| {
-        let left = held.saturating_sub(bytes_until - before);
-        settings.retention_bytes.is_some_and(|kept| left >= kept)
-    };
-    let kept = segments
-        .iter()
-        .position(|segment| !is_old(segment.max_timestamp) && !is_too_much(segment.bytes_until));
-    let gone = &segments[..kept.unwrap_or(segments.len())];
-    // The segment under way goes with the others once all of it is too old.
-    if kept.is_none() && segments.len() < SEGMENTS_AT_ONCE && is_old(partition.newest_timestamp()) {
-        return Ok(Some(partition.end));
-    }
-    Ok(gone.last().map(|segment| segment.end))
 }
 
 #[cfg(test)]
