@@ -14,7 +14,7 @@ use replica::RequestError;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tasks::join::first_of;
 use tasks::{Host, SharedHost};
-use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::sync::{Mutex as AsyncMutex, Notify, OwnedMutexGuard, OwnedRwLockReadGuard, RwLock};
 use topics::{Command, Outcome, Reader};
 
 /// The group that keeps the coordinators' records, and the term in which this member leads it.
@@ -33,9 +33,11 @@ pub struct Coordinator {
     /// Wakes the task that writes records.
     wake: Notify,
     /// By the names of consumer groups whose partitions are shared out here.
-    assigned_groups: NamedLocks,
+    assigned_groups: NamedLocks<AsyncMutex<()>>,
+    /// By the names of consumer groups: shared by joins and commits, exclusive for deletions.
+    used_groups: NamedLocks<RwLock<()>>,
     /// By transactional ids.
-    pub(crate) transactions: NamedLocks,
+    pub(crate) transactions: NamedLocks<AsyncMutex<()>>,
 }
 
 impl Coordinator {
@@ -107,7 +109,18 @@ impl Coordinator {
 
     /// Locks a group whose partitions are shared out here against other requests.
     pub async fn lock_assigned(&self, name: &str) -> OwnedMutexGuard<()> {
-        self.assigned_groups.lock(name).await
+        self.assigned_groups.of(name).lock_owned().await
+    }
+
+    /// Holds back deletions in a consumer group while a member joins or offsets are committed.
+    pub async fn use_group(&self, name: &str) -> OwnedRwLockReadGuard<()> {
+        self.used_groups.of(name).read_owned().await
+    }
+
+    /// Waits for the joins and commits of a consumer group, and holds back new ones. So what a
+    /// deletion has checked stays true until it is written.
+    pub async fn lock_for_deletion(&self, name: &str) -> impl Send + use<> {
+        (self.lock_assigned(name).await, self.used_groups.of(name).write_owned().await)
     }
 
     /// Writes the record of a group whose partitions are shared out here, if it has changed. The

@@ -2,21 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
+/// `L` is the kind of lock.
 #[derive(Debug, Default)]
-pub(crate) struct NamedLocks {
+pub(crate) struct NamedLocks<L> {
     /// Those that are held or waited for.
-    locks: Mutex<BTreeMap<String, Arc<AsyncMutex<()>>>>,
+    locks: Mutex<BTreeMap<String, Arc<L>>>,
 }
 
-impl NamedLocks {
-    pub(crate) async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-            Arc::clone(locks.entry(name.to_owned()).or_default())
-        };
-        lock.lock_owned().await
+impl<L: Default> NamedLocks<L> {
+    pub(crate) fn of(&self, name: &str) -> Arc<L> {
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(name.to_owned()).or_default())
     }
 }

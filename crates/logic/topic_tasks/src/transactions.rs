@@ -37,7 +37,7 @@ impl Coordinator {
         if id.is_empty() || id.len() > topics::limits::NAME_BYTES_MAX {
             return Err(CoordinatorError::InvalidId);
         }
-        let lock = self.transactions.lock(id).await;
+        let lock = self.transactions.of(id).lock_owned().await;
         let leadership = self.lead(host).await?;
         Ok(LockedTransaction { host, id, leadership, _lock: lock })
     }

@@ -115,12 +115,15 @@ impl Dispatch {
             Ok(join) => join,
             Err(error) => return failed(error, member_id),
         };
+        let in_use = self.shared.coordinator.use_group(&group).await;
         let joining = self.at_coordinator(&group, who, |led, now| {
             // Its members use the other protocol. The client waits for their end.
             let is_free = led.assigned.describe(&group).is_none();
             is_free.then(|| led.join(&group, join, now)).ok_or(ErrorCode::CoordinatorLoadInProgress)
         });
-        let joined = match joining.await.and_then(|joining| joining) {
+        let joining = joining.await;
+        drop(in_use);
+        let joined = match joining.and_then(|joining| joining) {
             Ok(joining) => joining.await,
             Err(error) => return failed(error, member_id),
         };
@@ -236,6 +239,7 @@ impl Dispatch {
         let group = request.group_id;
         let member = name_of(request.member_id, request.group_instance_id);
         let generation = request.generation_id;
+        let _in_use = self.shared.coordinator.use_group(&group).await;
         let allowed = self.as_committer(&group, (&member, generation), who, |led, now| {
             let may = led.may_commit(&group, &member, generation, now);
             may.map(|()| (led.group, led.term)).map_err(ErrorCode::from)
@@ -501,6 +505,7 @@ impl Dispatch {
         if !self.may_share(who, &format!("group:{group}"), PermissionKind::Write) {
             return Err(ErrorCode::GroupAuthorizationFailed);
         }
+        let _locked = self.shared.coordinator.lock_for_deletion(group).await;
         let deleted = self.at_coordinator(group, who, |led, _| {
             if led.has_members(group) {
                 return Err(ErrorCode::NonEmptyGroup);
@@ -543,6 +548,7 @@ impl Dispatch {
             ..OffsetDeleteResponse::default()
         };
         let group = request.group_id;
+        let _locked = self.shared.coordinator.lock_for_deletion(&group).await;
         let known = self.at_coordinator(&group, who, |led, _| {
             Ok((led.group, led.term, subscribed_by_members(led, &group)?))
         });

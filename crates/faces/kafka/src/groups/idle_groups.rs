@@ -90,12 +90,7 @@ impl IdleGroups {
             keep(node, (at, term), name(group), None).await?;
         }
         for group in groups {
-            // Not before its turn: the writes for other groups take a while.
-            let Ok(mark) = mark_of(node, at, &group) else { return Ok(()) };
-            let known = known.get(&group).copied();
-            let idle = Idle::after_an_hour(known, mark);
-            let is_over = idle.hours >= most;
-            look_at(node, shared, (at, term), (&group, known, idle, is_over)).await?;
+            look_at(node, shared, (at, term), &group, known.get(&group).copied(), most).await?;
         }
         Ok(())
     }
@@ -116,8 +111,7 @@ fn read(node: &NodeHandle, at: GroupId) -> Result<(BTreeMap<String, Idle>, Names
     Ok((known.collect(), names.chain(reader.groups_with_offsets()?).collect()))
 }
 
-fn mark_of(node: &NodeHandle, at: GroupId, group: &str) -> Result<u64, StoreFailure> {
-    let reader = Reader::open(node.engine(), at)?;
+fn mark_of(reader: &Reader, group: &str) -> Result<u64, StoreFailure> {
     let committed = reader.all_committed(group)?;
     let newest = committed.iter().map(|(_, offset)| offset.at_ms).max().unwrap_or(0);
     let record = reader.kept(&GroupRecord::name(group))?.unwrap_or_default();
@@ -130,12 +124,29 @@ fn mark<'a>(bytes: impl Iterator<Item = &'a u8>) -> u64 {
     bytes.fold(0xcbf2_9ce4_8422_2325, add)
 }
 
+/// Counts another hour of a group, and forgets it after `hours_max` idle ones.
 async fn look_at(
     node: &NodeHandle,
     shared: &Shared,
     (at, term): (GroupId, Term),
-    (group, known, idle, is_over): (&str, Option<Idle>, Idle, bool),
+    group: &str,
+    known: Option<Idle>,
+    hours_max: u32,
 ) -> Result<(), RequestError> {
+    let may_be_over = known.map_or(0, |known| known.hours + 1) >= hours_max;
+    let _locked = match may_be_over {
+        true => Some(shared.coordinator.lock_for_deletion(group).await),
+        false => None,
+    };
+    let Ok(reader) = Reader::open(node.engine(), at) else { return Ok(()) };
+    // Offsets in an open transaction may be committed at any moment.
+    let (Ok(mark), Ok(is_pending)) = (mark_of(&reader, group), reader.has_pending_offsets(group))
+    else {
+        return Ok(());
+    };
+    drop(reader);
+    let idle = Idle::after_an_hour(known, mark);
+    let is_over = idle.hours >= hours_max && !is_pending;
     let is_free = shared.coordinator.with(node, group, |led, _| {
         !led.has_members(group) && (!is_over || led.coordinator.delete(group).is_ok())
     });
@@ -176,6 +187,46 @@ async fn keep(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_node::TestNode;
+    use std::task::{Context, Waker};
+    use topics::{CommittedOffset, Producer, TopicPartition};
+
+    #[tokio::test]
+    async fn a_commit_in_the_last_moment_is_not_erased() {
+        let test = TestNode::start().await;
+        let (node, shared) = (test.handle(), &*test.shared);
+        let Leadership { group: at, term } = shared.coordinator.lead(node).await.expect("it leads");
+        let place = TopicPartition { topic: test.topic.id, index: 0 };
+        let commit = |group: &str, at_ms, producer| {
+            let offset =
+                CommittedOffset { offset: 1, leader_epoch: -1, metadata: String::new(), at_ms };
+            let (group, offsets) = (group.to_owned(), vec![(place, Some(offset))]);
+            test.write(Command::CommitOffsets { term, group, offsets, producer })
+        };
+        let reader = || Reader::open(node.engine(), at).expect("it is readable");
+        let producer = Some(Producer { id: 1, epoch: 0 });
+        for (group, last_commit) in
+            [("idle", None), ("plain", Some(None)), ("open", Some(producer))]
+        {
+            commit(group, 1, None).await;
+            let known =
+                Idle { hours: 167, mark: mark_of(&reader(), group).expect("it is readable") };
+            let in_use = shared.coordinator.use_group(group).await;
+            let mut looking =
+                std::pin::pin!(look_at(node, shared, (at, term), group, Some(known), 168));
+            assert!(looking.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            // Any deletion that the look has sent comes before this write.
+            test.write(Command::Trim(Vec::new())).await;
+            assert!(reader().committed(group, place).expect("it is readable").is_some(), "{group}");
+            if let Some(producer) = last_commit {
+                commit(group, 2, producer).await;
+            }
+            drop(in_use);
+            looking.await.expect("a quorum of one");
+            let kept = reader().committed(group, place).expect("it is readable");
+            assert_eq!(kept.is_some(), last_commit.is_some(), "{group}");
+        }
+    }
 
     #[test]
     fn only_hours_without_members_and_commits_count() {

@@ -288,6 +288,7 @@ impl Dispatch {
         let group = request.group_id.clone();
         let commit = TransactionRequest::CommitOffsets { producer, group, offsets };
         let coordinated = self.coordinated(&request.transactional_id, &commit, who).await?;
+        let _in_use = self.shared.coordinator.use_group(&request.group_id).await;
         // The member may have lost its partitions while it waited for the lock.
         self.check_committer(request, who).await?;
         coordinated.call(commit).await.map(drop).map_err(|error| match ErrorCode::from(error) {
