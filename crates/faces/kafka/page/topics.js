@@ -55,7 +55,7 @@ function showAll(page) {
   const form = searchForm(page, [{ name: "contains", label: "Topic contains" }], {});
   page.root.append(
     top,
-    card("Consumer groups", "by their committed offsets", consumers.element),
+    card("Consumer groups", "by their commits and assignments", consumers.element),
     card("Topics", "", form, topics.element),
   );
   page.poll("topics", { contains: page.query.get("contains") || null }, ({ answer, answers }) => {
@@ -118,7 +118,7 @@ function showTopic(page, name) {
   page.root.append(
     top,
     card(name, links, settings, partitions.element),
-    card("Consumer groups", "by their committed offsets", consumers.element),
+    card("Consumer groups", "by their commits and assignments", consumers.element),
   );
   page.poll("topics.partitions", { topic: name }, ({ answer: { topic }, answers }) => {
     /** @type {Position[]} */
@@ -204,7 +204,7 @@ function consumerTable(trends, place) {
     label: "Consumer groups",
     key: keyOf,
     tone: (row) => row.tone,
-    empty: "No group has committed an offset.",
+    empty: "No group has offsets or partitions.",
     columns: [
       { title: "Group", cell: (row) => el("span.strong", row.group) },
       place,

@@ -10,6 +10,7 @@
 mod abandoned_transactions;
 mod assigned_group;
 mod assigned_record;
+mod assignments;
 mod consumer_group;
 mod group_coordinator;
 mod group_record;
@@ -25,6 +26,7 @@ pub use assigned_group::{
     AssignedDescription, AssignedError, AssignedGroups, AssignedMember, Beat, HEARTBEAT_INTERVAL,
     Heard,
 };
+pub use assignments::assigned_partitions;
 pub use consumer_group::{
     Description, GroupError, Join, Joined, MemberDescription, MemberName, Phase,
 };

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// The protocol type of consumers.
-const CONSUMER: &str = "consumer";
+pub(crate) const CONSUMER: &str = "consumer";
 
 /// Whether a static member that has restarted wants the same as before, so that it can go on with
 /// its partitions. Consumers also say what they owned, and in which generation. After a restart,

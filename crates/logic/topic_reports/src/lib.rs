@@ -49,7 +49,7 @@ impl PartitionReport {
     }
 }
 
-/// A consumer group that has committed offsets.
+/// A consumer group that has committed offsets, or members with partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerGroupReport {
     pub name: String,
@@ -61,7 +61,7 @@ pub struct ConsumerGroupReport {
 pub struct ConsumerPosition {
     pub topic: String,
     pub partition: u32,
-    /// The next offset that the group reads.
+    /// The next offset that the group reads. Zero if it has committed none.
     pub committed: u64,
     /// The offset of the next record.
     pub end: u64,
@@ -183,9 +183,19 @@ impl<'a> TopicInspector<'a> {
         let topics: BTreeMap<u128, &Topic> =
             self.topics.iter().map(|topic| (topic.id, topic)).collect();
         let mut reports = Vec::new();
-        for name in offsets.groups_with_offsets()?.into_iter().filter(|name| wanted(name)) {
+        let ids: BTreeMap<&[u8], u128> =
+            self.topics.iter().map(|topic| (topic.name.as_bytes(), topic.id)).collect();
+        let mut groups = coordinators::assigned_partitions(offsets, |name| ids.get(name).copied())?;
+        for name in offsets.groups_with_offsets()? {
+            groups.entry(name).or_default();
+        }
+        for (name, assigned) in groups.into_iter().filter(|(name, _)| wanted(name)) {
+            // Until its first commit, the group may have to read all of a partition.
+            let mut next: BTreeMap<_, u64> = assigned.into_iter().map(|place| (place, 0)).collect();
+            let committed = offsets.all_committed(&name)?.into_iter();
+            next.extend(committed.map(|(place, committed)| (place, committed.offset)));
             let mut positions = Vec::new();
-            for (place, committed) in offsets.all_committed(&name)? {
+            for (place, committed) in next {
                 // Offsets of deleted topics are not shown.
                 let Some(topic) = topics.get(&place.topic).filter(|topic| may_show(&topic.name))
                 else {
@@ -196,7 +206,7 @@ impl<'a> TopicInspector<'a> {
                 let records = &group.reader;
                 let state = records.partition(at.id)?;
                 // Deleted records are not read any more.
-                let next = committed.offset.max(state.start);
+                let next = committed.max(state.start);
                 let unread = first_unread(records, at.id, next, &state)?;
                 let lag = unread.as_ref().map_or(0, |_| state.end.saturating_sub(next));
                 let written = unread.and_then(|header| u64::try_from(header.max_timestamp).ok());
@@ -204,7 +214,7 @@ impl<'a> TopicInspector<'a> {
                 positions.push(ConsumerPosition {
                     topic: topic.name.clone(),
                     partition: place.index,
-                    committed: committed.offset,
+                    committed,
                     end: state.end,
                     lag,
                     lag_ms,

@@ -130,7 +130,7 @@ pub async fn groups(
     let described = described.map_err(plain)?.into_inner().groups;
     let groups: Vec<Group> = described.into_iter().map(group).collect();
     let missing = names.iter().find(|name| groups.iter().all(|group| group.name != **name));
-    let sentence = |name| format!("no consumer group {name} has committed an offset");
+    let sentence = |name| format!("no consumer group {name} has offsets or partitions");
     missing.map_or(Ok(groups), |name| Err(sentence(name)))
 }
 

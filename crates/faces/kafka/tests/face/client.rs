@@ -76,6 +76,15 @@ impl Server {
             .collect()
     }
 
+    /// The lag of consumer groups in records, as `/metrics` has it.
+    pub(crate) fn lags(&self) -> Vec<String> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let text = runtime.expect("a runtime").block_on(self.node.handle().metrics_text());
+        let lags =
+            text.lines().filter_map(|line| line.strip_prefix("quorate_consumer_lag_records"));
+        lags.map(|line| line.replace(['"', '{', '}'], "")).collect()
+    }
+
     /// The values that the console shows of a topic, from its start.
     pub(crate) fn shown_values(&self, topic: &str) -> Vec<String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -1,6 +1,6 @@
 //! Consumer groups: joining, rebalances, and committed offsets.
 
-use crate::client::{Client, Server, name, text};
+use crate::client::{ANYONE, Client, Server, batch, name, produce, text};
 use crate::logins::{revoke, with_users};
 use crate::transactions::until_ready;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -447,4 +447,19 @@ fn a_new_consumer_gives_up_what_it_may_no_longer_read() {
     let refused = bob.ask(goes_on).error_code;
     assert_eq!(refused, ResponseError::TopicAuthorizationFailed.code());
     assert_eq!(beat(&mut ann, "ann", 0, &[]).1, Some(vec![0, 1]), "they are free at once");
+}
+
+#[test]
+fn groups_of_both_protocols_have_a_lag_before_their_first_commit() {
+    let server = Server::start();
+    let mut client = server.with_topic("orders", 1);
+    assert_eq!(client.produce(produce("orders", batch(ANYONE, &["a", "b", "c"]))).error_code, 0);
+    let member = name_member(&mut client);
+    let generation = client.ask(join(&member)).generation_id;
+    let first_partition = "\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0\0\0";
+    assert_eq!(client.ask(sync(&member, generation, &[(&member, first_partition)])).error_code, 0);
+    assert_eq!(beat(&mut client, "ann", 0, &[]).1, Some(vec![0]));
+    assert_eq!(server.lags(), ["group=new,topic=orders 3", "group=readers,topic=orders 3"]);
+    assert_eq!(commit_code(&mut client, commit("orders", &member, generation, 2)), 0);
+    assert_eq!(server.lags(), ["group=new,topic=orders 3", "group=readers,topic=orders 1"]);
 }
