@@ -14,7 +14,7 @@ use crate::wire::messages::{
 };
 use cluster::TopicCommand;
 use keyspace::command::PermissionKind;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Kafka's numbers for what settings belong to.
 const TOPIC: i8 = 2;
@@ -174,14 +174,19 @@ fn changed(
     let default = known.iter().find(|setting| setting.name == config.name);
     let now = now.get(&config.name).map(String::as_str);
     let now = now.or_else(|| default.map(|setting| setting.default)).unwrap_or_default();
-    let items = || now.split(',').map(str::trim).filter(|item| !item.is_empty() && *item != value);
+    let named: BTreeSet<&str> = items(&value).collect();
+    let others = items(now).filter(|item| !named.contains(item));
     match config.operation {
-        SET => Ok(Some(value)),
+        SET => Ok(Some(value.clone())),
         DELETE => Ok(None),
-        APPEND => Ok(Some(items().chain([value.as_str()]).collect::<Vec<_>>().join(","))),
-        SUBTRACT => Ok(Some(items().collect::<Vec<_>>().join(","))),
+        APPEND => Ok(Some(others.chain(items(&value)).collect::<Vec<_>>().join(","))),
+        SUBTRACT => Ok(Some(others.collect::<Vec<_>>().join(","))),
         other => Err((ErrorCode::InvalidRequest, format!("the operation {other} is unknown"))),
     }
+}
+
+fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// A setting of a topic that has these of its own, and the others from the cluster.
@@ -236,5 +241,22 @@ fn outcome((kind, name): (i8, &str), changed: Result<(), Refused>) -> ResourceEr
         error_message: changed.err().map(|(_, why)| why),
         resource_type: kind,
         resource_name: name.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_item_of_a_list_is_appended_or_subtracted() {
+        let change = |operation, value: &str| {
+            let (name, value) = ("cleanup.policy".to_owned(), Some(value.to_owned()));
+            let config = IncrementalConfig { name, operation, value };
+            changed(&BTreeMap::new(), &ALL, &config).expect("it is known").expect("it is set")
+        };
+        assert_eq!(change(APPEND, "compact"), "delete,compact");
+        assert_eq!(change(APPEND, "compact, delete"), "compact,delete");
+        assert_eq!(change(SUBTRACT, "compact,delete"), "");
     }
 }
