@@ -140,7 +140,7 @@ pub(super) const ROWS: &[Row] = &[
     Row { name: "diagnosis", ours: &[], external: &["serde"], development: &[] },
     Row {
         name: "topic_reports",
-        ours: &["clocks", "cluster", "store", "tasks", "topics"],
+        ours: &["clocks", "cluster", "coordinators", "store", "tasks", "topics"],
         external: &[],
         development: &[],
     },
