@@ -29,6 +29,9 @@ pub trait Face: Send + Sync {
 
     /// Work that has to go on whether clients can reach this face or not, such as that of a group's
     /// leader. It is dropped when the node stops.
+    ///
+    /// After a task has panicked, the node calls this again, runs the task at the same place in the
+    /// list, and drops the others unpolled.
     fn tasks(&self, _node: NodeHandle) -> Vec<Pending<()>> {
         Vec::new()
     }

@@ -11,6 +11,7 @@ pub(crate) mod log_throttle;
 pub(crate) mod member_report;
 pub(crate) mod meters;
 pub(crate) mod metrics_text;
+pub(crate) mod panic_log;
 pub(crate) mod process_gauges;
 pub(crate) mod readiness;
 pub(crate) mod request_trace;

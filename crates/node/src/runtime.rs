@@ -22,8 +22,10 @@ pub(crate) mod injected_faults;
 mod listeners;
 mod log_observer;
 mod member_directory;
+mod parking;
 mod round_trips;
 mod shared_parts;
+pub(crate) mod supervisor;
 #[cfg(test)]
 mod tests;
 pub(crate) mod update_queue;
@@ -237,7 +239,7 @@ impl Node {
         mut services: Vec<Service>,
     ) -> Result<Node, String> {
         let reporters = Reporters::of(&services);
-        let faces: Faces = services.iter_mut().flat_map(|one| one.faces.drain(..)).collect();
+        let (owners, faces) = take_faces(&mut services);
         // First, as it raises the limit of open files.
         let limit = ConnectionLimit::of_process();
         let others = Others::of(identity, ports.members.clone());
@@ -295,7 +297,7 @@ impl Node {
         node.start_repair(engine, others)?;
         let addresses = bound.iter().map(|(face, bound)| bound.address(face)).collect();
         node.start_operators(config, listeners.admin, (&faces, addresses), exporter)?;
-        node.start_tasks(&faces, reporters)?;
+        node.start_tasks(&faces, &owners, reporters)?;
         node.start_faces(config, faces, (&listeners.etcd, &bound), (&ports.clients, &limit))?;
         Ok(node)
     }
@@ -446,11 +448,11 @@ impl Node {
         };
         let log = self.handle.shared.log.clone();
         let stopping = self.handle.shared.stopping.subscribe();
-        let state = StateSize {
+        let state = Arc::new(StateSize {
             engine: Arc::clone(&self.handle.shared.state),
             quota: Arc::clone(&self.handle.shared.quota),
             exempt_bytes: self.handle.exempt_bytes(&config.data_dir),
-        };
+        });
         let retention = config.retention;
         let faults = config.enable_faults.then(injected_faults::enable);
         let for_operators = faces.iter().map(|face| face.operators(self.handle.clone()));
@@ -466,13 +468,22 @@ impl Node {
             addresses.extend(place.as_ref().map(named));
         }
         self.outer.push(self.runtime("admin", async move {
-            tokio::spawn(free_space.watch(state, log, stopping));
-            tokio::spawn(face_addresses::register(handle.clone(), addresses));
+            spawn_own(&handle, move |_| {
+                free_space.clone().watch(Arc::clone(&state), log.clone(), stopping.clone())
+            });
+            spawn_own(&handle, move |node| face_addresses::register(node, addresses.clone()));
             if let Some(retention) = retention {
-                tokio::spawn(compact_while_leading(handle.clone(), retention));
+                spawn_own(&handle, move |node| compact_while_leading(node, retention));
             }
-            tokio::spawn(readiness::tell(handle.clone()));
-            let exporting = exporter.map(|exporter| tokio::spawn(exporter.run(handle)));
+            spawn_own(&handle, readiness::tell);
+            spawn_own(&handle, parking::hand_over_parked_groups);
+            let exporting = exporter.map(|exporter| {
+                let exporter = Arc::new(tokio::sync::Mutex::new(exporter));
+                spawn_own(&handle, move |node| {
+                    let exporter = Arc::clone(&exporter);
+                    async move { exporter.lock().await.run(node).await }
+                })
+            });
             let serving = admins.into_iter();
             let served = all(serving.map(|listener| admin.clone().serve(listener))).await;
             if let Some(exporting) = exporting {
@@ -485,14 +496,21 @@ impl Node {
     }
 
     /// Starts the threads for the console's reports, and for work that no client waits for.
-    fn start_tasks(&mut self, faces: &Faces, reporters: Reporters) -> Result<(), String> {
+    /// `owners` names the service of each face.
+    fn start_tasks(
+        &mut self,
+        faces: &Faces,
+        owners: &[&'static str],
+        reporters: Reporters,
+    ) -> Result<(), String> {
         let reporting = reporters.open(&self.handle);
         self.outer.push(self.runtime("reports", async move {
             reporting.await;
             Ok(())
         })?);
         let (node, delivering) = self.handle.with_mailbox();
-        let tasks = faces.iter().flat_map(|face| face.tasks(node.clone())).collect::<Vec<_>>();
+        let of_face = |(face, &service)| supervisor::tasks_of(&node, service, face);
+        let tasks: Vec<_> = faces.iter().zip(owners).flat_map(of_face).collect();
         self.outer.push(self.runtime("tasks", async move {
             if !node.has_state(&[]).await {
                 return Ok(());
@@ -643,6 +661,12 @@ impl Drop for Node {
     }
 }
 
+/// Takes the faces out of their services. Also returns the name of each one's service.
+fn take_faces(services: &mut [Service]) -> (Vec<&'static str>, Faces) {
+    let owners = services.iter().flat_map(|one| vec![one.name; one.faces.len()]).collect();
+    (owners, services.iter_mut().flat_map(|one| one.faces.drain(..)).collect())
+}
+
 /// Opens the log and recovers the log machine from it.
 fn recover_log(
     config: &NodeConfig,
@@ -664,6 +688,14 @@ fn recover_log(
         shared.meters.damage.count(FileKind::Log);
     }
     Ok((machine, disk))
+}
+
+/// Spawns a background task of the node itself on this runtime, under a supervisor.
+fn spawn_own<F: Future<Output = ()> + Send + 'static>(
+    node: &NodeHandle,
+    start: impl Fn(NodeHandle) -> F + Send + 'static,
+) -> tokio::task::JoinHandle<()> {
+    tokio::spawn(node.supervise(supervisor::NODE, move |node| Box::pin(start(node))))
 }
 
 /// Serves all listeners of one runtime, until all have ended or one has failed.

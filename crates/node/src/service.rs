@@ -5,6 +5,7 @@
 //! named here.
 
 use crate::backup::backup_rules::BackupRules;
+use crate::runtime::supervisor::NODE;
 use crate::{ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
@@ -53,6 +54,8 @@ impl Service {
 }
 
 const KEYS: &str = "keys";
+/// Stands in place of a service for the consistent core.
+const CLUSTER: &str = "cluster";
 
 /// The groups that every cluster has.
 pub(crate) fn fixed_groups() -> Vec<(GroupId, Kind)> {
@@ -75,14 +78,28 @@ pub(crate) fn kind_of(services: &[Service], code: u8) -> Result<Kind, String> {
     })
 }
 
+/// The name of the service whose groups are of the kind with this number.
+pub(crate) fn service_of_kind(services: &[Service], code: u8) -> &'static str {
+    match services.iter().find(|service| service.has_kind(code)) {
+        Some(service) => service.name,
+        None if code == keyspace::kind().code() => KEYS,
+        None => CLUSTER,
+    }
+}
+
 impl NodeHandle {
+    /// The names under which appliers and background tasks run.
+    pub(crate) fn service_names(&self) -> Vec<&'static str> {
+        self.shared.services.iter().map(|service| service.name).chain([CLUSTER, NODE]).collect()
+    }
+
     /// What a group keeps, in a word for operators. `founded` is its record, if it has one.
     #[must_use]
     pub fn contents_of(&self, group: GroupId, founded: Option<&FoundedGroup>) -> &'static str {
         match founded {
             Some(founded) => self.owner_of(founded).map_or("other", |service| service.holds),
             None if group == GroupId::KEYSPACE => KEYS,
-            None => "cluster",
+            None => CLUSTER,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Task Host: lets tasks (`tasks`) wait through this node. Answers come through the mailbox of the
 //! handle's runtime, which must be the one that runs the task.
 
+use crate::runtime::supervisor;
 use crate::{NodeHandle, monotonic_now, wall_now};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
@@ -88,12 +89,12 @@ impl Host for NodeHandle {
 
     fn work(&self, job: Job) -> Pending<()> {
         let working = tokio::task::spawn_blocking(job);
-        // Whoever wants its result sees that there is none.
-        Box::pin(async move { drop(working.await) })
+        // After a panic, a task without a supervisor sees that there is no result.
+        Box::pin(async move { working.await.unwrap_or_else(supervisor::resume_panic) })
     }
 
     fn spawn(&self, task: Pending<()>) {
-        tokio::spawn(task);
+        supervisor::spawn(task);
     }
 
     fn engine(&self) -> Arc<dyn Engine> {

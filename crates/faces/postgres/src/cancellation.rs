@@ -188,12 +188,15 @@ impl Cancellable {
     }
 }
 
-/// Interrupts the statements of all sessions when it is dropped: a node that stops does not wait
-/// for them. They may keep the threads busy on which they would hear of it.
-pub(crate) struct InterruptsAll(pub(crate) Arc<Sessions>);
+/// Interrupts the statements of all sessions if it is dropped while the node stops, which does not
+/// wait for them. They may keep the threads busy on which they would hear of it.
+pub(crate) struct InterruptsAll(pub(crate) Arc<Sessions>, pub(crate) node::NodeHandle);
 
 impl Drop for InterruptsAll {
     fn drop(&mut self) {
+        if !self.1.is_stopping() {
+            return;
+        }
         for session in self.0.running().by_id.values() {
             session.interrupt(Interrupt::Terminated);
         }

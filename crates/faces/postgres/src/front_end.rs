@@ -112,7 +112,7 @@ impl Face for PostgresFace {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let (tables, spread) = (Arc::clone(&self.shared.tables), self.shared.spread);
-        let interrupts = InterruptsAll(Arc::clone(&self.shared.sessions));
+        let interrupts = InterruptsAll(Arc::clone(&self.shared.sessions), node.clone());
         tables.set_lock_owners(self.shared.locks.clone());
         let called = Arc::clone(&tables);
         node.answer_calls(move |host, content| called.on_call(host, content));

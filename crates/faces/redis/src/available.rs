@@ -67,7 +67,7 @@ pub(crate) struct Available {
     declared: [AtomicU16; commands::limits::DATABASES as usize],
     /// Questions that quorum calls have.
     urgent: mpsc::UnboundedSender<Urgent>,
-    urgent_waiting: Mutex<Option<mpsc::UnboundedReceiver<Urgent>>>,
+    urgent_waiting: tokio::sync::Mutex<mpsc::UnboundedReceiver<Urgent>>,
     /// Which other members answer.
     reach: Reach,
 }
@@ -101,7 +101,7 @@ impl Default for Available {
             log: random.max(1),
             declared: Default::default(),
             urgent,
-            urgent_waiting: Mutex::new(Some(urgent_waiting)),
+            urgent_waiting: tokio::sync::Mutex::new(urgent_waiting),
             reach: Reach::default(),
         }
     }

@@ -33,7 +33,7 @@ pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
     }
     let Some(group) = shared.group.known(node) else { return };
     if !shared.is_watching.swap(true, Ordering::Relaxed) {
-        tokio::spawn(watch(node.clone(), Arc::clone(shared), group));
+        tokio::spawn(shared.supervised(node, move |node, shared| watch(node, shared, group)));
     }
     shared.look_again.notify_one();
 }

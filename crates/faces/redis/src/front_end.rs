@@ -70,6 +70,17 @@ pub(crate) enum Port {
 }
 
 impl Shared {
+    /// A background task that begins anew after each panic.
+    pub(crate) fn supervised<F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Shared>,
+        node: &NodeHandle,
+        mut start: impl FnMut(NodeHandle, Arc<Shared>) -> F + Send + 'static,
+    ) -> Pending<()> {
+        let service = if self.slots.is_some() { slot_tasks::FACE } else { FACE };
+        let shared = Arc::clone(self);
+        node.supervise(service, move |node| Box::pin(start(node, Arc::clone(&shared))))
+    }
+
     /// The number of a new client.
     pub(crate) fn next_client(&self) -> u64 {
         self.statistics.connections.fetch_add(1, Ordering::Relaxed);

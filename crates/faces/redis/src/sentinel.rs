@@ -51,7 +51,7 @@ impl Face for SentinelFace {
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
         let shared = Arc::clone(&self.shared);
         Box::pin(async move {
-            let watching = tokio::spawn(watch(node.clone(), Arc::clone(&shared)));
+            let watching = tokio::spawn(shared.supervised(&node, watch));
             let served = serve_port(node, shared, port).await;
             watching.abort();
             served

@@ -30,8 +30,11 @@ impl ThreadShare {
         let parts = (node.clone(), Arc::clone(shared));
         let (mut tasks, of_writes) = (JoinSet::new(), parts.clone());
         if shared.slots.is_some() {
-            let (own, node) = (Arc::clone(self), node.clone());
-            tasks.spawn(async move { own.slot_writes.serve(node).await });
+            let own = Arc::clone(self);
+            tasks.spawn(shared.supervised(node, move |node, _| {
+                let own = Arc::clone(&own);
+                async move { own.slot_writes.serve(node).await }
+            }));
             return tasks;
         }
         let send = move |takes_space, program| {
@@ -43,9 +46,18 @@ impl ThreadShare {
             async move { shared.group.caught_up(&node).await }
         };
         let [one, two, three] = [self; 3].map(Arc::clone);
-        tasks.spawn(async move { one.writes.serve(send).await });
-        tasks.spawn(async move { two.barriers.serve(barrier).await });
-        tasks.spawn(async move { three.readers.expire().await });
+        tasks.spawn(shared.supervised(node, move |_, _| {
+            let (own, send) = (Arc::clone(&one), send.clone());
+            async move { own.writes.serve(send).await }
+        }));
+        tasks.spawn(shared.supervised(node, move |_, _| {
+            let (own, barrier) = (Arc::clone(&two), barrier.clone());
+            async move { own.barriers.serve(barrier).await }
+        }));
+        tasks.spawn(shared.supervised(node, move |_, _| {
+            let own = Arc::clone(&three);
+            async move { own.readers.expire().await }
+        }));
         tasks
     }
 }

@@ -52,6 +52,8 @@ const PROBLEMS = {
   no_leader: "no leader",
   down: "down",
   short_of_space: "short of space",
+  parked: "parked",
+  task_panic: "a task panicked",
   damage: "damaged",
   link_down: "link down",
   alarm: "alarm",

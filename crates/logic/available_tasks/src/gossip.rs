@@ -19,6 +19,8 @@ const REPEATED_AFTER: Duration = Duration::from_millis(30);
 
 /// Runs until the keeper has ended. Begin it once the first database is declared.
 pub async fn gossip(host: impl Host) {
+    // After a panic, the tasks that followed them are gone.
+    host.reach().forget_all();
     loop {
         let Watched { value: members, changed } = host.members();
         for member in members.into_iter().filter(|member| *member != host.member()) {

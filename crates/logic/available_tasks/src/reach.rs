@@ -67,6 +67,10 @@ impl Reach {
         self.members().remove(&member);
     }
 
+    pub(crate) fn forget_all(&self) {
+        self.members().clear();
+    }
+
     /// A member has answered.
     pub(crate) fn heard(&self, member: NodeId, now: Monotonic) {
         if let Some(probed) = self.members().get_mut(&member) {

@@ -23,12 +23,16 @@ pub enum Problem {
     NoLeader,
     /// A member does not answer, or has never started.
     Down,
+    /// A member applies no entries of some groups, since their applier has panicked.
+    Parked,
     ShortOfSpace,
     Damage,
     LinkDown,
     /// A member names an error in etcd's status.
     Alarm,
     Behind,
+    /// A background task has panicked lately.
+    TaskPanic,
     /// A new member does not vote everywhere yet.
     Joining,
     /// A member runs and gives no report.
@@ -36,6 +40,8 @@ pub enum Problem {
 }
 
 const KEEP_OTHERS: &str = "restart no other member now";
+/// For how long the panic of a background task is a finding.
+const TASK_PANIC_SECONDS: u64 = 600;
 
 impl Finding {
     fn about(problem: Problem, members: &[&Member], cause: String, remedy: &str) -> Finding {
@@ -99,6 +105,19 @@ fn own_state(member: &Member) -> Vec<Finding> {
         let cause = format!("is short of space, so its groups refuse {refused}");
         note(Problem::ShortOfSpace, &cause, "delete data, or enlarge its disk or quota");
     }
+    for parked in &report.panics.parked {
+        let remedy =
+            "save its log and restart it; if it parks again, the manual has the next steps";
+        note(Problem::Parked, &parked.to_string(), remedy);
+    }
+    for tasks in report.panics.tasks.iter().filter(|tasks| tasks.seconds_ago < TASK_PANIC_SECONDS) {
+        let (service, count, seconds) = (&tasks.service, tasks.count, tasks.seconds_ago);
+        let cause = format!(
+            "restarts background tasks of {service} that panic: {count} so far, the last \
+             {seconds} s ago"
+        );
+        note(Problem::TaskPanic, &cause, "read its log, and report the bug");
+    }
     if report.is_damaged {
         let remedy = "keep the others up until its log says that the damage is repaired";
         note(Problem::Damage, "repairs damaged files", remedy);
@@ -109,12 +128,13 @@ fn own_state(member: &Member) -> Vec<Finding> {
     findings
 }
 
-/// A group without a leader has a finding of its own.
+/// A group that has no leader, or is parked, has a finding of its own.
 fn behind(member: &Member, groups: &[GroupState]) -> Option<Finding> {
     let mut services = Vec::new();
     for group in groups.iter().filter(|group| group.is_served == Some(true)) {
         let own = group.members.iter().find(|lag| lag.id == member.id);
         let is_behind = own.is_some_and(|lag| lag.caught_up == Some(false));
+        let is_behind = is_behind && !member.has_parked(group.group);
         if is_behind && !services.contains(&group.service_title()) {
             services.push(group.service_title());
         }

@@ -13,6 +13,7 @@
 mod findings;
 mod groups;
 mod member;
+mod panics;
 mod report;
 mod restart;
 mod upgrade;
@@ -22,6 +23,7 @@ pub use findings::{Finding, Problem};
 pub use groups::{AVAILABLE, GroupState, Lag};
 pub use member::{Answer, Contact, Member};
 pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
+pub use panics::{Panics, ParkedApplier, TaskPanics};
 pub use restart::{MayRestart, Restart};
 pub use upgrade::PendingUpgrade;
 pub use verdict::lost_majority;

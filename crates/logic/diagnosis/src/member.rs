@@ -50,6 +50,10 @@ impl Member {
         matches!(self.contact, Contact::Refused | Contact::Answered(_))
     }
 
+    pub(crate) fn has_parked(&self, group: Option<u32>) -> bool {
+        self.report().zip(group).is_some_and(|(report, group)| report.panics.has_parked(group))
+    }
+
     /// Whether the messages of `other` arrive here; `None` if this member does not report.
     pub(crate) fn hears(&self, other: &Member) -> Option<bool> {
         self.report().map(|report| report.hears.contains(&other.id))

@@ -1,6 +1,7 @@
 //! Report: what one member says about itself. Members of different versions exchange it as JSON,
 //! so fields are only added. It holds no data of clients. Ids are hexadecimal.
 
+use crate::panics::Panics;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,8 @@ pub struct Report {
     /// The members whose messages arrive.
     pub hears: BTreeSet<String>,
     pub shortage: Shortage,
+    #[serde(default)]
+    pub panics: Panics,
     /// Whether it knows of damaged files, or still copies what it has discarded.
     pub is_damaged: bool,
     /// Whether it is a new member that does not yet vote in all groups that need it.

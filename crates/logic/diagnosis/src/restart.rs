@@ -77,6 +77,12 @@ fn objection(
     group: &GroupState,
     trust: Trust,
 ) -> Option<String> {
+    let is_parked =
+        |lag: &Lag| with_id(members, &lag.id).is_some_and(|one| one.has_parked(group.group));
+    if leaving.has_parked(group.group) && group.members.iter().all(is_parked) {
+        // It serves no client as it is, and only restarts can change that.
+        return None;
+    }
     let others = group.members.iter().filter(|lag| lag.voter && lag.id != leaving.id);
     if others.clone().count() < group.quorum {
         return match (&group.doubt, trust) {
@@ -113,6 +119,9 @@ fn unfitness(
         _ if member.is_some_and(|member| !member.runs()) => "is down".to_owned(),
         _ if member.and_then(Member::report).is_some_and(|report| report.is_damaged) => {
             "repairs damaged files".to_owned()
+        }
+        _ if member.is_some_and(|member| member.has_parked(group.group)) => {
+            format!("has parked {}", group.service_title())
         }
         Some(false) if group.is_served == Some(false) => {
             format!("has no leader in {}", group.service_title())

@@ -64,7 +64,7 @@ impl AdminEndpoint {
         let routes = routes.with_state(self.handle.clone()).merge(self.faces);
         let routes = match self.faults {
             None => routes,
-            Some(faults) => routes.merge(fault_routes(faults)),
+            Some(faults) => routes.merge(fault_routes(faults, self.handle.service_names())),
         };
         let routes =
             routes.layer(middleware::from_fn_with_state(self.handle, refuse_foreign_pages));
@@ -134,7 +134,7 @@ async fn scrub(State(handle): State<NodeHandle>) -> (StatusCode, &'static str) {
 }
 
 /// The faults are read and set as a whole.
-fn fault_routes(faults: &'static InjectedFaults) -> Router {
+fn fault_routes(faults: &'static InjectedFaults, services: Vec<&'static str>) -> Router {
     let json = || [(header::CONTENT_TYPE, "application/json")];
     let set = move |headers: HeaderMap, body: String| async move {
         // Protects against web pages: a browser does not send this content type to another site
@@ -144,6 +144,7 @@ fn fault_routes(faults: &'static InjectedFaults) -> Router {
             return (StatusCode::UNSUPPORTED_MEDIA_TYPE, sentence).into_response();
         }
         let set = PretendedFaults::from_json(&body)
+            .and_then(|pretended| pretended.check_services(&services).map(|()| pretended))
             .and_then(|pretended| faults.pretend(pretended, real_monotonic_now));
         let pretended = faults.to_json(real_monotonic_now());
         tracing::warn!("injected faults are now {pretended}");
@@ -177,6 +178,7 @@ struct StatusReport {
     short_of_space: Vec<String>,
     /// The places in this member's files that are damaged and not repaired.
     damage: Vec<String>,
+    panics: diagnosis::Panics,
 }
 
 #[derive(Serialize)]
@@ -251,6 +253,7 @@ fn report(handle: &NodeHandle, status: &NodeStatus) -> Result<StatusReport, Stri
             .collect(),
         short_of_space: status.short_of_space.iter().map(ToString::to_string).collect(),
         damage: handle.meters().damage.open().iter().map(ToString::to_string).collect(),
+        panics: handle.meters().panics.report(),
     })
 }
 

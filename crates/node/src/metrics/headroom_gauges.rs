@@ -27,7 +27,7 @@ impl NodeHandle {
             ),
             gauge(
                 "quorate_backup_timestamp_seconds",
-                "When this process last sent a whole backup; 0 if it has not.",
+                "When this process last sent a whole backup that was not stale; 0 if it has not.",
                 self.meters().backed_up_at.load(Ordering::Relaxed) as f64,
             ),
         ]

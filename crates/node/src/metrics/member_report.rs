@@ -40,6 +40,9 @@ impl NodeHandle {
     /// # Errors
     /// What it still lacks, in words for operators.
     pub async fn await_groups(&self) -> Result<(), String> {
+        if let Some(parked) = self.meters().panics.report().parked.first() {
+            return Err(format!("this member {parked}"));
+        }
         let report = self.report_without_links().await.map_err(|error| error.to_string())?;
         let is_behind = |group: &&GroupReport| {
             matches!(group.progress, Progress::Behind | Progress::Unconfirmed)
@@ -92,6 +95,7 @@ impl NodeHandle {
             available,
             hears: BTreeSet::new(),
             shortage: self.shortage(&status),
+            panics: self.meters().panics.report(),
             is_damaged,
             is_joining: !votes_everywhere(&status, self.member_id()) && !self.is_learner(),
         })

@@ -5,6 +5,7 @@
 //! itself (`replica::NodeStatus`). Callers of [`Meters::render`] pass them as gauges.
 
 use crate::metrics::call_meters::Protocols;
+use crate::metrics::panic_log::PanicLog;
 use crate::metrics::size_histogram::SizeHistogram;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::storage::damage::DamageLog;
@@ -237,10 +238,11 @@ pub struct Meters {
     pub puts: Counter,
     /// Keys that were deleted, by a client, an expired lease or otherwise.
     pub deletes: Counter,
-    /// When this member last sent a backup to its end, in seconds since the epoch; 0 if never.
+    /// When this member last sent a whole backup that was not stale, in seconds since the epoch.
     pub(crate) backed_up_at: AtomicU64,
     /// Damage in stored files.
     pub(crate) damage: Arc<DamageLog>,
+    pub(crate) panics: PanicLog,
     peers: Mutex<BTreeMap<String, Arc<PeerMeters>>>,
 }
 
@@ -279,6 +281,7 @@ impl Meters {
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {value}");
         }
         self.damage.render(&mut text);
+        self.panics.render(&mut text);
         self.render_peers(&mut text);
         for (name, help, histogram) in self.histograms() {
             histogram.render(name, help, &mut text);

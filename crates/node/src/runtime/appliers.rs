@@ -1,12 +1,13 @@
 //! The applier threads. Each kind of group has one, so that slow work in one kind delays no other.
 //! A thread starts with the first group of its kind. One flusher thread serves all appliers.
 
-use super::core_threads::{ApplierThread, Ending};
+use super::core_threads::{ApplierThread, Ending, Work};
 use super::spawn;
 use super::urgency::{LeaderNews, Urgency};
 use crate::handle::Shared;
 use crate::peers::PeerNetwork;
 use crate::runtime::applier_queues::ApplierQueue;
+use crate::service::service_of_kind;
 use clocks::GroupId;
 use replica::{Applier, ApplierEvent, CoreConfig};
 use std::collections::BTreeMap;
@@ -69,7 +70,9 @@ impl Appliers {
             network: self.network.clone(),
             shared: Arc::clone(&self.shared),
             ending: self.ending.clone(),
-            is_applying: false,
+            kind,
+            service: service_of_kind(&self.shared.services, kind),
+            work: Work::default(),
         };
         self.threads.add(spawn("applier", move || thread.run())?);
         Ok(())

@@ -2,7 +2,10 @@
 //! effects.
 
 use super::appliers::Appliers;
+use super::boot_clock::real_monotonic_now;
+use super::injected_faults::injected;
 use super::log_observer::{LogObserver, measure};
+use super::parking::park;
 use super::round_trips::RoundTrips;
 use super::urgency::Urgency;
 use crate::clients::pending_replies::Answer;
@@ -17,6 +20,7 @@ use crate::storage::log_disk::LogDisk;
 use crate::{LogInput, monotonic_now, wall_now};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId};
 use consensus::Entry;
+use diagnosis::ParkedApplier;
 use keyspace::LeaseStatus;
 use replica::{
     Applier, ApplierEffect, ApplierEvent, LogEffect, LogEvent, LogMachine, PeerMessage, RequestId,
@@ -24,6 +28,7 @@ use replica::{
 use socket2::SockRef;
 use std::collections::VecDeque;
 use std::net::{Shutdown, TcpListener};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
@@ -373,18 +378,47 @@ pub(super) struct ApplierThread {
     pub(super) network: PeerNetwork,
     pub(super) shared: Arc<Shared>,
     pub(super) ending: Ending,
-    /// Whether the last event brought committed entries.
-    pub(super) is_applying: bool,
+    /// The code of its kind, and the service that the kind belongs to.
+    pub(super) kind: u8,
+    pub(super) service: &'static str,
+    pub(super) work: Work,
+}
+
+/// What the last event of an applier was about.
+#[derive(Default)]
+pub(super) struct Work {
+    /// `None` if it was for all groups.
+    group: Option<GroupId>,
+    /// The last of its committed entries, if it brought any.
+    last_index: Option<LogIndex>,
 }
 
 impl ApplierThread {
     pub(super) fn run(mut self) {
         let _guard = self.ending.guard("applier");
-        let (mut batch, mut effects) = (VecDeque::new(), Vec::new());
+        let mut batch = VecDeque::new();
+        // After a panic, nothing but the list of its groups is read from the applier.
+        if catch_unwind(AssertUnwindSafe(|| self.apply_events(&mut batch))).is_ok() {
+            return;
+        }
+        let parked = self.as_parked();
+        tracing::error!(
+            "this member {parked}; its other services go on: please report this bug with the \
+             message above"
+        );
+        self.note_last_state();
+        // Its snapshots would keep deleted data in the engine.
+        drop(self.applier);
+        park(&NodeHandle::new(self.shared), self.kind, parked, &self.queue, batch);
+    }
+
+    /// Returns when the node stops.
+    fn apply_events(&mut self, batch: &mut VecDeque<ApplierEvent>) {
+        let mut effects = Vec::new();
         let mut wants_idle = self.drain(&mut effects);
         loop {
             let patience = wants_idle.then_some(Duration::ZERO);
-            if !self.queue.take(&mut batch, patience) {
+            if !self.queue.take(batch, patience) {
                 return;
             }
             if batch.is_empty() {
@@ -392,18 +426,42 @@ impl ApplierThread {
                 wants_idle = false;
             }
             while let Some(event) = batch.pop_front() {
-                let event = merge(event, &mut batch, self.batch_bytes);
+                let event = merge(event, batch, self.batch_bytes);
                 let applying = Applying::begin(&event);
-                self.is_applying = applying.is_some();
+                let last_index = applying.as_ref().map(|applying| applying.last);
+                self.work = Work { group: event.group(), last_index };
                 match applying {
                     None => self.applier.handle(event),
                     Some(applying) => {
+                        self.panic_if_injected();
                         self.applier.handle(event);
                         applying.end(&self.shared);
                     }
                 }
                 wants_idle |= self.drain(&mut effects);
             }
+        }
+    }
+
+    fn panic_if_injected(&self) {
+        if injected()
+            .is_some_and(|faults| faults.panics_applier(self.service, real_monotonic_now()))
+        {
+            panic!("injected fault: panic_applier");
+        }
+    }
+
+    /// Where a panic has stopped the applier.
+    fn as_parked(&self) -> ParkedApplier {
+        let groups = || self.work.group.into_iter().chain(self.applier.groups());
+        let group = groups().next().expect("an applier begins with a group");
+        let index = self.shared.progress_of(group).applied.load(Ordering::Acquire) + 1;
+        ParkedApplier {
+            service: self.service.to_owned(),
+            groups: groups().map(|group| group.0).collect(),
+            group: group.0,
+            index,
+            last_index: index.max(self.work.last_index.unwrap_or(0)),
         }
     }
 
@@ -462,25 +520,32 @@ impl ApplierThread {
         wants_idle
     }
 
-    /// The applier has stopped. After damage, a cluster's only member still serves reads of what it
-    /// has applied, since it acknowledges no later write.
+    /// The applier has stopped with an error.
     fn on_fatal(&self, sentence: String) {
         if tells_of_damage(&sentence) {
-            let list = self.shared.member_list.borrow();
-            for group in self.applier.groups().filter(|_| list.members.len() == 1) {
-                let progress = self.shared.progress_of(group);
-                // An entry of this term follows all that earlier processes have acknowledged.
-                let term = StateView::open(&self.shared.state, group).map(|at| at.applied().term.0);
-                if term == Ok(progress.led.load(Ordering::Acquire)) {
-                    let _ = progress.final_since.set(list.changed_at);
-                }
-            }
-            let damage = &self.shared.meters.damage;
-            let has_users = self.applier.groups().any(|group| group == GroupId::KEYSPACE);
-            damage.has_old_rights.fetch_or(has_users && list.members.len() > 1, Ordering::AcqRel);
-            damage.is_stalled_for_good.fetch_or(self.is_applying, Ordering::AcqRel);
+            self.note_last_state();
+            let is_applying = self.work.last_index.is_some();
+            self.shared.meters.damage.is_stalled_for_good.fetch_or(is_applying, Ordering::AcqRel);
         }
         self.ending.fail(sentence);
+    }
+
+    /// The node goes on without this applier. A cluster's only member still serves reads of what it
+    /// has applied, since it acknowledges no later write.
+    fn note_last_state(&self) {
+        let list = self.shared.member_list.borrow();
+        for group in self.applier.groups().filter(|_| list.members.len() == 1) {
+            let progress = self.shared.progress_of(group);
+            // An entry of this term follows all that earlier processes have acknowledged.
+            let term = StateView::open(&self.shared.state, group).map(|at| at.applied().term.0);
+            let led = progress.led.load(Ordering::Acquire);
+            if led != 0 && term == Ok(led) {
+                let _ = progress.final_since.set(list.changed_at);
+            }
+        }
+        let damage = &self.shared.meters.damage;
+        let has_users = self.applier.groups().any(|group| group == GroupId::KEYSPACE);
+        damage.has_old_rights.fetch_or(has_users && list.members.len() > 1, Ordering::AcqRel);
     }
 
     fn publish(&self, event: &LogEvent) {

@@ -1,11 +1,12 @@
-//! Injected faults: chaos runs make a node falsify its clocks, its disk and its links. Dangerous,
-//! and available only with `enable-faults`.
+//! Injected faults: chaos runs make a node falsify its clocks, its disk and its links, or
+//! panic. Dangerous, and available only with `enable-faults`.
 //!
 //! The faults apply to the whole process, as the clocks do. Without the setting, each check costs
 //! one load of a pointer that is never written.
 //!
 //! Invariants: the monotonic clock never goes back or jumps, at whatever rate it runs. Faults
-//! expire by themselves, so that a killed chaos run leaves none behind.
+//! expire by themselves, so that a killed chaos run leaves none behind. An applier that has
+//! panicked stays parked, though.
 //!
 //! Not here: the route that sets them (`admin`).
 
@@ -42,6 +43,10 @@ pub(crate) struct PretendedFaults {
     drop_to: Vec<String>,
     /// Members whose messages are dropped.
     drop_from: Vec<String>,
+    /// The service whose applier panics at its next entry.
+    panic_applier: Option<String>,
+    /// The service whose background tasks panic, again after each restart.
+    panic_tasks: Option<String>,
     /// Time after which the faults expire.
     #[serde(default = "lapse_after_ms")]
     lapse_after_ms: u64,
@@ -105,6 +110,16 @@ impl PretendedFaults {
             Some((_, field)) => Err(format!("{field} is out of its bounds")),
         }
     }
+
+    /// # Errors
+    /// One sentence: a field names none of these services.
+    pub(crate) fn check_services(&self, services: &[&str]) -> Result<(), String> {
+        let mut named = self.panic_applier.iter().chain(&self.panic_tasks);
+        match named.find(|name| !services.contains(&name.as_str())) {
+            None => Ok(()),
+            Some(name) => Err(format!("{name:?} is no service: choose {}", services.join(", "))),
+        }
+    }
 }
 
 impl InjectedFaults {
@@ -162,6 +177,14 @@ impl InjectedFaults {
 
     pub(crate) fn drops_from(&self, member: NodeId, now: Monotonic) -> bool {
         self.look(now, |state| state.drop_from.contains(&member))
+    }
+
+    pub(crate) fn panics_applier(&self, service: &str, now: Monotonic) -> bool {
+        self.look(now, |state| state.pretended.panic_applier.as_deref() == Some(service))
+    }
+
+    pub(crate) fn panics_tasks(&self, service: &str, now: Monotonic) -> bool {
+        self.look(now, |state| state.pretended.panic_tasks.as_deref() == Some(service))
     }
 
     /// Reads the current faults; returns the default once they have expired.
@@ -274,6 +297,9 @@ mod tests {
         assert!(refusal(r#"{"monotonic_rate_ppm": -9223372036854775808}"#).contains("bounds"));
         assert!(refusal(r#"{"disk_delay_ms": 60001}"#).contains("disk_delay_ms"));
         assert!(refusal(r#"{"lapse_after_ms": 600001}"#).contains("lapse_after_ms"));
+        let misspelt = PretendedFaults::from_json(r#"{"panic_tasks": "topic"}"#).expect("a word");
+        let sentence = misspelt.check_services(&["keys", "topics"]).expect_err("no service");
+        assert_eq!(sentence, r#""topic" is no service: choose keys, topics"#);
         let unknown = PretendedFaults::from_json(r#"{"drop_to": ["n1"]}"#).expect("a word");
         let refusal = InjectedFaults::default().pretend(unknown, || Monotonic(0));
         assert!(refusal.expect_err("not an id").contains("\"n1\""));

@@ -81,7 +81,7 @@ impl FreeSpace {
     /// Checks once a second, and on request, until the node stops. Reports every change.
     pub(crate) async fn watch(
         self,
-        state: StateSize,
+        state: Arc<StateSize>,
         log: UpdateQueue<LogInput>,
         mut stopping: watch::Receiver<bool>,
     ) {

@@ -16,7 +16,15 @@ pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
     // Before the client reads anything.
     let changes = shared.available.changes();
     if !shared.hears_available.swap(true, Ordering::Relaxed) {
-        tokio::spawn(watch(node.clone(), Arc::clone(shared), changes));
+        let mut first = Some(changes);
+        tokio::spawn(shared.supervised(node, move |node, shared| {
+            let changes = first.take().unwrap_or_else(|| {
+                let changes = shared.available.changes();
+                on_missed_changes(&node, &shared);
+                changes
+            });
+            watch(node, shared, changes)
+        }));
     }
 }
 
@@ -31,12 +39,7 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<Noti
                 let messages = messages_of(&changed, notices(&node, &shared));
                 messages.iter().for_each(|message| shared.subscriptions.tell(message));
             }
-            Ok(None) | Err(RecvError::Lagged(_)) => {
-                if notices(&node, &shared).is_any() {
-                    shared.subscriptions.end_subscribers(Missed::Events);
-                }
-                shared.subscriptions.distrust_copies();
-            }
+            Ok(None) | Err(RecvError::Lagged(_)) => on_missed_changes(&node, &shared),
             Err(RecvError::Closed) => return,
         }
         if shared.subscriptions.is_empty() {
@@ -49,6 +52,13 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<Noti
             }
         }
     }
+}
+
+fn on_missed_changes(node: &NodeHandle, shared: &Shared) {
+    if notices(node, shared).is_any() {
+        shared.subscriptions.end_subscribers(Missed::Events);
+    }
+    shared.subscriptions.distrust_copies();
 }
 
 /// Which events clients are told, as far as this node knows.

@@ -6,7 +6,7 @@ use available_tasks::{Clock, Host, Reach, Reached, Watched};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
 use node::{NodeHandle, Pending, monotonic_now};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use store::Engine;
 use tokio::sync::{oneshot, watch};
@@ -31,9 +31,8 @@ pub(crate) async fn gossip(available: Arc<Available>, node: NodeHandle) {
     let mut members = node.members();
     let declared = members.wait_for(|_| available.is_any_declared()).await;
     drop(declared);
-    let urgent = available.urgent_waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let Some(mut urgent) = urgent else { return };
     let host = GossipHost { available, node };
+    let mut urgent = host.available.urgent_waiting.lock().await;
     let asking_at_once = async {
         while let Some(question) = urgent.recv().await {
             host.spawn(Box::pin(available_tasks::ask_at_once(host.clone(), question)));
@@ -99,12 +98,13 @@ impl Host for GossipHost {
 
     fn spawn(&self, task: Pending<()>) {
         let node = self.node.clone();
-        tokio::spawn(async move {
+        let task = async move {
             tokio::select! {
                 () = task => {}
                 () = node.stopping() => {}
             }
-        });
+        };
+        tasks::Host::spawn(&self.node, Box::pin(task));
     }
 
     fn ask(&self, member: NodeId, question: Bytes) -> Pending<Option<Bytes>> {

@@ -28,7 +28,7 @@ const CORE: GroupId = GroupId::CONSISTENT_CORE;
 /// Begins to watch, unless another client already has.
 pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
     if !shared.is_watching.swap(true, Ordering::Relaxed) {
-        tokio::spawn(watch_groups(node.clone(), Arc::clone(shared)));
+        tokio::spawn(shared.supervised(node, watch_groups));
     }
     shared.look_again.notify_one();
 }
@@ -74,7 +74,8 @@ async fn watch_groups(node: NodeHandle, shared: Arc<Shared>) {
         for group in slot_groups(&node).unwrap_or_default() {
             let again = watched.entry(group).or_insert_with(|| {
                 let again = Arc::<Notify>::default();
-                tokio::spawn(watch(node.clone(), Arc::clone(&shared), group, Arc::clone(&again)));
+                let task = watch(node.clone(), Arc::clone(&shared), group, Arc::clone(&again));
+                tasks::Host::spawn(&node, Box::pin(task));
                 again
             });
             again.notify_one();

@@ -95,6 +95,36 @@ fn damage_shortage_and_alarms() {
 }
 
 #[test]
+fn a_parked_applier_is_named_with_its_group_and_index() {
+    let park = |cluster: Cluster, member| {
+        let (service, groups) = ("topics".to_owned(), [TOPICS].into());
+        let parked =
+            diagnosis::ParkedApplier { service, groups, group: TOPICS, index: 41, last_index: 43 };
+        let cluster = cluster.progress(member, TOPICS, Behind);
+        cluster.report(member, |report| report.panics.parked.push(parked))
+    };
+    let said = format!(
+        "n1 has parked topics: its applier panicked in group {TOPICS} at index 41 or a later one \
+         up to 43; save its log and restart it; if it parks again, the manual has the next steps"
+    );
+    check_but(park(three(), 1), "ynn", &said);
+    assert_eq!(park(three(), 1).diagnosis().findings.len(), 1, "it is not called behind too");
+    check_but((1..=3).fold(three(), park), "yyy", &said);
+}
+
+#[test]
+fn the_panic_of_a_task_is_a_finding_for_ten_minutes() {
+    let panicked = |seconds_ago| {
+        let tasks = diagnosis::TaskPanics { service: "tables".to_owned(), count: 2, seconds_ago };
+        three().report(2, |report| report.panics.tasks.push(tasks))
+    };
+    let said = "n2 restarts background tasks of tables that panic: 2 so far, the last 599 s ago; \
+                read its log, and report the bug";
+    check_but(panicked(599), "yyy", said);
+    assert_eq!(panicked(600).diagnosis().findings, []);
+}
+
+#[test]
 fn groups_without_a_leader() {
     let electing = (1..=3).fold(three(), |all, one| all.progress(one, TOPICS, Unconfirmed));
     let again = "an election takes a few seconds, ask again";

@@ -59,7 +59,7 @@ impl TraceExporter {
     }
 
     /// Runs until the node stops, then briefly sends what is left.
-    pub(crate) async fn run(mut self, handle: NodeHandle) {
+    pub(crate) async fn run(&mut self, handle: NodeHandle) {
         let mut client = Grpc::new(self.endpoint.connect_lazy());
         let mut batch = Vec::new();
         loop {

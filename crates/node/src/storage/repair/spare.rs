@@ -39,6 +39,8 @@ pub(crate) async fn health_of(node: &NodeHandle) -> Result<HealthReport, String>
     let reading = node.clone();
     let has_copy = tokio::task::spawn_blocking(move || reading.has_leaderless_copy());
     let is_sound = has_copy.await.unwrap_or(false) && node.meters().damage.is_state_sound();
+    // A parked group sends no snapshot.
+    let is_sound = is_sound && node.meters().panics.parked_groups().is_empty();
     let is_sound = is_sound && !node.is_stopping();
     Ok(HealthReport { member, is_sound, groups: status.groups.into_iter().map(health).collect() })
 }

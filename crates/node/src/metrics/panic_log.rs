@@ -1,0 +1,84 @@
+//! Panic Log: the panics that this process has survived, for reports and metrics.
+//!
+//! Not here: surviving them (`runtime::parking`, `runtime::supervisor`).
+
+use crate::metrics::labelled_gauges::LabelledGauge;
+use clocks::GroupId;
+use diagnosis::{Panics, ParkedApplier, TaskPanics};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+use tokio::sync::Notify;
+
+/// All threads of a node share it.
+#[derive(Debug, Default)]
+pub(crate) struct PanicLog {
+    known: Mutex<Known>,
+    /// Notified when groups are parked.
+    pub(crate) parking: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// By the code of their kind.
+    parked: BTreeMap<u8, ParkedApplier>,
+    /// By service.
+    tasks: BTreeMap<&'static str, Counted>,
+}
+
+#[derive(Debug, Default)]
+struct Counted {
+    count: u64,
+    last: Option<Instant>,
+}
+
+impl PanicLog {
+    /// Lists the applier of a kind, or replaces its entry.
+    pub(crate) fn park(&self, kind: u8, applier: ParkedApplier) {
+        self.lock().parked.insert(kind, applier);
+        self.parking.notify_one();
+    }
+
+    pub(crate) fn parked_groups(&self) -> Vec<GroupId> {
+        let known = self.lock();
+        known.parked.values().flat_map(|applier| &applier.groups).copied().map(GroupId).collect()
+    }
+
+    /// Gives a service a counter at zero, so that Prometheus sees its first panic as an increase.
+    pub(crate) fn register_tasks(&self, service: &'static str) {
+        self.lock().tasks.entry(service).or_default();
+    }
+
+    pub(crate) fn count_task_panic(&self, service: &'static str) {
+        let mut known = self.lock();
+        let counted = known.tasks.entry(service).or_default();
+        *counted = Counted { count: counted.count + 1, last: Some(Instant::now()) };
+    }
+
+    pub(crate) fn report(&self) -> Panics {
+        let known = self.lock();
+        let tasks = known.tasks.iter().filter_map(|(service, counted)| {
+            let seconds_ago = counted.last?.elapsed().as_secs();
+            Some(TaskPanics { service: (*service).to_owned(), count: counted.count, seconds_ago })
+        });
+        Panics { parked: known.parked.values().cloned().collect(), tasks: tasks.collect() }
+    }
+
+    /// Appends the metrics as Prometheus text.
+    pub(crate) fn render(&self, text: &mut String) {
+        let help = "Groups that this member does not apply, since their applier has panicked.";
+        let parked = self.parked_groups().len();
+        LabelledGauge::begin(text, "quorate_parked_groups", help).sample(&[], parked as f64);
+        let name = "quorate_task_panics_total";
+        let help = "Panics in background tasks.";
+        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+        for (service, counted) in &self.lock().tasks {
+            let _ = writeln!(text, "{name}{{service=\"{service}\"}} {}", counted.count);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
