@@ -7,7 +7,7 @@
 use crate::service::Service;
 use crate::{Journals, MemberList, NodeHandle};
 use bytes::Bytes;
-use clocks::{GroupId, LogIndex, LogPosition, NodeId};
+use clocks::{GroupId, LogIndex, LogPosition, NodeId, WallTime};
 use diagnosis::AvailableReport;
 use replica::LogEvent;
 use std::collections::BTreeSet;
@@ -55,12 +55,12 @@ pub trait LeaderlessState: Send + Sync {
     fn keep(self: Arc<Self>, node: NodeHandle, member: NodeId) -> Pending<()>;
 
     /// Before a backup: gets what the other members have acknowledged alone. Those that do not
-    /// answer within `patience` are left out.
+    /// answer within `patience` are left out. Returns whether it has got all in time.
     fn gather(
         self: Arc<Self>,
         node: NodeHandle,
         patience: Duration,
-    ) -> Pending<Result<(), StoreFailure>>;
+    ) -> Pending<Result<bool, StoreFailure>>;
 
     /// Its part of a backup; `None` if the state is not in use.
     ///
@@ -76,6 +76,12 @@ pub trait LeaderlessState: Send + Sync {
     /// # Errors
     /// What is wrong with it, as part of a sentence.
     fn restored(&self, number: u64, chunk: &[u8]) -> Result<WriteBatch, String>;
+
+    /// Ends the restore of a backup with a label: the restored state is that of this date.
+    ///
+    /// # Errors
+    /// The engine failed.
+    fn date_restored(&self, engine: &dyn Engine, date: WallTime) -> Result<(), StoreFailure>;
 
     /// Looks for damage in its journals, which are in use, and gets rid of it.
     fn scrub(&self, journals: &Journals);
@@ -102,6 +108,9 @@ pub struct StatePlace {
 /// A snapshot in a backup. Its chunks are read in their order, any number of times.
 pub trait BackupPart: Send {
     fn position(&self) -> LogPosition;
+
+    /// For how long its state had not changed when the snapshot was taken, at least.
+    fn idle(&self) -> Duration;
 
     /// Reads chunk 0 or the next one. `None` for any other.
     ///

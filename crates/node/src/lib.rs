@@ -26,7 +26,8 @@ mod task_host;
 mod upgrade;
 
 pub use backup::backup_file::{
-    BackupDescription, BackupFile, BackupWriter, GroupSnapshot, Opening,
+    BackupDescription, BackupFile, BackupLabel, BackupWriter, GroupSnapshot, Opening,
+    ServiceContents,
 };
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster, restore};

@@ -5,6 +5,7 @@
 use cli::arguments::RestoreOptions;
 use node::{Refounding, Settings};
 
+use crate::snapshot::{date, quality, warn_of_flaws};
 use crate::{Failure, services};
 
 /// Restores the backup, and prints the next steps.
@@ -39,6 +40,12 @@ pub(crate) fn run(options: RestoreOptions) -> Result<(), Failure> {
         restored.cluster
     ));
     crate::say("tables, Redis keys, workflows, files and users are restored too, and not counted");
+    let label = restored.label.as_ref();
+    crate::say(match label {
+        Some(taken) => format!("the backup is {}: taken at {}", quality(label), date(taken)),
+        None => "the backup has no date: Redis keys get the TTL that they had then".to_owned(),
+    });
+    warn_of_flaws(label);
     if config.cluster.members.len() > 1 {
         crate::say("restore every other member from the same file in the same way, then start all");
     }

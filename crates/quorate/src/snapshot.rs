@@ -2,21 +2,25 @@
 
 use std::path::Path;
 
-use admin::backups;
+use admin::backups::{self, Flawed};
 use cli::arguments::{SnapshotOptions, SnapshotTask};
-use node::BackupFile;
+use clients::utc_time::rfc_3339;
+use node::{BackupFile, BackupLabel, ServiceContents};
 
 use crate::{Failure, at_cluster, say, services};
 
 pub(crate) fn run(options: SnapshotOptions) -> Result<(), Failure> {
-    let check = |file: &Path| BackupFile::check(file, &services::for_backups());
     match options.task {
-        SnapshotTask::Save { file, json, contact } => {
+        SnapshotTask::Save { file, strict, json, contact } => {
+            let flawed = if strict { Flawed::Refused } else { Flawed::Saved };
             let saved = at_cluster(&contact, async |cluster| {
-                let saved = backups::save(cluster, &file, check).await;
+                let saved =
+                    backups::save(cluster, &file, flawed, move |file| check(file, flawed)).await;
                 saved.map_err(|error| Failure::Failed(error.to_string()))
             })?;
-            if !saved.had_majority {
+            let label = saved.content.description().label.as_ref();
+            warn_of_flaws(label);
+            if label.is_none() && !saved.had_majority {
                 eprintln!(
                     "quorate: {} reached no majority, so the backup may lack the latest writes",
                     saved.endpoint
@@ -29,11 +33,41 @@ pub(crate) fn run(options: SnapshotOptions) -> Result<(), Failure> {
             }
         }
         SnapshotTask::Status { file, json } => {
-            let backup = check(&file).map_err(Failure::Failed)?;
+            let backup = check(&file, Flawed::Saved).map_err(Failure::Failed)?;
             if json { show_json(&backup) } else { show(&backup) }
         }
     }
     Ok(())
+}
+
+fn check(file: &Path, flawed: Flawed) -> Result<BackupFile, String> {
+    let backup = BackupFile::check(file, &services::for_backups())?;
+    if flawed == Flawed::Refused && backup.description().label.is_none() {
+        return Err("the member runs an older release, which does not tell whether a backup is \
+                    complete: upgrade it, or leave out --strict"
+            .to_owned());
+    }
+    Ok(backup)
+}
+
+pub(crate) fn warn_of_flaws(label: Option<&BackupLabel>) {
+    for warning in label.into_iter().flat_map(BackupLabel::warnings) {
+        eprintln!("quorate: warning: {warning}");
+    }
+}
+
+pub(crate) fn date(label: &BackupLabel) -> String {
+    rfc_3339(label.taken_ms / 1000)
+}
+
+/// The quality of a backup in one word.
+pub(crate) fn quality(label: Option<&BackupLabel>) -> &'static str {
+    match label {
+        None => "unknown",
+        Some(label) if !label.stale.is_empty() => "stale",
+        Some(label) if !label.is_consistent => "inconsistent",
+        Some(_) => "complete",
+    }
 }
 
 fn show(backup: &BackupFile) {
@@ -44,9 +78,20 @@ fn show(backup: &BackupFile) {
     if backup.topics() > 0 {
         say(format!("topics    {}", backup.topics()));
     }
-    say("others    tables, Redis keys, workflows, files and users are not counted");
+    for (service, ServiceContents { records, bytes }) in backup.contents() {
+        say(format!("holds     {service}: {records} records, {bytes} bytes"));
+    }
     say(format!("bytes     {}", of.bytes));
     say(format!("taken of  member {} of cluster {:x}", of.member, of.cluster));
+    let label = of.label.as_ref();
+    say(format!(
+        "taken at  {}",
+        label.map_or("unknown: an older release made it".to_owned(), date)
+    ));
+    say(format!("quality   {}", quality(label)));
+    for warning in label.into_iter().flat_map(BackupLabel::warnings) {
+        say(format!("warning   {warning}"));
+    }
 }
 
 fn show_json(backup: &BackupFile) {
@@ -57,11 +102,21 @@ fn show_json(backup: &BackupFile) {
         0 => String::new(),
         topics => format!(",\"topics\":{topics}"),
     };
+    let label = of.label.as_ref();
+    let (quality, taken) = (quality(label), label.map(|label| format!("\"{}\"", date(label))));
+    let taken = taken.as_deref().unwrap_or("null");
+    let stale = label.iter().flat_map(|label| label.stale.keys()).map(u32::to_string);
+    let stale = stale.collect::<Vec<_>>().join(",");
+    let services = backup.contents().iter().map(|(service, ServiceContents { records, bytes })| {
+        format!("\"{service}\":{{\"records\":{records},\"bytes\":{bytes}}}")
+    });
+    let services = services.collect::<Vec<_>>().join(",");
     // The first names are etcdutl's, the others are Quorate's.
     say(format!(
         "{{\"hash\":{hash},\"revision\":{revision},\"totalKey\":{keys},\"totalSize\":{bytes},\
          \"compactRevision\":{},\"cluster\":\"{cluster:x}\",\"member\":\"{member}\",\
-         \"featureLevel\":{}{topics}}}",
+         \"featureLevel\":{}{topics},\"takenAt\":{taken},\"quality\":\"{quality}\",\
+         \"staleGroups\":[{stale}],\"services\":{{{services}}}}}",
         summary.compacted, of.feature_level
     ));
 }

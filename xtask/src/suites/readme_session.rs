@@ -18,10 +18,12 @@ use crate::code_samples::{self, Kind, SESSION_PAGES};
 /// How long all of it may take.
 const TIMEOUT_SECONDS: &str = "120";
 
-/// Ids of members, and the figures of a backup that hold ids of leases; how they are written stays.
+/// Ids of members, and the date and varying figures of a backup; how they are written stays.
 const MASK: &str = r"s/\b[0-9a-f]{13,16}\b/ID/g
     s/^(hash +)[0-9]{1,10} \([0-9a-f]{8}\)$/\1N (HEX)/
-    s/^(bytes +)[0-9]+$/\1N/";
+    s/^(bytes +)[0-9]+$/\1N/
+    s/^(holds +[a-z-]+: )[0-9]+ records, [0-9]+ bytes$/\1N records, N bytes/
+    s/^(taken at +)[0-9-]{10}T[0-9:]{8}Z$/\1DATE/";
 
 pub(super) fn run(context: &Context, tally: &mut Tally) {
     tally.check("README and backup: the commands print what the pages say", || session(context));

@@ -10,11 +10,14 @@ use crate::wire::{SERVED_CLUSTER_VERSION, SERVED_VERSION, errors, pb};
 use clocks::{GroupId, NodeId};
 use etcd_api::etcdserverpb::maintenance_server::Maintenance;
 use keyspace::KeyspaceHash;
-use node::{BackupWriter, NodeHandle};
+use node::{BackupLabel, BackupWriter, NodeHandle};
 use replica::{NodeStatus, RequestError};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
+
+/// Metadata with which `quorate snapshot save --strict` asks for a backup without flaws, or none.
+const STRICT_BACKUP: &str = "quorate-strict-backup";
 
 pub(super) struct MaintenanceService {
     handle: NodeHandle,
@@ -208,6 +211,14 @@ impl Maintenance for MaintenanceService {
         let handle = &self.handle;
         let begun = handle.begin_backup().await;
         let writer = begun.map_err(|failure| refusal::failed_read(&failure))?;
+        // Refused here, so that the backup does not count in the metrics.
+        if request.metadata().contains_key(STRICT_BACKUP) {
+            let flaws = writer.description().label.iter().flat_map(BackupLabel::warnings);
+            let flaws = flaws.collect::<Vec<_>>().join("; ");
+            if !flaws.is_empty() {
+                return Err(Status::failed_precondition(format!("quorate: {flaws}")));
+            }
+        }
         let writer = measured(writer, handle).await?;
         let position = writer.description().position;
         tracing::info!(%position, bytes = writer.remaining(), "a client takes a backup");

@@ -4,10 +4,16 @@ use crate::available::AvailableDatabases;
 use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
 use crate::sentinel::SentinelFace;
+use clocks::GroupId;
 use commands::Clocks;
-use node::{Protocol, Service, monotonic_now, processor_time};
+use node::{
+    Agreement, BackupRules, NewCluster, Protocol, Service, Turn, monotonic_now, processor_time,
+    wall_now,
+};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use store::Decider;
+use store::{Decider, Engine, Parcel, StoreFailure};
+use structures::{RestoredClock, RestoredFrom};
 
 /// The protocols of its faces.
 pub const PROTOCOLS: &[Protocol] = &[
@@ -31,6 +37,7 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
         holds: "structures",
         kinds: vec![structures::kind(decider)],
         faces: vec![Arc::new(face), Arc::new(sentinel)],
+        backup: Some(Box::new(DatabaseRules)),
         leaderless: Some(Arc::clone(&available) as _),
         metrics: Some(Box::new(move |node, text| available.render(node, text))),
         console: CONSOLE,
@@ -39,5 +46,33 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
 }
 
 fn decider() -> Box<dyn Decider> {
-    commands::decider_with_clocks(Clocks { monotonic: monotonic_now, processor: processor_time })
+    let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
+    RestoredClock::before(commands::decider_with_clocks(clocks), wall_now, |_, _| Ok(Vec::new()))
+}
+
+/// The group of the databases refers to no other one.
+struct DatabaseRules;
+
+impl BackupRules for DatabaseRules {
+    fn begin(&self, _: &Arc<dyn Engine>, _: &[GroupId]) -> Result<Agreement, StoreFailure> {
+        Ok(Agreement { early: Vec::new(), turn: Turn::Second, check: Box::new(|_| Ok(true)) })
+    }
+
+    fn refounding(
+        &self,
+        _: &Arc<dyn Engine>,
+        groups: &[GroupId],
+        new: &NewCluster<'_>,
+    ) -> Result<BTreeMap<GroupId, Parcel>, StoreFailure> {
+        Ok(restored_dates(groups, new))
+    }
+}
+
+/// Tells each group with Redis' keys the date of its state in the backup.
+pub(crate) fn restored_dates(
+    groups: &[GroupId],
+    new: &NewCluster<'_>,
+) -> BTreeMap<GroupId, Parcel> {
+    let Some(label) = new.label else { return BTreeMap::new() };
+    groups.iter().map(|group| (*group, Parcel::new(RestoredFrom(label.date_of(*group))))).collect()
 }

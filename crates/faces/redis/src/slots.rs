@@ -25,7 +25,7 @@ use topology::Topology;
 use crate::connection::TOO_LARGE;
 use crate::front_end::Shared;
 use crate::group_clock::GroupClock;
-use crate::structure_group::{Failed, failed, surroundings, wall_ms};
+use crate::structure_group::{Failed, failed, open_keys, surroundings, wall_ms};
 use clocks::GroupId;
 use commands::ranges::{self, Order, SlotCall, SlotProgram};
 use commands::{Access, Answer, Ending, Surroundings, named};
@@ -35,7 +35,6 @@ use slot_tasks::{Router, Served, Unserved, catch_up, decide};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
-use structures::Reader;
 
 /// What the connections of this port have in common beside [`Shared`].
 #[derive(Default)]
@@ -78,7 +77,7 @@ impl Shared {
             Arc::clone(clocks.entry(group).or_default())
         });
         let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
-            let reader = Reader::open(node.engine(), group)?;
+            let reader = open_keys(node, group)?;
             let since = clock.as_ref().map(|clock| clock.since_applied_ms(node, group, &reader));
             let (since_applied_ms, stop) = (since.unwrap_or(0), Some(stop));
             let beside = Surroundings { since_applied_ms, stop, ..surroundings(is_transaction) };

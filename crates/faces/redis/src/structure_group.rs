@@ -10,7 +10,7 @@ use commands::{
     Access, Answer, BROKEN, Call, Ending, Keyspace, Program, Surroundings, Watched, named,
 };
 use memory::{Share, Shortage};
-use node::{DecidedGroup, NodeHandle};
+use node::{DecidedGroup, NodeHandle, wall_now};
 use replica::RequestError;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
@@ -68,6 +68,11 @@ pub(crate) fn failed(error: &RequestError) -> Failed {
         }
         error => format!("ERR {error}"),
     }
+}
+
+/// Opens a group for reads that must not see expired keys.
+pub(crate) fn open_keys(node: &NodeHandle, group: GroupId) -> Result<Reader, StoreFailure> {
+    Ok(Reader::open(node.engine(), group)?.advanced_if_restored(wall_now))
 }
 
 fn stopped(why: Stopped) -> Failed {
@@ -160,7 +165,7 @@ impl StructureGroup {
         }
         let is_here = node.engine().holds(group);
         let quickly = || {
-            let open = || Reader::open(node.engine(), group);
+            let open = || open_keys(node, group);
             let reader = thread.readers.at(node.applied(group), open)?;
             let mut beside = surroundings(is_transaction);
             if asks {
@@ -180,7 +185,7 @@ impl StructureGroup {
         }
         let (calls, clock) = (calls.to_vec(), Arc::clone(&self.clock));
         let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
-            let reader = Reader::open(node.engine(), group)?;
+            let reader = open_keys(node, group)?;
             let (since_applied_ms, stop) =
                 (clock.since_applied_ms(node, group, &reader), Some(stop));
             let beside = Surroundings { since_applied_ms, stop, ..surroundings(is_transaction) };
@@ -224,9 +229,8 @@ impl StructureGroup {
         let group = self.caught_up(node).await?;
         let keys = keys.to_vec();
         let is_long = !node.engine().holds(group) || keys.len() > WATCHED_AT_ONCE;
-        let read = move |node: &NodeHandle| {
-            commands::stamps(&Reader::open(node.engine(), group)?, database, &keys)
-        };
+        let read =
+            move |node: &NodeHandle| commands::stamps(&open_keys(node, group)?, database, &keys);
         self.framed(node, is_long, read).await
     }
 

@@ -9,20 +9,23 @@
 //! checks the whole file before any of it is used.
 
 mod description;
+mod label;
 mod opening;
 
 pub use description::{BackupDescription, GroupSnapshot};
+pub use label::BackupLabel;
 pub use opening::Opening;
 
 use crate::leaderless_state::{BackupPart, leaderless};
 use crate::metrics::meters::Meters;
-use crate::service::{Service, kind_of};
-use crate::wall_now;
+use crate::service::{Service, kind_of, service_of_kind};
+use crate::{NodeHandle, wall_now};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use description::{MAGIC, PREAMBLE, VERSION};
 use keyspace::{SnapshotInspector, SnapshotSummary};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -83,9 +86,20 @@ impl BackupWriter {
         BackupWriter { snapshots, description, next, digest, sent: 0, meters: None }
     }
 
-    /// Makes the backup count as this member's last one, once all of it is read.
-    pub(super) fn counted_in(self, meters: &Arc<Meters>) -> BackupWriter {
-        BackupWriter { meters: Some(Arc::clone(meters)), ..self }
+    /// Adds the label, with the date of now. Unless it is stale, the backup counts as this member's
+    /// last one once all of it is read.
+    pub(super) fn labelled(self, node: &NodeHandle, mut label: BackupLabel) -> BackupWriter {
+        for (snapshot, part) in self.description.snapshots().zip(&self.snapshots) {
+            let idle = match part {
+                Part::Group(_) => node.since_applied(snapshot.group, snapshot.position.index),
+                Part::Leaderless(part) => Some(part.idle()),
+            };
+            label.idle_ms.extend(idle.map(|idle| (snapshot.group.0, idle.as_millis() as u64)));
+        }
+        label.taken_ms = wall_now().0;
+        let meters = label.stale.is_empty().then(|| Arc::clone(&node.shared.meters));
+        let description = BackupDescription { label: Some(label), ..self.description };
+        BackupWriter { meters, ..BackupWriter::new(self.snapshots, description) }
     }
 
     /// Measures the next chunk. Returns whether there is another one to measure.
@@ -180,8 +194,17 @@ pub struct BackupFile {
     description: BackupDescription,
     summary: SnapshotSummary,
     topics: u64,
+    contents: BTreeMap<&'static str, ServiceContents>,
     /// SHA-256 of the file, in hexadecimal.
     digest: String,
+}
+
+/// What a backup holds of one service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ServiceContents {
+    /// Records of the storage engine: also old versions, index entries and the service's own.
+    pub records: u64,
+    pub bytes: u64,
 }
 
 impl BackupFile {
@@ -196,15 +219,19 @@ impl BackupFile {
         let digest = check_digest(&mut chunks)?;
         let description = chunks.description()?;
         let mut keyspace = SnapshotInspector::new(description.position);
-        let (mut checker, mut topics) = (None, 0);
+        let (mut checker, mut topics, mut contents) = (None, 0, BTreeMap::new());
         chunks.each(&description, |snapshot, number, chunk, done| {
             if snapshot.group == GroupId::KEYSPACE {
                 return keyspace.take(chunk, done).map_err(str::to_owned);
             }
-            if let Some(state) =
-                leaderless(services).filter(|one| one.place().code == snapshot.kind)
-            {
-                return state.restored(number, chunk).map(drop);
+            let state = leaderless(services).filter(|one| one.place().code == snapshot.kind);
+            let of_kind = || service_of_kind(services, snapshot.kind);
+            let service = state.map_or_else(of_kind, |state| state.place().name);
+            let held: &mut ServiceContents = contents.entry(service).or_default();
+            held.bytes += chunk.len() as u64;
+            if let Some(state) = state {
+                held.records += state.restored(number, chunk)?.changes.len() as u64;
+                return Ok(());
             }
             if number == 0 {
                 let kind = kind_of(services, snapshot.kind)?;
@@ -212,11 +239,14 @@ impl BackupFile {
             }
             let checker = checker.as_mut().expect("each snapshot begins with its first chunk");
             let is_core = snapshot.group == GroupId::CONSISTENT_CORE;
-            let mut count = |record| topics += u64::from(is_core && cluster::is_topic(&record));
+            let mut count = |record| {
+                held.records += 1;
+                topics += u64::from(is_core && cluster::is_topic(&record));
+            };
             checker.take(chunk, done, &mut count).map_err(str::to_owned)
         })?;
         let summary = keyspace.summary();
-        Ok(BackupFile { path: path.to_owned(), description, summary, topics, digest })
+        Ok(BackupFile { path: path.to_owned(), description, summary, topics, contents, digest })
     }
 
     #[must_use]
@@ -234,6 +264,12 @@ impl BackupFile {
     #[must_use]
     pub fn topics(&self) -> u64 {
         self.topics
+    }
+
+    /// What it holds beside the keyspace, by the names of the services.
+    #[must_use]
+    pub fn contents(&self) -> &BTreeMap<&'static str, ServiceContents> {
+        &self.contents
     }
 
     /// SHA-256 of the file, in hexadecimal.

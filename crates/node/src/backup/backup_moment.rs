@@ -4,13 +4,14 @@
 //! lacks, and then each service prepares its groups (`backup_rules`).
 
 use crate::NodeHandle;
-use crate::backup::backup_file::{BackupWriter, Opening};
+use crate::backup::backup_file::{BackupLabel, BackupWriter, Opening};
 use crate::service::backup_rules;
 use clocks::GroupId;
 use replica::RequestError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use store::{EngineError, StoreFailure};
+use tasks::Host;
 use tokio::task::{JoinSet, spawn_blocking};
 
 /// A backup is possible without a majority, so it does not wait long for one. This is the least; an
@@ -34,9 +35,9 @@ async fn blocking<T: Send + 'static>(
 
 impl NodeHandle {
     /// Begins a backup. It holds at least what was acknowledged before this call, but of groups
-    /// without a majority only what this member has. A member that is behind catches up first. Call
-    /// [`BackupWriter::measure`] until it returns false before you read the first part, because the
-    /// first part contains the total length.
+    /// without a majority only what this member has: its label names those. A member that is behind
+    /// catches up first. Call [`BackupWriter::measure`] until it returns false before you read the
+    /// first part, because the first part contains the total length.
     ///
     /// # Errors
     /// If the engine fails, or a service finds no moment at which its groups hold all its data.
@@ -48,13 +49,20 @@ impl NodeHandle {
         let new: BTreeSet<_> = self.all_groups()?.difference(&known).copied().collect();
         heard.append(&mut self.catch_up(new.clone(), patience).await);
         let founded = self.cluster()?.groups()?;
+        let silent: BTreeSet<_> = &(&known | &new) - &heard;
+        let named = |group: &GroupId| (group.0, self.service_of(*group, founded.get(group)).into());
+        let mut stale: BTreeMap<u32, String> = silent.iter().map(named).collect();
         for (rules, groups) in backup_rules(&self.shared.services, &founded) {
+            if rules.is_left_out() {
+                stale.retain(|group, _| !groups.contains(&GroupId(*group)));
+            }
             rules.prepare(self.clone(), groups).await?;
         }
-        if let Some(state) = self.leaderless() {
-            state.gather(self.clone(), patience).await?;
+        if let Some(state) = self.leaderless()
+            && !state.clone().gather(self.clone(), patience).await?
+        {
+            stale.insert(state.place().group.0, state.place().name.to_owned());
         }
-        let silent = known.union(&new).filter(|group| !heard.contains(group)).copied().collect();
         let (begun, mut attempts) = (Instant::now(), 0);
         loop {
             attempts += 1;
@@ -68,16 +76,10 @@ impl NodeHandle {
                 }
                 opened => opened?,
             };
-            let writer = writer.counted_in(&self.shared.meters);
-            if agrees {
-                return Ok(writer);
-            }
-            if is_last {
-                tracing::warn!(
-                    "a backup was taken while groups did not agree: a cluster restored from it may \
-                     lack the last transactions or files, or repeat records in topics and keys"
-                );
-                return Ok(writer);
+            if agrees || is_last {
+                let label = BackupLabel { stale, is_consistent: agrees, ..BackupLabel::default() };
+                label.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+                return Ok(writer.labelled(self, label));
             }
             tokio::time::sleep(SEARCH_INTERVAL).await;
         }
@@ -113,15 +115,14 @@ impl NodeHandle {
         for group in groups {
             let node = self.clone();
             asking.spawn(async move {
+                let host: &dyn Host = &node;
+                let is_parked = || node.meters().panics.parked_groups().contains(&group);
                 loop {
-                    match node.read_barrier(group, patience).await {
+                    match host.barrier_within(group, patience).await {
                         Ok(()) => return Some(group),
-                        Err(RequestError::Behind) if !node.is_stopping() => {}
+                        Err(RequestError::Behind) if !node.is_stopping() && !is_parked() => {}
                         Err(error) => {
-                            tracing::warn!(
-                                %group, %error,
-                                "too few members answer: a backup has what this one knows"
-                            );
+                            tracing::warn!(%group, %error, "a backup has what this member knows");
                             return None;
                         }
                     }

@@ -5,7 +5,7 @@
 //! comes before them, and the member catches up in between. Then each service checks whether the
 //! snapshots agree; if not, the backup begins again.
 
-use crate::NodeHandle;
+use crate::{BackupLabel, NodeHandle};
 use clocks::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,4 +81,6 @@ pub struct NewCluster<'a> {
     pub id: u64,
     /// The groups that only lost members had. They go on empty.
     pub missing: &'a BTreeSet<GroupId>,
+    /// That of the backup, if the cluster begins with one that has a label.
+    pub label: Option<&'a BackupLabel>,
 }

@@ -18,7 +18,6 @@
 //! Not here: what a kind of group changes in its state for a new cluster (`Machine::refound`,
 //! `backup_rules`).
 
-use crate::BackupFile;
 use crate::backup::backup_rules::NewCluster;
 use crate::config::{ClusterIdentity, FEATURE_LEVEL, NodeConfig};
 use crate::leaderless_state::leaderless;
@@ -28,6 +27,7 @@ use crate::storage::data_directory::{DataDirectory, Unfinished, random_bytes};
 use crate::storage::directory_identity::{DirectoryIdentity, KnownMember};
 use crate::storage::log_disk::{LogDisk, OnCompletion, disk_sentence};
 use crate::storage::lsm_engine::{EngineLimits, LsmEngine};
+use crate::{BackupFile, BackupLabel};
 use clocks::{GroupId, NodeId, Term, WallTime};
 use cluster::{FoundedGroup, Member};
 use keyspace::command::TokenSecret;
@@ -43,7 +43,7 @@ use store::{
 };
 
 /// The result of a restore or of a forced new cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refounded {
     /// Id of the new cluster.
     pub cluster: u64,
@@ -54,6 +54,8 @@ pub struct Refounded {
     pub keys: u64,
     /// Number of topics.
     pub topics: usize,
+    /// That of the backup, if it has one.
+    pub label: Option<BackupLabel>,
 }
 
 /// Restores the backup in `file` into this member's data directory, as part of a new cluster.
@@ -96,13 +98,17 @@ pub fn restore(
         let secret = token_secret(accounts.secret(), digest, cluster.id);
         keyspace::refound(&mut machine, refounding, secret).map_err(sentence)?;
         let level = description.feature_level;
-        let new = NewCluster { id: cluster.id, missing: &BTreeSet::new() };
+        let label = description.label.as_ref();
+        if let Some((state, label)) = leaderless(services).zip(label) {
+            state.date_restored(&*engine, label.date_of(state.place().group)).map_err(sentence)?;
+        }
+        let new = NewCluster { id: cluster.id, missing: &BTreeSet::new(), label };
         refound_others(&engine, services, &new, level, &founders(&cluster))?
     };
     directory.record(cluster.id, cluster.node, founders(&cluster))?;
     directory.finish()?;
-    let keys = summary.keys;
-    Ok(Refounded { cluster: cluster.id, member: cluster.node, revision, keys, topics })
+    let (keys, label) = (summary.keys, description.label.clone());
+    Ok(Refounded { cluster: cluster.id, member: cluster.node, revision, keys, topics, label })
 }
 
 /// The first term of groups that begin with the state of an older cluster. Kafka's clients ignore
@@ -224,7 +230,7 @@ pub fn force_new_cluster(
         let mut machine = open_machine(&engine, (GroupId::KEYSPACE, keyspace::kind()))?;
         let secret = TokenSecret(drawn()?);
         keyspace::refound(&mut machine, Refounding::default(), secret).map_err(sentence)?;
-        let new = NewCluster { id: cluster, missing: &missing };
+        let new = NewCluster { id: cluster, missing: &missing, label: None };
         let topics = refound_others(&engine, services, &new, level, &known)?;
         (Keyspace::of(&machine).revision(), topics)
     };
@@ -232,7 +238,7 @@ pub fn force_new_cluster(
     directory.become_another(cluster, member, known)?;
     directory.force_is_done()?;
     directory.finish()?;
-    let refounded = Refounded { cluster, member, revision, keys: 0, topics };
+    let refounded = Refounded { cluster, member, revision, keys: 0, topics, label: None };
     tell_forced(&old, &refounded);
     Ok(Some(refounded))
 }

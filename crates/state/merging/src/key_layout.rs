@@ -13,6 +13,8 @@ pub(crate) const LAYOUT: Layout = Layout { group: GROUP, generation: 1 };
 
 /// The record of what changes with each batch.
 pub(crate) const META_STATE: u8 = b's';
+/// From a restore to the first start: the version of that record, and the date of its clock.
+pub(crate) const META_RESTORED: u8 = b'r';
 /// Origin → what is known of it.
 pub(crate) const ORIGINS: u8 = 2;
 /// Serial number → entry.

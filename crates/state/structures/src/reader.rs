@@ -3,8 +3,9 @@
 use crate::frame;
 use crate::joined_name::with_joined;
 use crate::progress::Progress;
+use crate::restored_clock::date_in;
 use bytes::{Buf, Bytes};
-use clocks::{GroupId, LogIndex};
+use clocks::{GroupId, LogIndex, WallTime};
 use std::ops::Bound;
 use std::sync::Arc;
 use store::{Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, StoreFailure};
@@ -14,6 +15,8 @@ use store::{Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, 
 pub struct Reader {
     state: StateView,
     progress: Progress,
+    /// The date of a restored state whose time has not been advanced yet.
+    restored: Option<WallTime>,
     /// What the engine's keys have before the names of records.
     prefix: [u8; PREFIX_LENGTH - 1],
     /// Whether a record burns fuel. If not, only its time and memory count.
@@ -38,7 +41,22 @@ impl Reader {
         let progress = progress.map_err(|_| state.corrupt("the progress of its decisions"))?;
         let mut prefix = [0; PREFIX_LENGTH - 1];
         prefix.copy_from_slice(&state.layout().prefix(0, 0)[..PREFIX_LENGTH - 1]);
-        Ok(Reader { state: state.clone(), progress, prefix, burns: true })
+        let restored = date_in(state.snapshot(), state.layout(), progress)?;
+        Ok(Reader { state: state.clone(), progress, restored, prefix, burns: true })
+    }
+
+    /// For reads of keys. Just after a restore, it has the time that the leader is about to log.
+    #[must_use]
+    pub fn advanced_if_restored(mut self, wall_clock: fn() -> WallTime) -> Reader {
+        let age_ms = self.restored_age_ms(wall_clock).unwrap_or(0);
+        (self.progress.time_ms, self.restored) =
+            (self.progress.time_ms.saturating_add(age_ms), None);
+        self
+    }
+
+    /// How far the time of a restored state has to advance. `None` for any other state.
+    pub(crate) fn restored_age_ms(&self, wall_clock: fn() -> WallTime) -> Option<u64> {
+        self.restored.map(|date| wall_clock().0.saturating_sub(date.0))
     }
 
     /// For a caller that lays changes over these records, and burns fuel for what comes of that.

@@ -7,6 +7,7 @@ use crate::deletions::Deletions;
 use crate::first_deadlines::FirstDeadlines;
 use crate::limits::{REMOVAL_FEATURE_LEVEL, TIME_INTERVAL, TRIED_AT_APPLY};
 use crate::progress::Progress;
+use crate::restored_clock::{RestoredFrom, date_in};
 use crate::snapshot::RECORDS;
 use crate::space::Space;
 use bytes::{Bytes, BytesMut};
@@ -69,7 +70,16 @@ impl MachineKind for StructureKind {
         let deletion = BackgroundDeletion::open(view)?;
         let (told, has_changed) = (None, false);
         let deleted = self.is_watched.then(|| Deletions::since(progress.number));
-        Ok(Box::new(StructureMachine { progress, deadlines, told, has_changed, deletion, deleted }))
+        let is_restored = date_in(view.snapshot(), view.layout(), progress)?.is_some();
+        Ok(Box::new(StructureMachine {
+            progress,
+            is_restored,
+            deadlines,
+            told,
+            has_changed,
+            deletion,
+            deleted,
+        }))
     }
 
     fn takes(&self, command: &Proposal) -> bool {
@@ -126,6 +136,8 @@ impl MachineKind for StructureKind {
 
 struct StructureMachine {
     progress: Progress,
+    /// Whether the time still has to advance by the age of a backup.
+    is_restored: bool,
     deadlines: FirstDeadlines,
     /// What the leader's side was told last.
     told: Option<NextDeadline>,
@@ -145,6 +157,7 @@ impl StructureMachine {
         }
         let time_ms = time_ms.max(self.progress.time_ms);
         self.progress = Progress { round, number, time_ms, ..self.progress };
+        self.is_restored = false;
         batch.hash.note("time", &time_ms.to_be_bytes());
         self.has_changed |= !changes.is_empty();
         if let Some(deleted) = &mut self.deleted {
@@ -221,7 +234,7 @@ impl Machine for StructureMachine {
         let NextDeadline { deadline_ms, time_ms } =
             self.told.unwrap_or(NextDeadline { deadline_ms: None, time_ms: 0 });
         let is_old = self.progress.time_ms - time_ms >= TIME_INTERVAL.as_millis() as u64 / 2;
-        let first_ms = self.deadlines.first_ms();
+        let first_ms = if self.is_restored { Some(0) } else { self.deadlines.first_ms() };
         // If nothing came of the last one, the leader cannot handle it yet, and asks again later.
         let is_due =
             self.has_changed && first_ms.is_some_and(|deadline| deadline <= self.progress.time_ms);
@@ -244,5 +257,12 @@ impl Machine for StructureMachine {
 
     fn has_background_work(&self) -> bool {
         self.deletion.is_under_way()
+    }
+
+    fn refound(&mut self, batch: &mut Batch, how: &Parcel) -> Result<(), StoreFailure> {
+        match how.open::<RestoredFrom>() {
+            Some(restored) => Ok(restored.store(batch, &mut self.progress)?),
+            None => Ok(()),
+        }
     }
 }

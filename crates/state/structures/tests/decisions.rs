@@ -1,14 +1,17 @@
 //! The rules for decisions, with members that apply the same log.
 
 use bytes::Bytes;
-use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
+use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term, WallTime};
 use std::sync::Arc;
 use store::{
     Content, Decider, Engine, Envelope, FrameCommand, KEY_BYTES_MAX, MemEngine, Outcome as Fate,
-    PREFIX_LENGTH, SessionId, SnapshotWrite, StateMachine, StateView, StoreFailure, StoreLimits,
-    ToApply,
+    PREFIX_LENGTH, Parcel, Proposable, SessionId, SnapshotWrite, StateMachine, StateView,
+    StoreFailure, StoreLimits, ToApply,
 };
-use structures::{Change, Decision, Outcome, Progress, Reader, Space};
+use structures::{
+    Change, Command, Decision, Outcome, Progress, Reader, Request, RestoredClock, RestoredFrom,
+    Space,
+};
 
 const GROUP: GroupId = GroupId(16);
 
@@ -262,4 +265,65 @@ fn names_that_are_too_long_for_the_engine_are_not_there() {
     assert_eq!(reader.scan(&before, &long).count(), 1);
     assert_eq!(reader.scan(&long, &behind).count(), 0);
     assert_eq!(reader.scan_back(&long, &name(&format!("{longest}l"))).count(), 0);
+}
+
+/// A member with the time 10, restored from a backup of the date 1,000.
+fn restored() -> Member {
+    let mut member = Member::new();
+    member.apply(&decision(1, 1, vec![put("a", "1")]));
+    restore(&mut member, 1000);
+    member
+}
+
+fn restore(member: &mut Member, date: u64) {
+    let how = Parcel::new(RestoredFrom(WallTime(date)));
+    member.machine.refound(&how).expect("memory does not fail");
+}
+
+/// What a leader decides at the date 6,000.
+fn decide_later(leader: &Member, body: &'static str) -> Decision {
+    let other_clocks = |_: &Reader, age_ms: u64| Ok(vec![put("age", &age_ms.to_string())]);
+    let mut decider = RestoredClock::before(Box::new(Unused), || WallTime(6000), other_clocks);
+    let request = Request { takes_space: false, body: body.into() }.to_bytes();
+    let decided = decider.decide(&leader.machine.view(), request, Monotonic(0));
+    match Command::decode(decided.expect("memory does not fail")) {
+        Ok(Command::Decision(decision)) => decision,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn time_read_later(member: &Member) -> u64 {
+    member.reader().advanced_if_restored(|| WallTime(6000)).progress().time_ms
+}
+
+#[test]
+fn the_first_leader_of_a_restored_group_advances_the_time_of_all_members_once() {
+    let mut members = [restored(), restored()];
+    assert_eq!((members[0].progress().time_ms, time_read_later(&members[0])), (10, 5010));
+    let [early, timer] = ["set", ""].map(|body| decide_later(&members[0], body));
+    for member in &mut members {
+        assert_eq!(member.apply(&early), Outcome::Lost, "no client sees the old time");
+        assert!(member.has_told, "the leader asks although no key has a deadline");
+        assert_eq!(member.apply(&timer), Outcome::Done(Bytes::new()));
+        assert_eq!(member.apply(&timer), Outcome::Lost);
+        assert_eq!((member.progress().time_ms, time_read_later(member)), (5010, 5010));
+        assert_eq!(member.value("age"), Some("5000".into()));
+    }
+    assert_eq!(members[0].machine.chain_hash(), members[1].machine.chain_hash());
+}
+
+#[test]
+fn the_date_of_a_backup_counts_until_the_next_decision() {
+    let mut member = restored();
+    restore(&mut member, 4000);
+    assert_eq!(time_read_later(&member), 5010, "the time is still that of the first backup");
+    // As an older release decides.
+    member.apply(&decision(2, 2, Vec::new()));
+    assert_eq!(time_read_later(&member), 20);
+    restore(&mut member, 4000);
+    assert_eq!(time_read_later(&member), 2020);
+    restore(&mut member, 9000);
+    member.apply(&decision(3, 3, Vec::new()));
+    restore(&mut member, 9000);
+    assert_eq!(time_read_later(&member), 30, "a date in the future sets nothing back");
 }

@@ -23,6 +23,14 @@ use crate::target_cluster::TargetCluster;
 /// How long a majority may take to confirm that the member is part of it.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(5);
 
+/// What becomes of a backup that is stale, or whose groups do not fit together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flawed {
+    Saved,
+    /// The member refuses to send it, unless it runs an older release.
+    Refused,
+}
+
 /// A backup that was saved.
 #[derive(Debug)]
 pub struct Saved<T> {
@@ -68,6 +76,7 @@ impl std::fmt::Display for SaveError {
 pub async fn save<T: Send + 'static>(
     cluster: TargetCluster<'_>,
     path: &Path,
+    flawed: Flawed,
     check: impl FnOnce(&Path) -> Result<T, String> + Send + 'static,
 ) -> Result<Saved<T>, SaveError> {
     let unwritable = |error| SaveError::File { path: path.to_owned(), error };
@@ -78,8 +87,8 @@ pub async fn save<T: Send + 'static>(
         let member = cluster.contact().await.map_err(SaveError::Cluster)?;
         let confirmed = tokio::time::timeout(MAJORITY_WITHIN, member.client.members_now()).await;
         let had_majority = matches!(confirmed, Ok(Ok(_) | Err(CallError::Refused(_))));
-        let copied =
-            cluster.at_length(&member, async |channel| copy(channel, &mut partial.file).await);
+        let copied = cluster
+            .at_length(&member, async |channel| copy(channel, flawed, &mut partial.file).await);
         copied.await.map_err(SaveError::Cluster)?.map_err(unwritable)?;
         // On another thread, so that signals are heard meanwhile.
         let ((sender, checked), written) = (oneshot::channel(), partial.path.clone());
@@ -102,9 +111,17 @@ pub async fn save<T: Send + 'static>(
 }
 
 /// Copies the stream into the file, and syncs it. The inner error is the file's.
-async fn copy(channel: Transport, file: &mut File) -> Result<io::Result<()>, CommandError> {
+async fn copy(
+    channel: Transport,
+    flawed: Flawed,
+    file: &mut File,
+) -> Result<io::Result<()>, CommandError> {
     let mut client = MaintenanceClient::new(channel).max_decoding_message_size(usize::MAX);
-    let mut parts = client.snapshot(SnapshotRequest {}).await?.into_inner();
+    let mut request = tonic::Request::new(SnapshotRequest {});
+    if flawed == Flawed::Refused {
+        request.metadata_mut().insert("quorate-strict-backup", 1.into());
+    }
+    let mut parts = client.snapshot(request).await?.into_inner();
     while let Some(part) = parts.message().await? {
         if let Err(error) = file.write_all(&part.blob) {
             return Ok(Err(error));

@@ -13,3 +13,4 @@ pub mod member_client;
 pub mod record_batch;
 pub mod redis_connection;
 pub mod s3_connection;
+pub mod utc_time;

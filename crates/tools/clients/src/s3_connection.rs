@@ -204,16 +204,5 @@ fn sha256(bytes: &[u8]) -> String {
 /// Such as `20260131T235959Z`.
 fn now() -> String {
     let seconds = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let (mut days, time, mut year, mut month) = (seconds / 86_400, seconds % 86_400, 1970_u32, 1);
-    loop {
-        let is_leap =
-            year.is_multiple_of(4) && !year.is_multiple_of(100) || year.is_multiple_of(400);
-        let length =
-            [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month - 1];
-        if days < length {
-            let (day, hour, minute, second) = (days + 1, time / 3600, time / 60 % 60, time % 60);
-            return format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z");
-        }
-        (days, year, month) = (days - length, year + u32::from(month == 12), month % 12 + 1);
-    }
+    crate::utc_time::rfc_3339(seconds).replace(['-', ':'], "")
 }

@@ -41,12 +41,20 @@ fn a_snapshot_that_a_client_saves_is_a_backup() {
         }
         let file = saved(&channel).await;
         assert_eq!(file.len() % 512, 32);
-        assert_eq!(file, saved(&channel).await);
+        // Two backups differ in the date within their description, and so in padding and digest.
+        let chunks = |file: &[u8]| {
+            let length = u32::from_be_bytes(file[10..14].try_into().expect("four bytes"));
+            let mut chunks = file[18 + length as usize..file.len() - 32].to_vec();
+            while chunks.pop_if(|byte| *byte == 0).is_some() {}
+            chunks
+        };
+        assert_eq!(chunks(&file), chunks(&saved(&channel).await));
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("saved");
         std::fs::write(&path, file).expect("written");
         let backup = BackupFile::check(&path, &[]).expect("it is whole");
         assert_eq!(backup.description().member, MEMBER);
+        assert_eq!(backup.description().label.as_ref().map(|label| label.warnings()), Some(vec![]));
         assert_eq!((backup.summary().keys, backup.summary().revision), (40, 41));
     });
 }

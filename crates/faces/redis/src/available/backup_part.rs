@@ -3,13 +3,15 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use clocks::{LogPosition, Term};
 use merging::{Backup, Page};
-use node::BackupPart;
+use node::{BackupPart, monotonic_now};
 use std::sync::Arc;
+use std::time::Duration;
 use store::{Engine, SnapshotChunk, StoreFailure, WriteBatch};
 
 /// Reads the chunks in their order, any number of times.
 struct AvailablePart {
     backup: Backup,
+    idle: Duration,
     number: u64,
     from: Bytes,
 }
@@ -17,13 +19,19 @@ struct AvailablePart {
 /// `None` if the cluster has no such database.
 pub(super) fn open(engine: &Arc<dyn Engine>) -> Result<Option<Box<dyn BackupPart>>, StoreFailure> {
     let Some(backup) = Backup::open(engine)? else { return Ok(None) };
-    Ok(Some(Box::new(AvailablePart { backup, number: 0, from: Bytes::new() })))
+    // Read afterwards: a write in between makes it too short, and no key expires early.
+    let idle = Duration::from_millis(merging::clock_unsaved_ms(&**engine, monotonic_now())?);
+    Ok(Some(Box::new(AvailablePart { backup, idle, number: 0, from: Bytes::new() })))
 }
 
 impl BackupPart for AvailablePart {
     /// They have no log, so this only counts what the member has changed and merged.
     fn position(&self) -> LogPosition {
         LogPosition::new(Term(0), self.backup.version())
+    }
+
+    fn idle(&self) -> Duration {
+        self.idle
     }
 
     fn chunk(&mut self, number: u64) -> Result<Option<SnapshotChunk>, StoreFailure> {

@@ -16,7 +16,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Available {
     /// Waits until this member has all changes of available databases that the others had before
-    /// the call. Members that do not answer within `patience` are left out.
+    /// the call. Members that do not answer within `patience` are left out. Returns whether that
+    /// happened in time.
     ///
     /// # Errors
     /// If the engine fails.
@@ -24,15 +25,15 @@ impl Available {
         &self,
         node: &NodeHandle,
         patience: Duration,
-    ) -> Result<(), StoreFailure> {
+    ) -> Result<bool, StoreFailure> {
         if !self.is_any_declared() {
-            return Ok(());
+            return Ok(true);
         }
         let changes = self.acknowledged(node, patience).await?;
         let (mut version, mut since) = (0, Instant::now());
         while since.elapsed() < GATHERED_WITHIN {
             if self.merged(node).await?.is_some_and(|has| has.covers(&changes)) {
-                return Ok(());
+                return Ok(true);
             }
             // Clients change nothing before it has a copy, so this is the copy.
             let current = *self.version.borrow();
@@ -41,12 +42,7 @@ impl Available {
             }
             sleep(LOOK_INTERVAL).await;
         }
-        tracing::warn!(
-            "a backup lacks the last changes of available databases: this member did not get them \
-             within {} s",
-            GATHERED_WITHIN.as_secs()
-        );
-        Ok(())
+        Ok(false)
     }
 
     /// This member's copy, after it had some time to catch up. `None` if there is no database.

@@ -4,12 +4,12 @@
 use super::gossip_host::GossipHost;
 use super::{Available, Message, backup_part, keeper_thread, salvage};
 use bytes::Bytes;
-use clocks::NodeId;
+use clocks::{NodeId, WallTime};
 use diagnosis::AvailableReport;
 use merging::salvage::may_be_batch;
 use node::{
     ANSWER_BYTES_MAX, BackupPart, Journals, LeaderlessState, MemberList, NodeHandle, Pending,
-    Release, StatePlace, monotonic_now,
+    Release, StatePlace, monotonic_now, wall_now,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -30,6 +30,8 @@ impl LeaderlessState for Available {
     }
 
     fn run(self: Arc<Self>, node: NodeHandle, journals: Journals) -> Result<(), String> {
+        let advanced = merging::advance_restored_clock(&**node.own_engine(), wall_now());
+        advanced.map_err(|failure| failure.to_string())?;
         keeper_thread::run(self, node, journals)
     }
 
@@ -93,7 +95,7 @@ impl LeaderlessState for Available {
         self: Arc<Self>,
         node: NodeHandle,
         patience: Duration,
-    ) -> Pending<Result<(), StoreFailure>> {
+    ) -> Pending<Result<bool, StoreFailure>> {
         Box::pin(async move { self.gather_changes(&node, patience).await })
     }
 
@@ -106,6 +108,10 @@ impl LeaderlessState for Available {
 
     fn restored(&self, number: u64, chunk: &[u8]) -> Result<WriteBatch, String> {
         backup_part::restored(number, chunk)
+    }
+
+    fn date_restored(&self, engine: &dyn Engine, date: WallTime) -> Result<(), StoreFailure> {
+        merging::date_restored(engine, date)
     }
 
     fn scrub(&self, journals: &Journals) {

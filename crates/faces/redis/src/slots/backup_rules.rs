@@ -1,9 +1,10 @@
 //! Slots in backups and restores. A range that moves can be missing from all snapshots: its
 //! target's was taken too early, and its source's too late. Such a backup is taken again.
 //!
-//! A new cluster repairs all ranges when it starts (`slot_tasks`), so no group is changed here.
+//! A new cluster repairs all ranges when it starts (`slot_tasks`), so no range is changed here.
 
 use super::topology::listed;
+use crate::service::restored_dates;
 use clocks::GroupId;
 use node::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 use slot_tasks::without_copy;
@@ -25,7 +26,7 @@ impl BackupRules for SlotRules {
         &self,
         engine: &Arc<dyn Engine>,
         groups: &[GroupId],
-        _: &NewCluster<'_>,
+        new: &NewCluster<'_>,
     ) -> Result<BTreeMap<GroupId, Parcel>, StoreFailure> {
         if let Some(map) = cluster::Reader::open(engine)?.slot_map()? {
             let readers = groups.iter().map(|group| Reader::open(engine, *group));
@@ -34,7 +35,7 @@ impl BackupRules for SlotRules {
                 tracing::warn!("the new cluster lacks the keys of the slots {lost}");
             }
         }
-        Ok(BTreeMap::new())
+        Ok(restored_dates(groups, new))
     }
 }
 

@@ -3,16 +3,17 @@
 use super::backup_rules::SlotRules;
 use super::report;
 use crate::front_end::{Port, Shared, serve_port};
-use commands::Clocks;
+use commands::{Clocks, ranges};
 use node::data_page::{read_apart, unavailable};
 use node::{
     Answered, ClientPort, ConsolePart, Face, NodeHandle, Page, PageFile, Pending, Question,
-    QuestionRule, Reporting, Service, Serving, monotonic_now, processor_time,
+    QuestionRule, Reporting, Service, Serving, monotonic_now, processor_time, wall_now,
 };
 use slot_tasks::{FACE, PartSizes};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Caller, Decider};
+use structures::RestoredClock;
 
 const LIVE: Answered = Answered::Here(Duration::from_secs(2));
 
@@ -42,7 +43,11 @@ pub fn cluster_service() -> Service {
 }
 
 fn decider() -> Box<dyn Decider> {
-    commands::range_decider(Some(Clocks { monotonic: monotonic_now, processor: processor_time }))
+    let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
+    RestoredClock::before(commands::range_decider(Some(clocks)), wall_now, |reader, age_ms| {
+        let all = ranges::records(reader)?.into_iter();
+        Ok(all.filter_map(|(range, record)| record.advance_stopped_clock(range, age_ms)).collect())
+    })
 }
 
 struct ClusterFace {

@@ -10,7 +10,7 @@ use clocks::GroupId;
 use std::collections::BTreeMap;
 use store::codec::{get_flags, get_i64, get_u8, get_u32, get_u64};
 use store::{DecodeError, StoreFailure, after_prefix};
-use structures::{Reader, Space};
+use structures::{Change, Reader, Space};
 
 const RECORD: u8 = 240;
 const DATABASE: u8 = 241;
@@ -140,6 +140,14 @@ impl RangeRecord {
             Phase::Fenced { handover, .. } => handover.clock_ms,
             _ => group_ms.saturating_add_signed(self.clock_offset_ms),
         }
+    }
+
+    /// The change that advances the clock of this range, if a fence has stopped it.
+    #[must_use]
+    pub fn advance_stopped_clock(mut self, range: u8, by_ms: u64) -> Option<Change> {
+        let Phase::Fenced { handover, .. } = &mut self.phase else { return None };
+        handover.clock_ms = handover.clock_ms.saturating_add(by_ms);
+        Some((Bytes::copy_from_slice(&record_name(range)), Some(self.encode())))
     }
 
     /// The stamp of the keys that this decision of the group changes.

@@ -1,5 +1,6 @@
 //! The beginning of a backup file, which says what the file holds.
 
+use super::label::{BackupLabel, LABEL_NAME};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use clocks::{GroupId, LogPosition, NodeId, Term};
 
@@ -33,6 +34,8 @@ pub struct BackupDescription {
     /// The snapshots behind that of the keyspace. Empty if no group was founded while the cluster
     /// ran: any version can then restore the file.
     pub groups: Vec<GroupSnapshot>,
+    /// `None` if a release up to feature level 5 made the backup.
+    pub label: Option<BackupLabel>,
 }
 
 /// The snapshot of one group in a backup.
@@ -62,8 +65,13 @@ impl BackupDescription {
         put_position(&mut body, self.position);
         body.put_u64(self.chunks);
         body.put_u64(self.bytes);
-        body.put_u32(u32::try_from(self.members.len()).expect("far fewer members"));
-        for text in self.members.iter().flat_map(|(name, address)| [name, address]) {
+        let label = self.label.as_ref().map(|label| {
+            let json = serde_json::to_string(label).expect("numbers and strings are always JSON");
+            (LABEL_NAME.to_owned(), json)
+        });
+        let entries = self.members.iter().chain(&label);
+        body.put_u32(u32::try_from(entries.clone().count()).expect("far fewer members"));
+        for text in entries.flat_map(|(name, address)| [name, address]) {
             body.put_u32(u32::try_from(text.len()).expect("far shorter names"));
             body.put_slice(text.as_bytes());
         }
@@ -99,6 +107,8 @@ impl BackupDescription {
         for _ in 0..count {
             members.push((text(input)?, text(input)?));
         }
+        let label = members.pop_if(|(name, _)| name == LABEL_NAME);
+        let label = label.map(|(_, json)| serde_json::from_str(&json)).transpose().ok()?;
         let mut groups = Vec::new();
         let count = if version == ALL_GROUPS { input.try_get_u32().ok()? } else { 0 };
         for _ in 0..count {
@@ -118,6 +128,7 @@ impl BackupDescription {
             bytes,
             members,
             groups,
+            label,
         };
         // Every state has at least one chunk.
         let is_whole = description.snapshots().all(|snapshot| snapshot.chunks > 0);

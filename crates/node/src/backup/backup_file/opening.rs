@@ -117,6 +117,7 @@ impl Opening {
             bytes: 0,
             members: core.members()?.into_iter().map(described).collect(),
             groups,
+            label: None,
         };
         Ok((BackupWriter::new(snapshots, description), agrees))
     }

@@ -151,6 +151,7 @@ fn a_backup_of_nothing_is_none() {
         chunks,
         bytes: 0,
         members: Vec::new(),
+        label: None,
         groups: Vec::new(),
     };
     let read = |chunks| {
@@ -206,6 +207,7 @@ fn golden_descriptions() {
         chunks: 4,
         bytes: 1056,
         members: vec![("n1".into(), "10.0.0.1:2380".into())],
+        label: None,
         groups: Vec::new(),
     };
     let hex = |description: &BackupDescription| -> String {
@@ -222,4 +224,23 @@ fn golden_descriptions() {
     let encoded = description.encode();
     let body = &encoded[PREAMBLE..encoded.len() - 4];
     assert_eq!(BackupDescription::decode(2, body), Some(description));
+}
+
+/// Earlier releases read the list of members, and nothing after the groups.
+#[test]
+fn a_label_is_one_more_entry_in_the_list_of_members() {
+    let plain = measured(&engine(1, b"value")).description().clone();
+    let (stale, idle_ms) = ([(17, "tables".to_owned())].into(), [(16, 300)].into());
+    let label = BackupLabel { taken_ms: 5000, stale, is_consistent: false, idle_ms };
+    let labelled = BackupDescription { label: Some(label.clone()), ..plain.clone() };
+    let json =
+        r#"{"taken_ms":5000,"stale":{"17":"tables"},"is_consistent":false,"idle_ms":{"16":300}}"#;
+    let members = vec![("\0label".to_owned(), json.to_owned())];
+    let encoded = labelled.encode();
+    assert_eq!(encoded, BackupDescription { members, ..plain }.encode());
+    assert_eq!(BackupDescription::decode(1, &encoded[PREAMBLE..encoded.len() - 4]), Some(labelled));
+
+    assert_eq!([16, 17].map(|group| label.date_of(GroupId(group)).0), [4700, 5000]);
+    let [stale, unfit] = &label.warnings()[..] else { panic!("it has two flaws") };
+    assert!(stale.contains("of tables (group 17):") && unfit.contains("do not fit together"));
 }

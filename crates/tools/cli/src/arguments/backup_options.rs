@@ -22,13 +22,17 @@ pub enum SnapshotTask {
     Save {
         /// The backup file. One that exists is replaced.
         file: PathBuf,
+        /// Fail and keep the old file, instead of warning, if the backup may lack acknowledged
+        /// writes or its groups do not fit together.
+        #[arg(long)]
+        strict: bool,
         /// Print JSON, as `snapshot status` does.
         #[arg(long)]
         json: bool,
         #[command(flatten)]
         contact: Contact,
     },
-    /// Check the whole file, and show its hash, revision, number of keys and size.
+    /// Check the whole file, and show its date, its quality and what it holds.
     Status {
         /// The backup file.
         file: PathBuf,
