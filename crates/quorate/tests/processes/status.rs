@@ -1,5 +1,7 @@
 //! What `quorate status` says about real nodes with a slow disk, a cut link, or a stopped member.
 
+mod panics;
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -9,45 +11,107 @@ use serde_json::{Value, json};
 
 use crate::plain_clients::ask_redis_in;
 use crate::running::{PATIENCE, Running, Scratch};
+use crate::terminal::Terminal;
 
 const ETCD: u16 = 0;
 const PEER: u16 = 1;
 const ADMIN: u16 = 2;
-const REDIS: u16 = 3;
+pub(crate) const REDIS: u16 = 3;
+pub(crate) const POSTGRES: u16 = 4;
+const KAFKA: u16 = 5;
+pub(crate) const REDIS_CLUSTER: u16 = 6;
+
+const LISTENERS: [(&str, u16); 7] = [
+    ("--etcd", ETCD),
+    ("--peer", PEER),
+    ("--admin", ADMIN),
+    ("--redis", REDIS),
+    ("--postgres", POSTGRES),
+    ("--kafka", KAFKA),
+    ("--redis-cluster", REDIS_CLUSTER),
+];
 
 /// Nodes `n0` and so on, with a group of Redis' keys and an available database.
-struct Cluster {
-    nodes: Vec<Running>,
+pub(crate) struct Cluster {
+    pub(crate) nodes: Vec<Running>,
+    size: usize,
     first_port: u16,
-    scratch: Scratch,
+    listeners: &'static [(&'static str, u16)],
+    pub(crate) scratch: Scratch,
 }
 
 impl Cluster {
     fn start(name: &str, size: usize, first_port: u16) -> Cluster {
-        let mut cluster = Cluster { nodes: Vec::new(), first_port, scratch: Scratch::new(name) };
-        let members = (0..size).map(|node| format!("n{node}={}", cluster.port(node, PEER)));
-        let members = members.collect::<Vec<_>>().join(",");
-        for node in 0..size {
-            let name = format!("n{node}");
-            let [etcd, peer, admin, redis] =
-                &[ETCD, PEER, ADMIN, REDIS].map(|listener| cluster.port(node, listener));
-            let start =
-                ["start", "--enable-faults", "--name", &name, "--initial-cluster", &members];
-            let listeners = ["--etcd", etcd, "--peer", peer, "--admin", admin, "--redis", redis];
-            let words = [&start[..], &listeners].concat();
-            cluster.nodes.push(Running::start(&words, &cluster.scratch.0.join(&name)));
-        }
+        Cluster::start_with(name, size, first_port, &LISTENERS[..=REDIS as usize])
+    }
+
+    /// Three nodes that serve tables, topics and slots too.
+    pub(crate) fn start_serving(name: &str, first_port: u16) -> Cluster {
+        Cluster::start_with(name, 3, first_port, &LISTENERS)
+    }
+
+    fn start_with(
+        name: &str,
+        size: usize,
+        first_port: u16,
+        listeners: &'static [(&'static str, u16)],
+    ) -> Cluster {
+        let (nodes, scratch) = (Vec::new(), Scratch::new(name));
+        let mut cluster = Cluster { nodes, size, first_port, listeners, scratch };
+        cluster.nodes = (0..size).map(|node| cluster.run(node)).collect();
         cluster.set(0, 0, "config set database-8 \"available w=1\"");
         cluster.until_healthy();
         cluster
     }
 
-    fn port(&self, node: usize, listener: u16) -> String {
+    /// The value of `--initial-cluster`.
+    pub(crate) fn members(&self) -> String {
+        let members = (0..self.size).map(|node| format!("n{node}={}", self.port(node, PEER)));
+        members.collect::<Vec<_>>().join(",")
+    }
+
+    /// Starts a node.
+    pub(crate) fn run(&self, node: usize) -> Running {
+        let (name, members) = (format!("n{node}"), self.members());
+        let mut words =
+            vec!["start", "--enable-faults", "--name", &name, "--initial-cluster", &members];
+        let ports: Vec<_> = self.listeners.iter().map(|(_, port)| self.port(node, *port)).collect();
+        words.extend(self.listeners.iter().zip(&ports).flat_map(|((flag, _), port)| [*flag, port]));
+        Running::start(&words, &self.scratch.0.join(&name))
+    }
+
+    pub(crate) fn stop(&mut self, node: usize) {
+        self.nodes[node].signal("-KILL");
+        self.nodes[node].wait();
+    }
+
+    pub(crate) fn restart(&mut self, node: usize) {
+        self.stop(node);
+        self.nodes[node] = self.run(node);
+    }
+
+    pub(crate) fn terminal(&self, node: usize) -> Terminal {
+        Terminal::at(&self.port(node, ETCD))
+    }
+
+    pub(crate) fn json(&self, node: usize, request: &str) -> Value {
+        let answer = self.http(node, request, "");
+        let (_, body) = answer.split_once("\r\n\r\n").expect("a head");
+        serde_json::from_str(body).unwrap_or_else(|_| panic!("{answer}"))
+    }
+
+    pub(crate) fn metric(&self, node: usize, series: &str) -> f64 {
+        let text = self.http(node, "GET /metrics", "");
+        let value = text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok());
+        value.unwrap_or_else(|| panic!("{series} is not served"))
+    }
+
+    pub(crate) fn port(&self, node: usize, listener: u16) -> String {
         format!("127.0.0.1:{}", self.first_port + 10 * node as u16 + listener)
     }
 
     /// Repeats a command until it succeeds.
-    fn set(&self, node: usize, database: u8, command: &str) {
+    pub(crate) fn set(&self, node: usize, database: u8, command: &str) {
         let give_up = Instant::now() + PATIENCE;
         while ask_redis_in(database, &self.port(node, REDIS), command).ok().as_deref() != Some("OK")
         {
@@ -56,7 +120,7 @@ impl Cluster {
         }
     }
 
-    fn http(&self, node: usize, request: &str, body: &str) -> String {
+    pub(crate) fn http(&self, node: usize, request: &str, body: &str) -> String {
         let mut stream = TcpStream::connect(self.port(node, ADMIN)).expect("it listens");
         let head = "Host: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length";
         let request = format!("{request} HTTP/1.0\r\n{head}: {}\r\n\r\n{body}", body.len());
@@ -66,14 +130,14 @@ impl Cluster {
         answer
     }
 
-    fn inject(&self, node: usize, mut faults: Value) {
+    pub(crate) fn inject(&self, node: usize, mut faults: Value) {
         faults["lapse_after_ms"] = json!(300_000);
         let answer = self.http(node, "POST /faults", &faults.to_string());
         assert!(answer.contains(" 200 "), "{answer}");
     }
 
     /// The exit code and the output.
-    fn status(&self, options: &[&str]) -> (Option<i32>, String) {
+    pub(crate) fn status(&self, options: &[&str]) -> (Option<i32>, String) {
         let endpoints: Vec<_> = (0..self.nodes.len()).map(|node| self.port(node, ETCD)).collect();
         let mut status = Command::new(env!("CARGO_BIN_EXE_quorate"));
         status.args(["status", "--endpoints", &endpoints.join(",")]).args(options);
@@ -83,7 +147,7 @@ impl Cluster {
 
     /// The first status, as JSON, of which this is true.
     #[track_caller]
-    fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
         let give_up = Instant::now() + PATIENCE;
         loop {
             let status = serde_json::from_str(&self.status(&["--json"]).1).unwrap_or_default();
@@ -95,7 +159,7 @@ impl Cluster {
         }
     }
 
-    fn until_healthy(&self) -> Value {
+    pub(crate) fn until_healthy(&self) -> Value {
         self.until(|status| {
             status["verdict"].as_str().is_some_and(|verdict| verdict.starts_with("healthy"))
                 && restarts(status).chars().all(|verdict| verdict == 'y')
@@ -103,7 +167,7 @@ impl Cluster {
     }
 }
 
-fn list(array: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn list(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 
@@ -113,7 +177,7 @@ fn restarts(status: &Value) -> String {
     verdicts.map(|verdict| &verdict[..1]).collect()
 }
 
-fn causes(status: &Value) -> Vec<&str> {
+pub(crate) fn causes(status: &Value) -> Vec<&str> {
     list(&status["findings"]).filter_map(|finding| finding["cause"].as_str()).collect()
 }
 
