@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::plain_clients::ask_postgres;
-use crate::status::{Cluster, POSTGRES, causes, list};
+use crate::running::Running;
+use crate::status::{Cluster, KAFKA, POSTGRES, causes, list};
 
 /// The names of the leaders of the groups of topics.
 fn topic_leaders(status: &Value) -> Vec<&Value> {
@@ -35,18 +36,10 @@ fn panics_of_the_topics_applier_and_of_background_tasks_end_no_other_service() {
     let leader: usize = name[1..].parse().expect("a number");
     let other = (leader + 1) % 3;
     cluster.inject(leader, json!({ "panic_applier": "topics" }));
-    // Each new topic is an entry in one of the groups, and the first to get one panics.
-    let mut names = (0..).map(|number| format!("t{number}"));
-    let status = loop {
-        let topic = names.next().expect("there is no last one");
-        cluster.terminal(other).run(&format!("topics create {topic} --partitions 3"), "");
-        cluster.terminal(other).run(&format!("topics produce {topic} poison"), "");
-        let status = cluster.until(Value::is_object);
-        if !parked(&status).is_empty() {
-            break status;
-        }
-        assert_ne!(topic, "t3", "{status:#}");
-    };
+    let produce = format!("topics produce orders more --kafka {}", cluster.port(other, KAFKA));
+    let producing = Running::spawn(&mut cluster.terminal(other).command(&produce));
+    let status = cluster.until(|status| !parked(status).is_empty());
+    drop(producing);
     let report = cluster.json(leader, "GET /status")["panics"]["parked"][0].clone();
     let (group, index) = (&report["group"], report["index"].as_u64().expect("an index"));
     let own = cluster.json(leader, "GET /status");
@@ -61,12 +54,11 @@ fn panics_of_the_topics_applier_and_of_background_tasks_end_no_other_service() {
     keys_and_tables_are_served(&cluster, leader, 1);
     cluster
         .until(|status| topic_leaders(status).iter().all(|one| one.is_string() && **one != name));
-    cluster.terminal(other).eventually("topics produce orders second");
+    cluster.terminal(other).eventually(&produce);
 
     // As after an entry that no member can apply.
     (0..3).for_each(|node| cluster.inject(node, json!({ "panic_applier": "topics" })));
-    let mut produce = cluster.terminal(other).command("topics produce orders poison");
-    let _producing = crate::running::Running::spawn(&mut produce);
+    let _producing = Running::spawn(&mut cluster.terminal(other).command(&produce));
     cluster.until(|status| parked(status).len() == 3);
     (0..3).for_each(|node| keys_and_tables_are_served(&cluster, node, 2 + node));
     let file = cluster.scratch.0.join("backup");
