@@ -111,7 +111,9 @@ impl Reader {
         after: &FeedPosition,
         (settled, limit_bytes): (Timestamp, usize),
     ) -> Result<Part, StoreFailure> {
-        let (mut rows, mut bytes, mut is_whole) = (BTreeMap::new(), 0, true);
+        let (mut rows, mut bytes) = (BTreeMap::new(), 0);
+        // The next part begins behind this one's last row, so no row may follow a dropped one.
+        let mut first_dropped: Option<FeedPosition> = None;
         let (layout, all) = (self.view.layout(), Span::prefix(&storage.to_be_bytes()));
         let (first, last) = (layout.key(NOW, &all.start), layout.key(NOW, &all.end));
         let bounds = (Bound::Included(first), Bound::Excluded(last));
@@ -121,18 +123,19 @@ impl Reader {
             let version = self.version(record)?;
             let position = FeedPosition { at: version.at, key: key.slice(PREFIX_LENGTH..) };
             let Some(value) = version.value else { continue };
-            if position <= *after || position.at > settled {
+            let is_behind = first_dropped.as_ref().is_some_and(|dropped| position > *dropped);
+            if position <= *after || position.at > settled || is_behind {
                 continue;
             }
             bytes += weight(&value);
             rows.insert(position, value);
             while bytes > limit_bytes && rows.len() > 1 {
-                let last = rows.pop_last();
-                bytes -= last.map_or(0, |(_, value)| weight(&value));
-                is_whole = false;
+                let (position, value) = rows.pop_last().expect("there are several rows");
+                bytes -= weight(&value);
+                first_dropped = Some(position);
             }
         }
-        Ok((rows, is_whole))
+        Ok((rows, first_dropped.is_none()))
     }
 }
 

@@ -86,6 +86,38 @@ fn a_feed_that_is_held_back_does_not_look_at_all_rows_again() {
 }
 
 proptest! {
+    /// Trap: a small row fits into a part after a larger, earlier one was left for the next part.
+    #[test]
+    fn the_parts_of_a_feed_join_to_the_whole_for_any_sizes_and_limit(
+        commits in prop::collection::vec(
+            prop::collection::btree_map(any::<u8>(), prop_oneof![0..20_usize, 0..2000_usize], 1..8),
+            1..12,
+        ),
+        horizon_after in 0..12_usize,
+        limit_bytes in 0..5000_usize,
+    ) {
+        let mut group = Group::new();
+        for (number, sizes) in commits.into_iter().enumerate() {
+            let write = |(row, size)| Write { key: key(row), value: Some(vec![row; size].into()) };
+            group.commit(vec![], sizes.into_iter().map(write).collect());
+            if number == horizon_after {
+                group.enter(&Command::MoveHorizon(group.reader().clock()));
+                group.collect();
+            }
+        }
+        let reader = group.reader();
+        let whole = reader.feed(STORAGE, &FeedPosition::default(), usize::MAX).unwrap();
+        prop_assert_eq!(whole.rows.len() as u64, reader.count(STORAGE).unwrap().rows);
+        let mut joined = Feed::default();
+        while joined.next != whole.next {
+            let part = reader.feed(STORAGE, &joined.next, limit_bytes).unwrap();
+            prop_assert!(part.next > joined.next);
+            joined.rows.extend(part.rows);
+            joined.next = part.next;
+        }
+        prop_assert_eq!(joined, whole);
+    }
+
     #[test]
     fn a_follower_gets_each_row_once_and_in_order(steps in prop::collection::vec(step(), 1..60)) {
         let mut group = Group::new();
