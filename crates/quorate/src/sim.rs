@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use cli::arguments::SimOptions;
 use simulator::{
-    Listener, Options, Profile, Recording, SeedReport, Totals, failure_page, run_seed,
-    run_seed_heard, shrink, to_json,
+    Listener, Options, Profile, Recording, SeedReport, ThresholdChoice, Totals, failure_page,
+    run_seed, run_seed_heard, shrink, to_json,
 };
 
 use crate::Failure;
@@ -47,6 +47,9 @@ pub(crate) fn run(options: &SimOptions) -> Result<(), Failure> {
         (None, None) => SEEDS,
     };
     let mut how = Options { profile: options.profile, nodes: options.nodes, ..Options::default() };
+    if !how.profile.is_beyond_promises() {
+        how.thresholds = ThresholdChoice::Drawn;
+    }
     if !options.features.is_empty() {
         how.features = Some(options.features.iter().copied().collect());
         how.clients = Some(FEW_CLIENTS);
@@ -170,6 +173,10 @@ fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Fai
     let never: Vec<_> = found.totals.marks.never().collect();
     if draws_all && found.totals.seeds >= ENOUGH_SEEDS.0 {
         never.iter().for_each(|mark| crate::say(format_args!("no seed reached {mark:?}")));
+    }
+    let uncrossed = found.totals.never_crossed();
+    if how.thresholds == ThresholdChoice::Drawn && found.totals.seeds > 1 && !uncrossed.is_empty() {
+        crate::say(format_args!("thresholds that no seed crossed: {uncrossed:?}"));
     }
     if let Some(seed) = found.differing.first() {
         return Err(Failure::Failed(format!("seed {seed} does not decide its run alone")));

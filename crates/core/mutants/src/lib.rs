@@ -8,8 +8,13 @@
 //! The crates of the core use the `assert!` of this crate (`#[macro_use] extern crate mutants`). A
 //! simulation can switch it off. Otherwise an assertion could stop a planted bug before the
 //! checkers see its effect.
-#![cfg_attr(not(feature = "planted"), no_std)]
+//!
+//! [`Threshold`] is the other thing that a simulation changes in production code.
 #![forbid(unsafe_code)]
+
+mod threshold;
+
+pub use threshold::{Crossings, ShrunkThresholds, Threshold, Thresholds};
 
 /// Whether bugs are compiled in. `quorate --version` shows it.
 pub const COMPILED_IN: bool = cfg!(feature = "planted");

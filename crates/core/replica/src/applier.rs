@@ -22,7 +22,7 @@ use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId};
 use cluster::GroupTable;
 use consensus::{Applied, Entry, Membership, Payload, SnapshotRead};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use store::{
@@ -514,15 +514,16 @@ impl Applier {
     fn background_step(&mut self) -> Result<(), StoreFailure> {
         self.idle_wanted = false;
         let (mut more, mut told) = (false, Vec::new());
+        let budget = Threshold::BackgroundStep.of(BACKGROUND_STEP);
         for (&group, state) in &mut self.groups {
-            more |= state.machine.background_step(BACKGROUND_STEP)?;
-            more |= state.machine.delete_step(BACKGROUND_STEP)?;
+            more |= state.machine.background_step(budget)?;
+            more |= state.machine.delete_step(budget)?;
             told.push((group, state.machine.news()));
         }
         for (group, news) in told {
             self.tell_host(group, news);
         }
-        if more {
+        if Threshold::BackgroundStep.crossed_if(more) {
             self.want_idle();
         }
         Ok(())

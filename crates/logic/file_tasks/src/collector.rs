@@ -12,7 +12,7 @@ use chunks::{ChunkId, Command};
 use clocks::GroupId;
 use files::exchange::{Call, Collect, Collected, Forget};
 use files::{Failure, Reader};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tasks::known_groups;
@@ -78,12 +78,12 @@ impl FileStore {
     /// A block is sent only after its content was opened. So names that are read after the chunks
     /// know the content of each chunk, unless it is collected and the block came late.
     async fn sweep(&self, group: GroupId) -> Result<(), Error> {
-        let mut after = None;
+        let (mut after, most) = (None, Threshold::SweptChunks.of(SWEPT_AT_ONCE));
         loop {
-            let listed = self.look(move |engine| {
-                Ok(chunks::Reader::open(engine, group)?.chunks(after, SWEPT_AT_ONCE)?)
-            });
+            let listed = self
+                .look(move |engine| Ok(chunks::Reader::open(engine, group)?.chunks(after, most)?));
             let listed = listed.await?;
+            Threshold::SweptChunks.crossed_if(listed.len() == most);
             after = listed.last().copied();
             if after.is_none() {
                 return Ok(());

@@ -10,6 +10,7 @@ use crate::limits::{GROUP_TIMEOUT, PARTS_AT_ONCE};
 use bytes::Bytes;
 use clocks::GroupId;
 use files::{Content, Failure, File, Id, Reader};
+use mutants::Threshold;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -131,7 +132,8 @@ fn contents(names: &Reader, id: Id, range: &Range<u64>) -> Result<Vec<(u64, Cont
     let mut found = Vec::new();
     for part in names.joined_parts(id, range.start + 1) {
         let part = part?;
-        if part.offset >= range.end || found.len() == PARTS_AT_ONCE {
+        if part.offset >= range.end || Threshold::JoinedParts.is_reached(found.len(), PARTS_AT_ONCE)
+        {
             break;
         }
         let Some(content) = names.content(part.content)? else { break };

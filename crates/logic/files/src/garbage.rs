@@ -11,6 +11,7 @@ use crate::refusal::{Failure, Result};
 use crate::work::{Deadline, Due, Work};
 use crate::{contents, names, uploads};
 use bytes::Bytes;
+use mutants::Threshold;
 
 /// Hands out the contents that have been garbage for long enough. A joined one is taken apart, and
 /// a later call hands out its parts.
@@ -18,11 +19,12 @@ pub(crate) fn collect(work: &mut Work<'_>, call: &Collect) -> Result<Answer> {
     let mut answer = Answer::default();
     let Some(due_ms) = work.now_ms.checked_sub(call.delay_ms) else { return Ok(answer) };
     let (from, to) = (names::GARBAGE.max(&call.from[..]), names::garbage_at(due_ms + 1));
-    let due = work.between::<Garbage>(from, &to, UPKEEP_RECORDS + 1)?;
+    let most = Threshold::CollectedContents.of(UPKEEP_RECORDS);
+    let due = work.between::<Garbage>(from, &to, most + 1)?;
     let mut totals = work.totals()?;
     let collected_before = totals.collected;
     for (place, (name, garbage)) in due.into_iter().enumerate() {
-        if place == UPKEEP_RECORDS {
+        if Threshold::CollectedContents.crossed_if(place == most) {
             answer.next = Some(name);
             break;
         }
@@ -49,8 +51,9 @@ pub(crate) fn collect(work: &mut Work<'_>, call: &Collect) -> Result<Answer> {
 /// Releases some parts of a joined content, and deletes it after the last one. They have been
 /// unreachable for as long as it has.
 fn take_apart(work: &mut Work<'_>, garbage: Garbage) -> Result<()> {
-    let parts = work.under::<Part>(&names::joined_parts(garbage.content), UPKEEP_RECORDS)?;
-    if parts.len() < UPKEEP_RECORDS {
+    let most = Threshold::CollectedContents.of(UPKEEP_RECORDS);
+    let parts = work.under::<Part>(&names::joined_parts(garbage.content), most)?;
+    if parts.len() < most {
         work.draft.delete(names::content(garbage.content));
         work.draft.delete(names::garbage(&garbage));
     }

@@ -4,6 +4,7 @@
 //! transaction that reads very many rows gets coarser spans. They may refuse it for a change of a
 //! row that it did not read, and never miss one that it did.
 
+use mutants::Threshold;
 use rows::{Read, Span, Timestamp, is_shared};
 
 /// Most spans of a transaction.
@@ -37,14 +38,15 @@ impl ReadSet {
 
     pub(crate) fn note(&mut self, span: Span, since: Timestamp) {
         // Twice the limit, so that few readings compact the set.
-        if self.reads.len() >= 2 * SPANS_MAX {
-            self.compact(SPANS_MAX);
+        let most = Threshold::ReadSpans.of(SPANS_MAX);
+        if Threshold::ReadSpans.crossed_if(self.reads.len() >= 2 * most) {
+            self.compact(most);
         }
         self.reads.push(Read { span, since });
     }
 
     pub(crate) fn into_reads(mut self) -> Vec<Read> {
-        self.compact(SPANS_MAX);
+        self.compact(Threshold::ReadSpans.of(SPANS_MAX));
         self.reads
     }
 

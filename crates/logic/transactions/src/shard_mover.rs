@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use rows::limits::MOVES_LEVEL;
 use rows::{
     Command, Holder, MovedRow, Outcome, Place, Reader, ShardCommand, ShardCount, Span, Timestamp,
@@ -26,7 +26,7 @@ const FEW_CHANGES: usize = 64;
 const LOOKS_MAX: u32 = 8;
 /// Commands with copied rows after which it brings what has changed meanwhile: the old group does
 /// not know that for ever.
-const CHUNKS_PER_LOOK: u32 = 64;
+const CHUNKS_PER_LOOK: usize = 64;
 const NOT_UPGRADED: &str = "rows move once all members run this version";
 const OVERTAKEN: &str = "another mover was faster";
 const TAKEN: &str = "the rows are moving already, or there are too many shards";
@@ -310,11 +310,12 @@ impl ShardMover {
             (self.copied, self.count) = (old.settled(&self.span)?, ShardCount::default());
         } else if self.load_changed(old)? {
             return Ok(());
-        } else if chunks.is_multiple_of(CHUNKS_PER_LOOK) {
+        } else if is_look_due(chunks) {
             self.look_for_changes(old, old.settled(&self.span)?, &next)?;
         }
         let rest = Span { start: next, end: self.span.end.clone() };
-        let (rows, is_whole) = old.copy(&rest, CHUNK_BYTES)?;
+        let (rows, is_whole) = old.copy(&rest, chunk_bytes())?;
+        Threshold::MovedRowBytes.crossed_if(!is_whole);
         self.stage = match rows.last() {
             Some(last) if !is_whole => {
                 Stage::Copy { next: Span::key(&last.key).end, chunks: chunks + 1 }
@@ -351,7 +352,8 @@ impl ShardMover {
         }
         let end = self.span.end.clone();
         let changes = self.look_for_changes(old, old.settled(&self.span)?, &end)?;
-        self.stage = match changes <= FEW_CHANGES || looks >= LOOKS_MAX {
+        let are_many = Threshold::FewChanges.is_exceeded(changes, FEW_CHANGES);
+        self.stage = match !are_many || looks >= LOOKS_MAX {
             true => Stage::Depart,
             false => Stage::CatchUp { looks: looks + 1 },
         };
@@ -438,7 +440,7 @@ impl ShardMover {
     /// Reads some of the changed rows. Returns whether there were any.
     fn load_changed(&mut self, old: &Reader) -> Result<bool, StoreFailure> {
         let (mut rows, mut weight) = (Vec::new(), 0);
-        while weight < CHUNK_BYTES
+        while weight < chunk_bytes()
             && let Some(key) = self.changed.pop_front()
         {
             if let Some(row) = old.copy_row(key)? {
@@ -451,7 +453,7 @@ impl ShardMover {
     }
 
     fn load(&mut self, rows: Vec<MovedRow>) {
-        self.cargo.extend(rows.into_iter().flat_map(|row| row.cut(CHUNK_BYTES)));
+        self.cargo.extend(rows.into_iter().flat_map(|row| row.cut(chunk_bytes())));
     }
 
     /// Sends a part of what was read.
@@ -459,7 +461,7 @@ impl ShardMover {
         let (mut rows, mut weight) = (Vec::new(), 0);
         for row in &self.cargo {
             weight += row.weight();
-            if !rows.is_empty() && weight > 2 * CHUNK_BYTES {
+            if !rows.is_empty() && weight > 2 * chunk_bytes() {
                 break;
             }
             rows.push(row.clone());
@@ -489,4 +491,14 @@ impl ShardMover {
             _ => self.failure = Some(TAKEN),
         }
     }
+}
+
+fn chunk_bytes() -> usize {
+    Threshold::MovedRowBytes.of(CHUNK_BYTES)
+}
+
+/// Whether the copy looks for changes after so many chunks.
+fn is_look_due(chunks: u32) -> bool {
+    let per_look = Threshold::ChunksPerLook.of(CHUNKS_PER_LOOK);
+    Threshold::ChunksPerLook.crossed_if((chunks as usize).is_multiple_of(per_look))
 }

@@ -24,6 +24,7 @@ use crate::work::Work;
 use crate::{counted_input, namespaces, queries, request_ids, schedules, timers, workers};
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
+use mutants::Threshold;
 use prost::Message;
 use store::{Decider, Kind, Shortage, StateView, StoreFailure};
 use structures::frame::{Budget, Clock};
@@ -182,13 +183,16 @@ impl WorkflowDecider {
     /// Handles deadlines that have come. One that cannot be carried out must not hold up the
     /// others: those before it get a decision of their own, and it is put off once it is the first.
     fn on_time(&mut self, occasion: &Occasion<'_>) -> std::result::Result<Logged, StoreFailure> {
-        let mut count_max = DEADLINES_AT_ONCE;
+        let mut count_max = Threshold::WorkflowDeadlines.of(DEADLINES_AT_ONCE);
         loop {
             let mut round = timers::Round { count_max, begun: 0, handled: 0 };
             let handle =
                 |work: &mut Work<'_>| timers::on_time(work, &mut round).map(|()| Answer::default());
             count_max = match self.attempt(occasion, handle)? {
-                Ok(entry) => return Ok(Ok(entry)),
+                Ok(entry) => {
+                    Threshold::WorkflowDeadlines.crossed_if(round.begun == count_max);
+                    return Ok(Ok(entry));
+                }
                 Err(undone) if count_max == 0 => return Ok(Err(undone.into_answer())),
                 Err(_) if round.handled < round.begun => round.handled,
                 // What they cause together is too much.

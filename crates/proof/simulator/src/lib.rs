@@ -14,6 +14,7 @@ mod report;
 mod run;
 mod shrink;
 mod swarm;
+mod thresholds;
 mod type_map;
 mod workloads;
 
@@ -24,7 +25,9 @@ pub use faults::fault_schedule::{FaultSchedule, ScheduledFault};
 pub use faults::mutant::Mutant;
 pub use feature::Feature;
 pub use mark::{Mark, Marks, UNREACHED};
-pub use mutants::{Assertions, Bug, COMPILED_IN as PLANTED_BUGS_COMPILED_IN};
+pub use mutants::{
+    Assertions, Bug, COMPILED_IN as PLANTED_BUGS_COMPILED_IN, Crossings, Threshold, Thresholds,
+};
 pub use profile::Profile;
 pub use report::failure_page::page as failure_page;
 pub use report::seed_report::{Failure, Least, SeedReport, Totals};
@@ -34,3 +37,4 @@ pub use run::{
     run_seeds,
 };
 pub use shrink::{Shrunk, shrink};
+pub use thresholds::ThresholdChoice;

@@ -11,9 +11,10 @@ use crate::profile::Profile;
 use crate::report::seed_report::{Failure, SeedReport, Totals};
 use crate::report::trace_stream::{Listener, TRACE_VERSION, TraceEvent};
 use crate::swarm::Swarm;
+use crate::thresholds::ThresholdChoice;
 use crate::workloads::WORKLOADS;
 use determinism::{SECOND, Seed};
-use mutants::Assertions;
+use mutants::{Assertions, Crossings, ShrunkThresholds};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -50,6 +51,8 @@ pub struct Options {
     pub features: Option<BTreeSet<Feature>>,
     /// What goes wrong, as far as it did in an earlier run; none: what the seed draws.
     pub faults: Option<FaultSchedule>,
+    /// Which thresholds are shrunk.
+    pub thresholds: ThresholdChoice,
     /// What kind of world it is.
     pub profile: Profile,
     /// Members; none: what the seed draws.
@@ -70,6 +73,7 @@ impl Default for Options {
             witnesses: Witnesses::All,
             features: None,
             faults: None,
+            thresholds: ThresholdChoice::Production,
             profile: Profile::default(),
             nodes: None,
             clients: None,
@@ -94,6 +98,7 @@ fn run(seed: u64, options: &Options, listener: Option<Listener>) -> SeedReport {
     let _planted = mutants::plant(bug, options.assertions);
     let mut swarm = Swarm::draw(Seed(seed));
     swarm.nodes = options.nodes.unwrap_or(swarm.nodes);
+    swarm.thresholds = options.thresholds.values(Seed(seed));
     let mut features = match (&options.features, options.mutant) {
         (Some(features), _) => features.clone(),
         (None, Some(mutant)) => mutant.features().iter().copied().collect(),
@@ -112,6 +117,7 @@ fn run(seed: u64, options: &Options, listener: Option<Listener>) -> SeedReport {
     options.profile.shape(&mut swarm);
     let clients = &mut swarm.clients.clients_per_node;
     *clients = options.clients.unwrap_or(*clients);
+    let shrunk = ShrunkThresholds::new(&swarm.thresholds);
     let mut world = World::new(Seed(seed), swarm, options);
     if let Some(listener) = listener {
         world.be_heard_by(listener);
@@ -123,7 +129,7 @@ fn run(seed: u64, options: &Options, listener: Option<Listener>) -> SeedReport {
         world.run();
     }))
     .err();
-    let mut report = world.report(seed);
+    let mut report = world.report(seed, shrunk.crossings());
     if let Some(panic) = panic {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
@@ -170,7 +176,7 @@ pub fn run_seeds(
 }
 
 impl World {
-    fn report(&self, seed: u64) -> SeedReport {
+    fn report(&self, seed: u64, crossings: Crossings) -> SeedReport {
         SeedReport {
             seed,
             trace_hash: self.trace.value(),
@@ -185,6 +191,8 @@ impl World {
             snapshots: self.counts.snapshots,
             marks: self.marks.clone().and(&self.judges.marks),
             features: self.swarm.features.clone(),
+            thresholds: self.swarm.thresholds.clone(),
+            crossings,
             schedule: self.faults.schedule.clone(),
             violation: self.violation.clone(),
         }

@@ -1,14 +1,16 @@
 //! Shrinking: from a seed that breaks a promise to the fewest faults that still do.
 //!
 //! Tries a shorter safety phase, fewer features and clients, then delta debugging over the fault
-//! schedule (Zeller and Hildebrandt 2002): whatever still breaks the same promise is kept. Every
-//! try is a whole run, so the number of tries is bounded. The outcome is *a* small schedule, not
-//! the smallest. Not here: repeating a schedule (`fault_schedule`).
+//! schedule (Zeller and Hildebrandt 2002), then fewer shrunk thresholds: whatever still breaks the
+//! same promise is kept. Every try is a whole run, so the number of tries is bounded. The outcome
+//! is *a* small schedule, not the smallest. Not here: repeating a schedule (`fault_schedule`).
 
 use crate::faults::fault_schedule::FaultSchedule;
 use crate::report::seed_report::SeedReport;
 use crate::run::{Options, run_seed};
+use crate::thresholds::ThresholdChoice;
 use determinism::SECOND;
+use mutants::Threshold;
 
 /// Seconds of faults that are tried, shortest first.
 const SAFETY_SECONDS: [u64; 6] = [2, 4, 8, 16, 24, 32];
@@ -41,6 +43,7 @@ pub fn shrink(options: &Options, report: &SeedReport, tries: u32) -> Shrunk {
     search.thin_out();
     search.repeat_faults();
     search.leave_out_faults();
+    search.restore_thresholds();
     search.best.tries = tries - search.left;
     search.best
 }
@@ -128,6 +131,24 @@ impl Search {
                 None if part == 1 => return,
                 None => parts = (2 * parts).min(kept.len()),
             }
+        }
+    }
+
+    /// Gives thresholds their production values back: all that were not crossed, then each other.
+    fn restore_thresholds(&mut self) {
+        let crossings = self.best.report.crossings.clone();
+        self.try_thresholds(|threshold| crossings.contains_key(&threshold));
+        for restored in crossings.keys() {
+            self.try_thresholds(|threshold| threshold != *restored);
+        }
+    }
+
+    fn try_thresholds(&mut self, stays: impl Fn(Threshold) -> bool) {
+        let mut fewer = self.best.report.thresholds.clone();
+        fewer.retain(|threshold, _| stays(*threshold));
+        if fewer != self.best.report.thresholds {
+            let thresholds = ThresholdChoice::Given(fewer);
+            self.holds(Options { thresholds, ..self.best.options.clone() });
         }
     }
 

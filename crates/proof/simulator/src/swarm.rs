@@ -19,6 +19,7 @@ use crate::workloads::WORKLOADS;
 use clocks::{ClockBound, GroupId, NodeId, Term};
 use cluster::Member;
 use determinism::{Chance, MICROSECOND, MILLISECOND, Rng, SECOND, Seed};
+use mutants::Thresholds;
 use replica::{CoreConfig, FIRST_FEATURE_LEVEL, ReplicaLimits, ReplicationWindow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,6 +42,8 @@ pub(crate) struct Swarm {
     pub(crate) timing: Timing,
     /// Bounds of the core, small on purpose.
     pub(crate) sizes: Sizes,
+    /// Shrunk thresholds, the same on all members.
+    pub(crate) thresholds: Thresholds,
     /// How threads are scheduled.
     pub(crate) scheduling: Scheduling,
     /// What clients do.
@@ -175,6 +178,7 @@ impl Swarm {
             disk: draw_disk(rng),
             timing: draw_timing(rng),
             sizes: draw_sizes(rng),
+            thresholds: Thresholds::new(),
             scheduling: draw_scheduling(rng),
             clients: draw_clients(rng, nodes, very_lossy),
             features: BTreeSet::new(),

@@ -7,7 +7,7 @@ use crate::limits::{ANSWER_BYTES, SCANNED_BYTES};
 use crate::records::{StateRecord, corrupt, read_origins, trimmed_of, vector_of};
 use bytes::Bytes;
 use leaderless::{Answer, Question, ReadUpTo, Vector};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::ops::Bound;
 use std::sync::Arc;
 use store::{Engine, EngineSnapshot, StoreFailure};
@@ -21,7 +21,7 @@ pub fn answer(
     log: u64,
     asked: &Question,
 ) -> Result<Answer, StoreFailure> {
-    answer_within(engine, log, asked, ANSWER_BYTES)
+    answer_within(engine, log, asked, Threshold::GossipBytes.of(ANSWER_BYTES))
 }
 
 /// The same. The answer ends before the entry or record that exceeds `bytes_max`.
@@ -80,7 +80,9 @@ fn changes(
         let head = Head::decode(&mut entry.clone()).map_err(|_| corrupt("an entry"))?;
         let is_needed = !theirs.has(head.last());
         let is_full = is_needed && bytes + entry.len() > bytes_max && !entries.is_empty();
-        if is_full || scanned > SCANNED_BYTES {
+        if Threshold::GossipBytes.crossed_if(is_full)
+            || Threshold::ScannedLogBytes.is_exceeded(scanned, SCANNED_BYTES)
+        {
             has_more = true;
             break;
         }
@@ -114,7 +116,7 @@ fn state(
     let (mut records, mut bytes, mut has_more) = (Vec::new(), 0, false);
     for pair in snapshot.scan(Bound::Excluded(&from[..]), Bound::Excluded(&to[..])) {
         let (key, record) = pair?;
-        if bytes > 0 && bytes + record.len() > bytes_max {
+        if Threshold::GossipBytes.crossed_if(bytes > 0 && bytes + record.len() > bytes_max) {
             has_more = true;
             break;
         }

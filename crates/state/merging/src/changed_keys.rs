@@ -6,6 +6,7 @@ use crate::limits::NAMED_FIELDS_MAX;
 use crate::reader::decode_element;
 use crate::records::{SyncedBatch, corrupt};
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Engine, PREFIX_LENGTH, StoreFailure};
@@ -29,9 +30,9 @@ pub struct ChangedKey {
 impl ChangedKey {
     fn name_field(&mut self, field: Option<Bytes>) {
         let (Some(fields), Some(field)) = (&mut self.fields, field) else { return };
-        match fields.len() < NAMED_FIELDS_MAX {
-            true => fields.push(field),
-            false => self.fields = None,
+        match Threshold::NamedFields.is_reached(fields.len(), NAMED_FIELDS_MAX) {
+            true => self.fields = None,
+            false => fields.push(field),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::merger::Merger;
 use crate::records::corrupt;
 use bytes::Bytes;
 use leaderless::Vector;
+use mutants::Threshold;
 use store::{EngineSnapshot, StoreFailure};
 
 impl Merger {
@@ -26,7 +27,7 @@ impl Merger {
         everywhere: &Vector,
         bytes_max: u64,
     ) -> Result<bool, StoreFailure> {
-        for _ in 0..HOUSEKEEPING_STEP {
+        for _ in 0..Threshold::TrimmedEntries.of(HOUSEKEEPING_STEP) {
             if self.record.first == self.record.next {
                 return Ok(false);
             }
@@ -45,7 +46,7 @@ impl Merger {
             past.trimmed = past.trimmed.max(last.number);
             self.touched.insert(last.origin);
         }
-        Ok(true)
+        Ok(Threshold::TrimmedEntries.crossed_if(true))
     }
 
     pub(crate) fn trim_to_limit(&mut self, everywhere: &Vector) -> Result<bool, StoreFailure> {

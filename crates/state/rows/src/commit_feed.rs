@@ -11,6 +11,7 @@ use crate::limits::STORAGE_BYTES;
 use crate::reader::Reader;
 use crate::span::Span;
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
@@ -55,11 +56,13 @@ impl Reader {
         if end == *after || self.count(storage)?.rows == 0 {
             return Ok(Feed { rows: Vec::new(), next: end });
         }
+        let limit_bytes = Threshold::FeedBytes.of(limit_bytes);
         let (rows, is_whole) = if after.at > self.horizon() {
             self.feed_of_changes(storage, after, (settled, limit_bytes))?
         } else {
             self.feed_of_rows(storage, after, (settled, limit_bytes))?
         };
+        Threshold::FeedBytes.crossed_if(!is_whole);
         let last = rows.last_key_value().filter(|_| !is_whole);
         let next = last.map_or(end, |(last, _)| last.clone());
         Ok(Feed { rows: rows.into_iter().collect(), next })

@@ -11,7 +11,7 @@ use crate::span::Span;
 use crate::version::Version;
 use crate::{collection, key_layout};
 use bytes::Bytes;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use store::{Batch, EngineSnapshot, Stop, as_slices};
@@ -49,7 +49,9 @@ impl RecentChanges {
         self.bytes += key.len();
         let clock = self.order.back().map_or(at, |last| last.clock.max(at));
         self.order.push_back(RecentChange { key, at, clock });
-        while self.order.len() > RECENT_CHANGES || self.bytes > RECENT_BYTES {
+        while Threshold::RecentChanges.is_exceeded(self.order.len(), RECENT_CHANGES)
+            || self.bytes > RECENT_BYTES
+        {
             let RecentChange { key, at, .. } = self.order.pop_front().expect("it is not empty");
             self.bytes -= key.len();
             // A transaction over several groups may come after later ones.
@@ -176,7 +178,7 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
             if is_later(Version::decode(record)?.at, *since) {
                 return Ok(true);
             }
-            if read_bytes > CHECKED_BYTES {
+            if Threshold::CheckedBytes.is_exceeded(read_bytes, CHECKED_BYTES) {
                 return is_among_changes(batch, reads);
             }
         }

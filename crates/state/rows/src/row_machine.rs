@@ -21,7 +21,7 @@ use crate::span::Span;
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -263,7 +263,7 @@ impl RowMachine {
             batch.overlay.put(now, Version { at, value, replaced_another }.encode());
             self.recent.add(at, &key);
             changes.push(Change { key, replaced, may_be_deleted });
-            if changes.len() == CHANGES_PER_PART {
+            if Threshold::ChangesPerPart.is_reached(changes.len(), CHANGES_PER_PART) {
                 self.put_changes(batch, (at, part), &mut changes);
                 part += 1;
             }

@@ -9,6 +9,7 @@ use crate::row_counts::{RowCount, storage_of};
 use crate::shard_command::{MovedRow, StorageCount};
 use crate::span::Span;
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
@@ -55,9 +56,10 @@ impl Reader {
     pub fn clearable(&self, span: &Span) -> Result<Span, StoreFailure> {
         let mut end = span.end.clone();
         let [now, past] = key_layout::of_span(self.view.layout(), span);
+        let versions = Threshold::ClearedVersions.of(CLEARED_AT_ONCE);
         let next = |bounds| {
             let (from, to) = as_slices(&bounds);
-            self.view.snapshot().scan(from, to).nth(CLEARED_AT_ONCE).transpose()
+            self.view.snapshot().scan(from, to).nth(versions).transpose()
         };
         if let Some((key, _)) = next(now)? {
             end = end.min(key.slice(PREFIX_LENGTH..));
@@ -65,6 +67,7 @@ impl Reader {
         if let Some((key, _)) = next(past)? {
             end = end.min(key_layout::row_of_past(&key));
         }
+        Threshold::ClearedVersions.crossed_if(end < span.end);
         // One row can have more.
         let first = Span::key(&span.start).end;
         Ok(Span { start: span.start.clone(), end: end.max(first).min(span.end.clone()) })

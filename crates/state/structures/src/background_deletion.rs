@@ -7,6 +7,7 @@
 use crate::limits::{REMOVED_AT_APPLY, SCAN_RECORDS};
 use crate::space::{Space, with_records};
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use store::{
@@ -35,7 +36,7 @@ pub(crate) fn remove_if_small(batch: &mut Batch, deleted: &[u8]) -> Result<bool,
         let prefix = batch.layout.key(*space as u8, deleted);
         let end = after_prefix(&prefix);
         for pair in batch.overlay.scan(Bound::Included(&prefix), Bound::Excluded(&end)) {
-            if keys.len() == REMOVED_AT_APPLY {
+            if Threshold::RemovedAtApply.is_reached(keys.len(), REMOVED_AT_APPLY) {
                 return Ok(false);
             }
             keys.push(pair?.0);

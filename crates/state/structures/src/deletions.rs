@@ -7,6 +7,7 @@
 use crate::command::Change;
 use crate::limits::DELETIONS_KNOWN;
 use crate::space::Space;
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 
@@ -60,7 +61,7 @@ impl Deletions {
     }
 
     fn note_deletion(&mut self, key: u64, number: u64) {
-        if self.newer.len() >= DELETIONS_KNOWN {
+        if Threshold::KnownDeletions.is_reached(self.newer.len(), DELETIONS_KNOWN) {
             let forgotten = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
             self.known_since = forgotten.into_values().fold(self.known_since, u64::max);
         }

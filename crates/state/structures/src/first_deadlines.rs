@@ -7,6 +7,7 @@
 use crate::limits::{DEADLINE_BYTES, DEADLINES_KNOWN};
 use crate::space::Space;
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use store::codec::get_u64;
@@ -38,7 +39,9 @@ impl FirstDeadlines {
         if self.names.insert(Bytes::copy_from_slice(name)) {
             self.bytes += name.len();
         }
-        while self.names.len() > DEADLINES_KNOWN || self.bytes > DEADLINE_BYTES {
+        while Threshold::KnownDeadlines.is_exceeded(self.names.len(), DEADLINES_KNOWN)
+            || self.bytes > DEADLINE_BYTES
+        {
             let Some(last) = self.names.pop_last() else { break };
             self.bytes -= last.len();
             self.end = Some(last);
@@ -66,9 +69,10 @@ impl FirstDeadlines {
             (Bound::Included(layout.key(space, &from)), Bound::Excluded(layout.after(space)));
         let (from, to) = as_slices(&bounds);
         // Half of them, so that those which are added next fit.
+        let half = Threshold::KnownDeadlines.of(DEADLINES_KNOWN) / 2;
         for pair in state.scan(from, to) {
             let name = pair?.0.slice(PREFIX_LENGTH..);
-            if self.names.len() >= DEADLINES_KNOWN / 2 || self.bytes > DEADLINE_BYTES / 2 {
+            if self.names.len() >= half || self.bytes > DEADLINE_BYTES / 2 {
                 self.end = Some(name);
                 break;
             }

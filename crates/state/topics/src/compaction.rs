@@ -16,6 +16,7 @@ use crate::reader::aborted_between;
 use crate::record_batch::BatchHeader;
 use crate::records::{Record, Records, rebuild};
 use bytes::{BufMut, Bytes, BytesMut};
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use store::codec::{get_i64, get_u64};
 use store::{Batch, DecodeError, EngineSnapshot, Layout, StoreFailure, WriteBatch, as_slices};
@@ -241,7 +242,7 @@ impl Pass {
     }
 
     fn is_full(&self) -> bool {
-        self.keys_bytes >= COMPACTION_KEYS_BYTES
+        Threshold::CompactedKeyBytes.is_reached(self.keys_bytes, COMPACTION_KEYS_BYTES)
     }
 
     fn collect(&mut self, records: &Records, header: &BatchHeader) {

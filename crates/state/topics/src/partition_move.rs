@@ -24,6 +24,7 @@ use crate::reader::Reader;
 use crate::record_batch::BatchHeader;
 use crate::topic_machine::{TopicMachine, put_partition, put_producer};
 use bytes::Bytes;
+use mutants::Threshold;
 use store::codec::{get_i64, get_u64};
 use store::{Batch, DecodeError, PREFIX_LENGTH, Stop, StoreFailure, as_slices};
 
@@ -176,7 +177,10 @@ impl Reader {
         arrived: u64,
         at_ms: i64,
     ) -> Result<CopiedPart, StoreFailure> {
-        let fetched = self.fetch(id, arrived, u64::MAX, COPIED_BYTES)?;
+        let bytes = Threshold::CopiedRecordBytes.of(COPIED_BYTES);
+        let fetched = self.fetch(id, arrived, u64::MAX, bytes)?;
+        // Batches are small beside a shrunk limit, so a full part has nearly all its bytes.
+        Threshold::CopiedRecordBytes.crossed_if(fetched.bytes > bytes - bytes / 8);
         let last = fetched.batches.last().and_then(|batch| BatchHeader::read(batch).ok());
         let until = last.map_or(arrived, |last| last.last_offset() + 1);
         let layout = self.view.layout();
@@ -220,8 +224,10 @@ impl Reader {
             let (key, state) = pair?;
             Ok((key_layout::number(&key).unwrap_or_default().cast_signed(), state))
         };
-        let producers = self.view.snapshot().scan(first, last).take(INTRODUCED_AT_ONCE).map(read);
+        let most = Threshold::IntroducedProducers.of(INTRODUCED_AT_ONCE);
+        let producers = self.view.snapshot().scan(first, last).take(most).map(read);
         let producers = producers.collect::<Result<Vec<_>, StoreFailure>>()?;
+        Threshold::IntroducedProducers.crossed_if(producers.len() == most);
         let Some((last, _)) = producers.last() else { return Ok(None) };
         let next = last.cast_unsigned() + 1;
         Ok(Some((Command::Move(MoveCommand::Introduce { partition: to, producers }), next)))

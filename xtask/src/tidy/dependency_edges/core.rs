@@ -81,7 +81,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "structures",
-        ours: &["clocks", "memory", "store"],
+        ours: &["clocks", "memory", "mutants", "store"],
         external: &["bytes"],
         development: &["proptest"],
     },

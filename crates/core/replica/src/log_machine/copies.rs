@@ -15,6 +15,7 @@ use crate::group_log::raft_config;
 use crate::{ApplierEvent, LogEffect, PeerMessage, Reply, RequestError, log_record_codec};
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use consensus::{Membership, Raft, Recovered, TERMS_SKIPPED};
+use mutants::Threshold;
 use store::{Refusal, SessionId};
 use wal::Record;
 
@@ -63,7 +64,8 @@ impl LogMachine {
             let (mut part, mut bytes) = (Vec::new(), 0);
             for answer in &answers {
                 let next = answer.weight();
-                let is_full = part.len() >= ANSWERS_IN_MESSAGE
+                let is_full = Threshold::AnswersInMessage
+                    .is_reached(part.len(), ANSWERS_IN_MESSAGE)
                     || bytes + next > ANSWER_BYTES_IN_MESSAGE && !part.is_empty();
                 if is_full {
                     let answers = std::mem::take(&mut part);

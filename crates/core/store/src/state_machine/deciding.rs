@@ -6,6 +6,7 @@ use crate::failure::StoreFailure;
 use crate::limits::DECIDED_BYTES;
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
+use mutants::Threshold;
 
 impl StateMachine {
     /// At the leader of `term`: decides requests, in order, until the decisions are large enough to
@@ -36,7 +37,7 @@ impl StateMachine {
         let state = self.view();
         let (mut decisions, mut bytes) = (Vec::with_capacity(requests.len()), 0);
         for request in requests {
-            if bytes >= DECIDED_BYTES {
+            if Threshold::DecidedBytes.is_reached(bytes, DECIDED_BYTES) {
                 break;
             }
             let decision = match self.to_decide(&request) {

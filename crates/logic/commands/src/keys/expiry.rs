@@ -17,6 +17,7 @@ use crate::state::{State, deadline_name};
 use crate::strings::pieces::for_new_deadline;
 use crate::value::EXPIRED;
 use bytes::Bytes;
+use mutants::Threshold;
 use store::StoreFailure;
 use store::codec::{get_u32, get_u64};
 use structures::{Reader, frame};
@@ -333,7 +334,7 @@ fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {
     let (from, to) = (deadline_name(from_ms, 0, b""), deadline_name(state.time_ms + 1, 0, b""));
     let (mut due, mut bytes, mut is_all) = (Vec::new(), 0, true);
     for pair in state.records.scan(&from, &to) {
-        if due.len() >= EXPIRED_AT_ONCE || bytes > EXPIRED_BYTES {
+        if Threshold::ExpiredKeys.is_reached(due.len(), EXPIRED_AT_ONCE) || bytes > EXPIRED_BYTES {
             is_all = false;
             break;
         }

@@ -8,6 +8,7 @@ use super::record::{Attempt, Phase, database_name, record};
 use crate::limits::{PART_RECORD_BYTES, SENT_NAMES_BYTES};
 use crate::value::DatabaseRecord;
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::{BTreeSet, VecDeque};
 use store::codec::get_bytes;
 use store::{StoreFailure, after_prefix};
@@ -159,7 +160,7 @@ impl Changed {
                 self.names.push_front(name);
                 return Ok(());
             }
-            if self.sent_bytes > SENT_NAMES_BYTES {
+            if Threshold::SentNameBytes.is_exceeded(self.sent_bytes, SENT_NAMES_BYTES) {
                 (self.sent, self.sent_bytes) = (BTreeSet::new(), 0);
             }
             self.sent_bytes += PART_RECORD_BYTES + name.len();

@@ -1,5 +1,6 @@
 //! Storage of descriptors: one row each, and the root that changes with all of them.
 
+use mutants::Threshold;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -269,8 +270,9 @@ pub(crate) fn changed_descriptors(before: &Catalog, after: &Catalog) -> Vec<Byte
 }
 
 fn load_span(transaction: &mut Transaction, mut span: Span, catalog: &mut Catalog) -> Result<()> {
+    let chunk = Threshold::CatalogChunk.of(LOAD_CHUNK);
     loop {
-        let rows = transaction.scan(&span, Direction::Ascending, LOAD_CHUNK, Check::Never)?;
+        let rows = transaction.scan(&span, Direction::Ascending, chunk, Check::Never)?;
         for (_, value) in &rows {
             match serde_json::from_slice(value).map_err(damaged)? {
                 Descriptor::Schema(schema) => {
@@ -292,7 +294,9 @@ fn load_span(transaction: &mut Transaction, mut span: Span, catalog: &mut Catalo
             }
         }
         match rows.last() {
-            Some((key, _)) if rows.len() == LOAD_CHUNK => span.start = Span::key(key).end,
+            Some((key, _)) if Threshold::CatalogChunk.crossed_if(rows.len() == chunk) => {
+                span.start = Span::key(key).end;
+            }
             _ => return Ok(()),
         }
     }

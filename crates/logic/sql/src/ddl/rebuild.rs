@@ -8,6 +8,7 @@
 //! holds in one view, it holds in all later ones. The commit relies on the catalog alone, and is
 //! refused if the constraint or one of its tables has changed (`context::other_changes`).
 
+use mutants::Threshold;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -202,13 +203,16 @@ fn each_row(
 ) -> Result<()> {
     super::locked_tables::lock_rows(context, table.oid)?;
     let mut span = Span::prefix(&storage_prefix(table.storage));
+    let chunk = Threshold::MigrationChunk.of(CHUNK);
     loop {
-        let rows = context.scan(&span, Direction::Ascending, CHUNK, check)?;
+        let rows = context.scan(&span, Direction::Ascending, chunk, check)?;
         for (key, value) in &rows {
             visit(context, key, value)?;
         }
         match rows.last() {
-            Some((key, _)) if rows.len() == CHUNK => span.start = Span::key(key).end,
+            Some((key, _)) if Threshold::MigrationChunk.crossed_if(rows.len() == chunk) => {
+                span.start = Span::key(key).end;
+            }
             _ => return Ok(()),
         }
     }

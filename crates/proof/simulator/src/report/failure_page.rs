@@ -63,6 +63,9 @@ fn shortest_way(Shrunk { report, options, tries, .. }: &Shrunk) -> String {
         options.plan.safety / SECOND,
         report.features
     )];
+    if !report.thresholds.is_empty() {
+        lines.push(format!("shrunk thresholds: {:?}", report.thresholds));
+    }
     let faults = report.schedule.iter().enumerate();
     lines.extend(faults.map(|(number, fault)| {
         format!("fault {number} at {} ms: {:?}", fault.at.0 / MILLISECOND, fault.kind)

@@ -6,6 +6,7 @@ use crate::feature::Feature;
 use crate::mark::Marks;
 use checkers::history::Operation;
 use determinism::{Instant, SECOND};
+use mutants::{Crossings, Threshold, Thresholds};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -58,6 +59,10 @@ pub struct SeedReport {
     pub marks: Marks,
     /// What was exercised beside keys and watches.
     pub features: BTreeSet<Feature>,
+    /// The values of shrunk thresholds.
+    pub thresholds: Thresholds,
+    /// How often those were crossed.
+    pub crossings: Crossings,
     /// The faults in their order, to be repeated.
     pub schedule: FaultSchedule,
     /// The first promise broken, if any.
@@ -94,6 +99,9 @@ impl fmt::Display for SeedReport {
         )?;
         for (kind, count) in &self.faults {
             write!(f, " {kind:?} {count}")?;
+        }
+        if !self.thresholds.is_empty() {
+            write!(f, ", thresholds: {:?}", self.thresholds)?;
         }
         write!(f, ", marks:{}, trace {:016x}", self.marks, self.trace_hash)?;
         match &self.violation {
@@ -139,6 +147,8 @@ pub struct Totals {
     pub least: Option<Least>,
     /// Rare branches reached.
     pub marks: Marks,
+    /// How often shrunk thresholds were crossed.
+    pub crossings: Crossings,
     /// The seeds that broke a promise.
     pub failed: Vec<u64>,
 }
@@ -163,6 +173,9 @@ impl Totals {
         least.rate = least.rate.min(rate);
         least.acknowledged = least.acknowledged.min(acknowledged);
         self.marks.add(&report.marks);
+        for (threshold, count) in &report.crossings {
+            *self.crossings.entry(*threshold).or_default() += count;
+        }
         if report.violation.is_some() {
             self.failed.push(report.seed);
         }
@@ -170,6 +183,12 @@ impl Totals {
 }
 
 impl Totals {
+    /// The thresholds that no seed has both shrunk and crossed.
+    #[must_use]
+    pub fn never_crossed(&self) -> Vec<Threshold> {
+        Threshold::ALL.iter().copied().filter(|one| !self.crossings.contains_key(one)).collect()
+    }
+
     /// Faults of the seed in the middle.
     #[must_use]
     pub fn median_faults(&self) -> u64 {
@@ -235,6 +254,8 @@ mod tests {
             snapshots: 0,
             marks: Marks::default(),
             features: BTreeSet::new(),
+            thresholds: [(Threshold::FeedBytes, 9), (Threshold::ReadSpans, 9)].into(),
+            crossings: [(Threshold::FeedBytes, 2)].into(),
             schedule: FaultSchedule::default(),
             violation: None,
         };
@@ -245,5 +266,6 @@ mod tests {
         assert_eq!(totals.median_faults(), 10);
         let least = Least { simulated_seconds: 60, rate: 100, acknowledged: 3_000 };
         assert_eq!(totals.least, Some(least));
+        assert_eq!(totals.crossings, [(Threshold::FeedBytes, 6)].into());
     }
 }

@@ -8,6 +8,7 @@ use crate::feature::Feature;
 use crate::swarm::Swarm;
 use crate::workloads::WORKLOADS;
 use determinism::{Rng, Seed};
+use mutants::Thresholds;
 use std::collections::BTreeSet;
 
 /// Clients are numbered round by round, and within a round in the order of the workloads.
@@ -22,6 +23,7 @@ pub(crate) enum Round {
 pub(crate) struct Roster<'a> {
     pub(crate) seed: Seed,
     pub(crate) features: &'a BTreeSet<Feature>,
+    pub(crate) thresholds: &'a Thresholds,
     /// Of the clients that are added next. Each workload begins with the last round.
     pub(crate) round: Round,
     teams: Vec<Team>,
@@ -52,8 +54,8 @@ impl Roster<'_> {
 
 /// All clients of a seed.
 pub(crate) fn clients_of(seed: Seed, swarm: &Swarm) -> Vec<ClientState> {
-    let features = &swarm.features;
-    let mut roster = Roster { seed, features, round: Round::Last, teams: Vec::new() };
+    let Swarm { features, thresholds, .. } = swarm;
+    let mut roster = Roster { seed, features, thresholds, round: Round::Last, teams: Vec::new() };
     for workload in WORKLOADS {
         roster.round = Round::Last;
         workload.clients(&mut roster);

@@ -28,6 +28,7 @@ use crate::workloads::tables::sums::{ADDED_ROWS, HOT_ROWS, SUMS, SumScript};
 use crate::workloads::tables::table_client::{RETENTION, Script, TableClient};
 use crate::workloads::{Committed, Workload};
 use determinism::Rng;
+use mutants::Threshold;
 use replica::Ask;
 use std::collections::BTreeSet;
 use store::Kind;
@@ -72,7 +73,9 @@ impl Workload for Tables {
 
     fn clients(&self, roster: &mut Roster<'_>) {
         roster.round = Round::Second;
-        add_scripts(roster, Feature::EFFECTS, EFFECT_CLIENTS, EffectScript::new);
+        let feed_bytes = roster.thresholds.get(&Threshold::FeedBytes).copied();
+        let script = move |number, rng| EffectScript::new(number, feed_bytes, rng);
+        add_scripts(roster, Feature::EFFECTS, EFFECT_CLIENTS, script);
         if roster.features.contains(&Feature::TOPICS) {
             roster.add(Feature::EFFECTS, 1, |_, rng| TopicFounder::new(rng));
         }

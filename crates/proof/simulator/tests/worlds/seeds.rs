@@ -1,13 +1,17 @@
 //! Ten seeds on every `cargo test`: whole clusters under faults, at least a simulated minute each.
 //! More run in `cargo xtask ci`, in `cargo xtask deep seeds` and by `quorate sim`.
 
-use simulator::{Feature, Mark, Options, Plan, Profile, run_seed, run_seeds};
+use simulator::{Feature, Mark, Options, Plan, Profile, ThresholdChoice, run_seed, run_seeds};
 use std::collections::BTreeSet;
 
 const SECOND: u64 = 1_000_000_000;
 
+fn with_thresholds() -> Options {
+    Options { thresholds: ThresholdChoice::Drawn, ..Options::default() }
+}
+
 fn run(seeds: std::ops::Range<u64>) {
-    let totals = run_seeds(seeds, &Options::default(), |report| {
+    let totals = run_seeds(seeds, &with_thresholds(), |report| {
         println!("{report}");
         assert!(report.violation.is_none(), "seed {} failed", report.seed);
         assert!(report.simulated_seconds >= 60, "a run of {} s", report.simulated_seconds);
@@ -16,6 +20,7 @@ fn run(seeds: std::ops::Range<u64>) {
     });
     println!("{totals}");
     assert!(totals.failed.is_empty());
+    assert!(!totals.crossings.is_empty(), "no shrunk threshold was crossed");
 }
 
 #[test]
@@ -187,8 +192,8 @@ fn jobs_equal_sequential_runs() {
 #[test]
 fn a_seed_repeats_itself() {
     for seed in [1, 6] {
-        let first = run_seed(seed, &Options::default());
-        let second = run_seed(seed, &Options::default());
+        let first = run_seed(seed, &with_thresholds());
+        let second = run_seed(seed, &with_thresholds());
         assert_eq!(first, second, "seed {seed}");
     }
 }

@@ -10,6 +10,7 @@ use crate::range::{KeyRange, KeyValue, Revision};
 use crate::reply::KeyspaceError;
 use crate::request_memory::{RequestMemory, weigh, weigh_change};
 use bytes::Bytes;
+use mutants::Threshold;
 use store::{Batch, ChainHash, Overlay};
 
 /// Keys that a range deletion reads at a time.
@@ -115,7 +116,9 @@ impl<'a> RevisionWriter<'a> {
     ) -> Result<(), Stop> {
         let mut keys = keys.clone();
         loop {
-            let live = self.view().live(&keys, DELETED_TOGETHER)?;
+            let together = Threshold::DeletedKeys.of(DELETED_TOGETHER);
+            let live = self.view().live(&keys, together)?;
+            Threshold::DeletedKeys.crossed_if(live.len() == together);
             let Some((last, _)) = live.last() else { return Ok(()) };
             keys = keys.behind(last);
             for (key, record) in live {

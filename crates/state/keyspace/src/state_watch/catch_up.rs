@@ -11,6 +11,7 @@ use super::{COMPACTED, WatchHub, WatchResponse, stream};
 use crate::event::{Event, RevisionEvents};
 use crate::range::Revision;
 use crate::reader::{Previous, Reader};
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::StoreFailure;
@@ -124,7 +125,8 @@ impl WatchHub {
             *budget = budget.saturating_sub(change.events.len());
             self.spread(&mut pass, &change);
             pass.done = change.revision;
-            if *budget == 0 || bytes >= self.limits.catch_up_bytes_max || pass.watchers.is_empty() {
+            let is_full = Threshold::CatchUpBytes.is_reached(bytes, self.limits.catch_up_bytes_max);
+            if *budget == 0 || is_full || pass.watchers.is_empty() {
                 break;
             }
         }

@@ -11,6 +11,7 @@ use crate::limits::{RUN_MERGE_AGE, RUN_ROWS_MIN};
 use crate::reader::{Direction, Reader, Row};
 use crate::span::Span;
 use bytes::Bytes;
+use mutants::Threshold;
 use std::collections::BTreeMap;
 use store::{StoreFailure, as_slices};
 
@@ -115,9 +116,9 @@ impl<'a> HoppingScan<'a> {
         {
             self.end_streak(Some(&Span::key(key)))?;
         }
-        let streak = self.streak_with(since);
+        let (streak, rows) = (self.streak_with(since), Threshold::DeletedRunRows.of(RUN_ROWS_MIN));
         match streak.marks.last_mut() {
-            Some(mark) if !streak.passed.is_multiple_of(RUN_ROWS_MIN) => mark.rows += 1,
+            Some(mark) if !streak.passed.is_multiple_of(rows) => mark.rows += 1,
             _ => streak.marks.push(Mark { key: Bytes::copy_from_slice(key), rows: 1 }),
         }
         streak.passed += 1;
@@ -163,7 +164,8 @@ impl<'a> HoppingScan<'a> {
         if let Some(next) = next {
             (span, self.rest) = (self.before(&onward, next), self.onward_from(&onward, next));
         }
-        if span.is_empty() || (passed < RUN_ROWS_MIN && runs.len() < 2) {
+        let is_long = Threshold::DeletedRunRows.is_reached(passed, RUN_ROWS_MIN);
+        if span.is_empty() || (!is_long && runs.len() < 2) {
             return Ok(());
         }
         for run in runs {

@@ -3,6 +3,7 @@
 use crate::support::{Group, TERM};
 use bytes::{BufMut, Bytes, BytesMut};
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+use mutants::{ShrunkThresholds, Threshold};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -271,7 +272,12 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
-    fn the_last_record_of_each_key_stays_whatever_interrupts_the_work(deeds in deeds()) {
+    fn the_last_record_of_each_key_stays_whatever_interrupts_the_work(
+        deeds in deeds(),
+        // Few keys make several passes.
+        key_bytes in prop_oneof![1..400_usize, Just(usize::MAX)],
+    ) {
+        let _shrunk = ShrunkThresholds::new(&[(Threshold::CompactedKeyBytes, key_bytes)].into());
         let mut group = Group::new();
         let mut models = PARTITIONS.map(|_| Model::default());
         for (at, deed) in deeds {

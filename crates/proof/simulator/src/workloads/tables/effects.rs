@@ -1,8 +1,8 @@
 //! Effects of tables: each transaction adds a row, and has a key written and a record sent once it
 //! is committed (`outbox`).
 //!
-//! At the end there are as many effects as rows, each of them once, and each client's records in
-//! the order of its transactions.
+//! At the end there are as many effects as rows, each of them once, and each client's keys and
+//! records in the order of its transactions.
 
 use crate::client::{Action, Client, Request, Response, Span, State};
 use crate::cluster::judges::Judges;
@@ -17,7 +17,7 @@ use checkers::serializability::{Isolation, Outcome};
 use clocks::GroupId;
 use cluster::TopicCommand;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use keyspace::range::{KeyRange, Range};
+use keyspace::range::{KeyRange, Range, Revision};
 use outbox::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 use topics::HEADER_BYTES;
@@ -39,6 +39,9 @@ const MARKER: &[u8; 8] = b"!effect!";
 /// How often a transaction is given up at its end.
 const ROLL_BACK: Chance = Chance::percent(10);
 
+/// How often an effect is padded, where the feed has small parts.
+const PADDED: Chance = Chance::percent(20);
+
 /// Client and number of a transaction.
 type Done = (u64, u64);
 
@@ -56,12 +59,25 @@ pub(crate) struct EffectScript {
     rng: Rng,
     transactions: u64,
     has_topic: bool,
+    /// The size of the feed's parts, if the seed has shrunk it.
+    feed_bytes: Option<usize>,
 }
 
 impl EffectScript {
     /// A client that has done nothing.
-    pub(crate) fn new(client: u64, rng: Rng) -> EffectScript {
-        EffectScript { client, rng, transactions: 0, has_topic: false }
+    pub(crate) fn new(client: u64, feed_bytes: Option<usize>, rng: Rng) -> EffectScript {
+        EffectScript { client, rng, transactions: 0, has_topic: false, feed_bytes }
+    }
+
+    /// Sizes are mixed, so that a small effect may fit into a part where a larger one did not.
+    fn value(&mut self, done: Done) -> Bytes {
+        let mut value = name(done).to_vec();
+        if let Some(feed_bytes) = self.feed_bytes
+            && self.rng.chance(PADDED)
+        {
+            value.resize(value.len() + self.rng.index(1 + feed_bytes), 0);
+        }
+        value.into()
     }
 }
 
@@ -91,9 +107,9 @@ impl Script for EffectScript {
         let row = key(EFFECTS, &[done.0, done.1]);
         transaction.get(&row, Check::AtCommit)?;
         transaction.put(row, number(done.1));
-        let mut effects = vec![Effect::Put { key: name(done), value: name(done) }];
+        let mut effects = vec![Effect::Put { key: name(done), value: self.value(done) }];
         if self.has_topic {
-            let (topic, value) = (TOPIC, Some(name(done)));
+            let (topic, value) = (TOPIC, Some(self.value(done)));
             let key = Some(Bytes::copy_from_slice(&done.0.to_be_bytes()));
             effects.push(Effect::Send { topic, key, value, timestamp_ms: 0 });
         }
@@ -200,8 +216,18 @@ impl Effects {
             return violation(format!("transaction {odd:?} was refused and has a row"));
         }
         let keys = keys_of(state);
-        if let Some((twice, version)) = keys.iter().find(|(_, version)| **version != 1) {
+        if let Some((twice, Written { version, .. })) =
+            keys.iter().find(|(_, key)| key.version != 1)
+        {
             return violation(format!("{twice:?} was written {version} times"));
+        }
+        // A transaction with an unknown outcome may commit after its client's next one.
+        let known: Vec<_> =
+            keys.iter().filter(|(done, _)| self.acknowledged.contains(done)).collect();
+        for ((one, key), (next, later)) in known.iter().zip(known.iter().skip(1)) {
+            if one.0 == next.0 && key.revision > later.revision {
+                return violation(format!("the key of {one:?} was written after that of {next:?}"));
+            }
         }
         let keys: BTreeSet<Done> = keys.into_keys().collect();
         if let Some(odd) = keys.symmetric_difference(&committed).next() {
@@ -232,13 +258,23 @@ impl Effects {
     }
 }
 
-/// The keys that were written, and how often.
-fn keys_of(state: &State) -> BTreeMap<Done, i64> {
+/// How often a key was written, and when last.
+struct Written {
+    version: i64,
+    revision: Revision,
+}
+
+fn keys_of(state: &State) -> BTreeMap<Done, Written> {
     let reader = keyspace::Reader::open(&state.0, GroupId::KEYSPACE).expect("memory does not fail");
     let end = Bytes::from_static(b"!effect\"");
     let all = Range::of(KeyRange::Span { start: Bytes::from_static(MARKER), end });
     let found = reader.range(&all).expect("memory does not fail").expect("it reads the present");
-    found.pairs.iter().map(|pair| (done(&pair.key), pair.version)).collect()
+    let pairs = found.pairs.iter();
+    pairs
+        .map(|pair| {
+            (done(&pair.key), Written { version: pair.version, revision: pair.mod_revision })
+        })
+        .collect()
 }
 
 /// All records of the topic, by partition and offset: a client's follow each other.
