@@ -8,6 +8,7 @@ use crate::operators::reset;
 use crate::server::{Server, start};
 use crate::{seconds, signal};
 use bytes::Bytes;
+use proptest::prelude::*;
 use prost::Message;
 use structures::frame::{Budget, Stopped};
 use temporal_api::enums::v1::ScheduleOverlapPolicy;
@@ -77,6 +78,42 @@ fn a_page_of_a_history_can_end_within_a_batch() {
         server.done::<()>(Call::Signal, &large);
     }
     server.done::<()>(Call::Reset, &reset(4, "reset"));
+    check_history(&server, 12, 1000);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    /// Trap: a small entry fits into a page after a larger one was left for the next page.
+    #[test]
+    fn pages_join_to_the_whole_for_any_sizes_and_count(
+        sizes in prop::collection::vec(prop_oneof![0..10_usize, LARGE / 2..2 * LARGE], 1..8),
+        count in 1..12_usize,
+    ) {
+        let mut server = Server::new();
+        order(&mut server, "a", Vec::new());
+        let mut started = vec!["a".to_owned()];
+        for (id, size) in sizes.iter().enumerate() {
+            let sent = SignalWorkflowExecutionRequest { input: payload(*size), ..signal("a", "") };
+            server.done::<()>(Call::Signal, &sent);
+            let id = format!("b{id}");
+            let start = StartWorkflowExecutionRequest { memo: memo(*size), ..start(&id) };
+            server.done::<()>(Call::StartWorkflow, &start);
+            started.push(id);
+        }
+        // Four events up to the end of the first task, and one that schedules the second.
+        check_history(&server, 5 + sizes.len() as i64, count);
+        let reader = server.reader();
+        let runs = all(|from| reading::list(&reader, "default", "", (from, count)).unwrap());
+        let mut listed: Vec<_> =
+            runs.into_iter().filter_map(|run| Some(run.execution?.workflow_id)).collect();
+        listed.sort_unstable();
+        prop_assert_eq!(listed, started);
+    }
+}
+
+/// The pages of workflow "a" have each of its events once, in both directions.
+fn check_history(server: &Server, events: i64, count: usize) {
     let (reader, execution) = (server.reader(), named("a").expect("it is named"));
     let first = reading::place(&reader, "default", &execution, false).expect("there is a run");
     let ids = |read: fn(&_, &Place, usize) -> Result<reading::Page, _>, first: Place| {
@@ -86,7 +123,7 @@ fn a_page_of_a_history_can_end_within_a_batch() {
             } else {
                 Place::decode(&from[..]).expect("it is one")
             };
-            let page: reading::Page = read(&reader, &place, 1000).expect("it is readable");
+            let page: reading::Page = read(&reader, &place, count).expect("it is readable");
             (
                 page.events,
                 if page.has_more { page.place.encode_to_vec().into() } else { Bytes::new() },
@@ -94,9 +131,9 @@ fn a_page_of_a_history_can_end_within_a_batch() {
         });
         events.iter().map(|event| event.event_id).collect::<Vec<_>>()
     };
-    assert_eq!(ids(reading::events, first.clone()), (1..=12).collect::<Vec<_>>());
+    assert_eq!(ids(reading::events, first.clone()), (1..=events).collect::<Vec<_>>());
     let last = Place { next_event_id: 0, ..first };
-    assert_eq!(ids(reading::events_back, last), (1..=12).rev().collect::<Vec<_>>());
+    assert_eq!(ids(reading::events_back, last), (1..=events).rev().collect::<Vec<_>>());
 }
 
 #[test]
