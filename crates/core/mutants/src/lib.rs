@@ -106,6 +106,8 @@ pub enum Bug {
     DecisionForgotten,
     /// The keyspace takes a delivery of effects again that comes again.
     DeliveryRepeated,
+    /// A part of the commit feed takes a small row behind a larger one that it has dropped.
+    FeedSkipsRows,
     /// A member that gave up its copy of a group votes there although its log is gone.
     LeaverVotes,
     /// A member without a copy reads the state that another one has by chance, however old.
@@ -239,7 +241,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 103] = [
+    pub const ALL: [Bug; 104] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -282,6 +284,7 @@ impl Bug {
         Bug::CommitRepeated,
         Bug::DecisionForgotten,
         Bug::DeliveryRepeated,
+        Bug::FeedSkipsRows,
         Bug::LeaverVotes,
         Bug::CopyReadOld,
         Bug::PendingUnread,

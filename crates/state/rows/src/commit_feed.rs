@@ -11,7 +11,7 @@ use crate::limits::STORAGE_BYTES;
 use crate::reader::Reader;
 use crate::span::Span;
 use bytes::Bytes;
-use mutants::Threshold;
+use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
@@ -126,7 +126,8 @@ impl Reader {
             let version = self.version(record)?;
             let position = FeedPosition { at: version.at, key: key.slice(PREFIX_LENGTH..) };
             let Some(value) = version.value else { continue };
-            let is_behind = first_dropped.as_ref().is_some_and(|dropped| position > *dropped);
+            let is_behind = first_dropped.as_ref().is_some_and(|dropped| position > *dropped)
+                && !planted(Bug::FeedSkipsRows);
             if position <= *after || position.at > settled || is_behind {
                 continue;
             }

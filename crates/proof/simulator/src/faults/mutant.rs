@@ -129,7 +129,9 @@ impl Mutant {
                 | Bug::FirstClockRead
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
-            Mutant::Core(Bug::DeliveryRepeated) => &[Feature::TABLES, Feature::EFFECTS],
+            Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => {
+                &[Feature::TABLES, Feature::EFFECTS]
+            }
             Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],

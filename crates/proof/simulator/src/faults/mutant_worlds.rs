@@ -11,7 +11,7 @@ use crate::faults::fault_kind::FaultKind;
 use crate::faults::latent_faults::RotPlace;
 use crate::swarm::Swarm;
 use determinism::{Chance, MICROSECOND, MILLISECOND, SECOND};
-use mutants::Bug;
+use mutants::{Bug, Threshold};
 
 /// A world that shows a bug of the core, if anything can.
 pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
@@ -234,6 +234,13 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.clients.timeout = 4 * SECOND;
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Tangle, 700), (FaultKind::Pause, 1_500)]);
+        }
+        Bug::FeedSkipsRows => {
+            // New leaders find more effects waiting than a part of the feed holds.
+            swarm.thresholds.insert(Threshold::FeedBytes, 800);
+            elections(swarm);
+            swarm.nodes = 3;
+            swarm.disk.mean_latency = 5 * MILLISECOND;
         }
         Bug::MigrationUnchecked => {
             // A process outlives its stall, and then commits.

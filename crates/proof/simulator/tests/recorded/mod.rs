@@ -249,6 +249,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
+            fn a_feed_that_skips_effects_is_caught() =
+                Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
                 Mutant::Core(Bug::GroupsReadBehind), 0, INDEX;
             fn a_view_at_the_clock_of_one_group_is_caught() =
