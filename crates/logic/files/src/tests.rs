@@ -197,7 +197,9 @@ fn pages_agree_with_a_plain_listing() {
     let mut leader = Leader::new();
     let all = ["a", "a/", "a//b", "a/b", "a/b/c", "a0", "ab/c", "b", "é/a"];
     all.iter().for_each(|name| drop(leader.commit(name, None).unwrap()));
-    for (prefix, delimiter) in [("", ""), ("", "/"), ("a", "/"), ("a/", "/"), ("", "/b"), ("c", "")]
+    let forms = [("", ""), ("", "/"), ("a", "/"), ("a/", "/"), ("", "/b"), ("c", "")];
+    for ((prefix, delimiter), count) in
+        (1..=all.len()).flat_map(|count| forms.map(|it| (it, count)))
     {
         let rolled_up = |name: &&'static str| {
             let found =
@@ -208,7 +210,7 @@ fn pages_agree_with_a_plain_listing() {
         expected.dedup();
         let (bucket, prefix, delimiter) = (LAKE.into(), prefix.into(), delimiter.into());
         let (mut query, mut found) =
-            (Query { bucket, prefix, delimiter, count: 1, ..Query::default() }, Vec::new());
+            (Query { bucket, prefix, delimiter, count, ..Query::default() }, Vec::new());
         loop {
             let page = leader.names().list_files(&query).unwrap();
             found.extend(page.entries.into_iter().map(|(name, _)| name));

@@ -141,6 +141,7 @@ mod tests {
     use crate::{Action, Deadline, KeyWrite, Kind, Merger, Reader, Start, answer};
     use clocks::{Monotonic, NodeId, WallTime};
     use leaderless::{Answer, Exchange, Origin, Question, ReadUpTo};
+    use proptest::prelude::*;
     use store::MemEngine;
 
     fn open(engine: &Arc<dyn Engine>, member: u64, origin: u64) -> Merger {
@@ -215,6 +216,26 @@ mod tests {
         assert_eq!(shown(&engines[1], "text"), Some("old".into()));
         let reader = Reader::open(&engines[0], Monotonic(0)).expect("memory does not fail");
         assert_eq!(reader.keys().count(8).expect("memory does not fail").keys, 3);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(16))]
+
+        #[test]
+        fn pages_join_to_the_whole_for_any_sizes(
+            sizes in prop::collection::vec(prop_oneof![0..10_usize, 0..PAGE_BYTES + 99], 1..12),
+        ) {
+            let old: Arc<dyn Engine> = Arc::new(MemEngine::new());
+            let mut merger = open(&old, 1, 10);
+            merger.begin(WallTime(5));
+            for (name, size) in sizes.iter().enumerate() {
+                write(&mut merger, &name.to_string(), Action::Set(vec![7; *size].into()));
+            }
+            publish(&mut merger);
+            let new = restore(&Backup::open(&old).expect("readable").expect("it has keys"));
+            let size_of = |name: usize| shown(&new, &name.to_string()).map(|value| value.len());
+            prop_assert_eq!((0..sizes.len()).map(size_of).collect::<Option<Vec<_>>>(), Some(sizes));
+        }
     }
 
     #[test]
