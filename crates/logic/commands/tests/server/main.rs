@@ -520,6 +520,28 @@ fn clients_hear_of_all_keys_that_expire_together() {
     assert_eq!(told, ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"]);
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(8))]
+
+    #[test]
+    fn the_pages_of_messages_join_to_the_whole_for_any_sizes(
+        sizes in prop::collection::vec(prop_oneof![1..10_usize, 500_000..1_000_000_usize], 8..24),
+    ) {
+        let mut server = Server::new();
+        for size in &sizes {
+            server.call(&format!("publish c {}", "x".repeat(*size)));
+        }
+        let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
+        let (mut next, mut found) = (0, Vec::new());
+        while next < commands::next_message(&reader).expect("the engine works") {
+            let page;
+            (next, page) = commands::messages_from(&reader, next).expect("the engine works");
+            found.extend(page.iter().map(|message| message.text.len()));
+        }
+        prop_assert_eq!(found, sizes);
+    }
+}
+
 /// Small requests can have large decisions.
 #[test]
 fn a_leader_logs_decisions_before_they_are_too_many() {

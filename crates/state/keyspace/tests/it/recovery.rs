@@ -414,6 +414,30 @@ fn a_large_range_comes_in_chunks() {
     assert_eq!((chunks, end.more, end.count), (10, true, 50));
 }
 
+proptest! {
+    #[test]
+    fn the_chunks_of_a_range_join_to_the_whole_for_any_sizes_and_limit(
+        sizes in prop::collection::vec(prop_oneof![0..10_usize, 0..1000_usize], 0..20),
+        limit in 0..20_u8,
+        bytes_max in 0..3000_usize,
+    ) {
+        let mut group = Group::keyspace();
+        for (number, size) in sizes.into_iter().enumerate() {
+            group.put(&format!("k{number}"), &"v".repeat(size));
+        }
+        let all = Range { limit: limit.into(), ..Range::of(KeyRange::From(Bytes::new())) };
+        let reader = group.machine.reader();
+        let whole = reader.range(&all).unwrap().unwrap();
+        let (mut cursor, mut pairs, mut end) = (reader.stream(&all).unwrap(), Vec::new(), None);
+        while let Some(chunk) = reader.next_chunk(&mut cursor, bytes_max).unwrap() {
+            pairs.extend(chunk.pairs);
+            end = chunk.end;
+        }
+        let end = end.expect("the last chunk says that it is the last");
+        prop_assert_eq!((pairs, end.more, end.count), (whole.pairs, whole.more, whole.count));
+    }
+}
+
 #[test]
 fn the_chain_hash_is_handed_out_at_every_interval() {
     let mut group = Group::keyspace();
