@@ -129,7 +129,10 @@ impl Connection {
         }
         if !self.shared.is_tracking.swap(true, Ordering::Relaxed) {
             let last = (!is_alone).then(Instant::now);
-            tokio::spawn(keep_asking(self.node.clone(), Arc::clone(&self.shared), last));
+            tokio::spawn(
+                self.shared
+                    .supervised(&self.node, move |node, shared| keep_asking(node, shared, last)),
+            );
         }
         self.session.tracking =
             Some(Tracking { counted: wanted.counted, has_prefixes, next: None });
