@@ -122,3 +122,19 @@ groups:
           severity: warning
         annotations:
           summary: "no member has sent a backup for a day: run quorate snapshot save"
+
+      # The member applies nothing in these groups until it restarts, and its log grows meanwhile.
+      - alert: QuorateGroupsParked
+        expr: quorate_parked_groups > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has parked groups after a panic: run quorate status"
+
+      # The task is restarted, but its work may not get done.
+      - alert: QuorateTaskPanics
+        expr: increase(quorate_task_panics_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "a background task of {{ $labels.service }} panics at {{ $labels.instance }}: read its log"

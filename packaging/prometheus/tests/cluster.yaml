@@ -176,3 +176,23 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "no member has sent a backup for a day: run quorate snapshot save"}
+
+  - interval: 1m
+    input_series:
+      - series: quorate_parked_groups{instance="n1"}
+        values: 0x4 3x5
+      - series: quorate_task_panics_total{instance="n1",service="tables"}
+        values: 0x4 1x5
+    alert_rule_test:
+      - {alertname: QuorateGroupsParked, eval_time: 4m, exp_alerts: []}
+      - {alertname: QuorateTaskPanics, eval_time: 4m, exp_alerts: []}
+      - alertname: QuorateGroupsParked
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations: {summary: "n1 has parked groups after a panic: run quorate status"}
+      - alertname: QuorateTaskPanics
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, service: tables}
+            exp_annotations: {summary: "a background task of tables panics at n1: read its log"}
