@@ -11,11 +11,12 @@ pub(crate) mod job_process;
 pub(crate) mod socket;
 pub(crate) mod tickets;
 
+use crate::service::FACE;
 use available_tasks::{Clock, Databases};
 use children::Children;
 use clocks::{Monotonic, NodeId};
 use documents::limits::Sizes;
-use documents::{DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms};
+use documents::{DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms, StartTask};
 use memory::Pool;
 use node::{CallMeters, Counter, LabelledGauge, LogThrottle, NodeHandle, Pending, monotonic_now};
 use std::fmt::Write;
@@ -60,7 +61,10 @@ impl Documents {
             node.meters().protocols.add(&self.shared.calls);
             let (databases, shared) = (self.databases(node), Arc::clone(&self.shared));
             let host = RoomHost { node: node.clone(), databases, shared: Arc::clone(&shared) };
-            host.spawn(Box::pin(async move { shared.children.end_idle_ones().await }));
+            host.spawn(Box::new(move || {
+                let shared = Arc::clone(&shared);
+                Box::pin(async move { shared.children.end_idle_ones().await })
+            }));
             Rooms::new(host, Sizes::default())
         }))
     }
@@ -113,8 +117,8 @@ impl Host for RoomHost {
         self.node.memory()
     }
 
-    fn spawn(&self, task: Pending<()>) {
-        let node = self.node.clone();
+    fn spawn(&self, mut start: StartTask) {
+        let (node, task) = (self.node.clone(), self.node.supervise(FACE, move |_| start()));
         tokio::spawn(async move {
             tokio::select! {
                 () = task => {}

@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tasks::Pending;
 
+/// Makes a task: once at first, and again after each panic of the task.
+pub type StartTask = Box<dyn FnMut() -> Pending<()> + Send>;
+
 /// The member that rooms run at. The web face and the simulator both are one.
 pub trait Host: Clock + Send {
     fn member(&self) -> NodeId;
@@ -22,7 +25,7 @@ pub trait Host: Clock + Send {
     fn memory(&self) -> &Arc<Pool>;
 
     /// Runs a task that nothing waits for. It ends with the member's process.
-    fn spawn(&self, task: Pending<()>);
+    fn spawn(&self, start: StartTask);
 
     /// Runs a job where it cannot harm the member. Checks do not wait for other kinds.
     fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>>;

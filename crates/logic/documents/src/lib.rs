@@ -33,7 +33,7 @@ mod yjs;
 
 pub use closing::{Closing, Reason};
 pub use conversation::{Admission, Conversation, Gate};
-pub use host::{Event, Host};
+pub use host::{Event, Host, StartTask};
 pub use job::{Job, JobFailure, JobKind, JobOutput};
 pub use outbox::Outbox;
 pub use rooms::{DocumentId, Rooms};

@@ -11,7 +11,8 @@ mod presence;
 mod saving;
 
 use crate::awareness::Awareness;
-use crate::host::{Event, Host};
+use crate::closing::Closing;
+use crate::host::{Event, Host, StartTask};
 use crate::outbox::Seat;
 use crate::rooms::{DocumentId, Rooms};
 use bytes::Bytes;
@@ -55,8 +56,25 @@ impl Room {
         Arc::new(Room { rooms, document, state: Mutex::default(), wake: Wakers::default() })
     }
 
+    /// The task of this room. It does not run twice: after a panic, edits that it had taken may be
+    /// unsaved. Its clients reconnect and send them again.
+    pub(crate) fn task(self: &Arc<Room>) -> StartTask {
+        let (room, mut has_run) = (Arc::clone(self), false);
+        Box::new(move || {
+            if std::mem::replace(&mut has_run, true) {
+                room.rooms.abandon(&room);
+                return Box::pin(std::future::ready(()));
+            }
+            Box::pin(Arc::clone(&room).run())
+        })
+    }
+
+    pub(crate) fn close_seats(&self, closing: &Closing) {
+        self.state().seats.values().for_each(|seat| seat.close(closing.clone()));
+    }
+
     /// Runs until the room has closed.
-    pub(crate) async fn run(self: Arc<Room>) {
+    async fn run(self: Arc<Room>) {
         let updates = first_of(self.save_updates(), self.deliver_updates());
         let presence = first_of(self.write_presence(), self.read_presence());
         first_of(first_of(updates, presence), self.compact_until_closed()).await;

@@ -1,8 +1,9 @@
 //! Rooms: the documents that are open at one member, and the task that tells them of changed keys.
 //!
-//! Invariants: a document has one room, which closes only while it has no seat. A member without
-//! rooms does not listen, so its other writes cost nothing more.
+//! Invariants: a document has one room, which closes only without seats or after a panic. A member
+//! without rooms does not listen, so its other writes cost nothing more.
 
+use crate::closing::Reason;
 use crate::host::Host;
 use crate::limits::{LOADS_MAX, Sizes};
 use crate::outbox::{Outbox, Seat};
@@ -77,13 +78,14 @@ impl Rooms {
     ) -> (Arc<Room>, Arc<Seat>) {
         let mut open = self.open();
         if !std::mem::replace(&mut open.is_listening, true) {
-            self.host.spawn(Box::pin(Arc::clone(self).listen()));
+            let rooms = Arc::clone(self);
+            self.host.spawn(Box::new(move || Box::pin(Arc::clone(&rooms).listen())));
         }
         open.seats += 1;
         let seat = Seat::new(open.seats, route, Arc::clone(outbox));
         let room = open.rooms.entry(document.clone()).or_insert_with(|| {
             let room = Room::new(Arc::clone(self), document.clone());
-            self.host.spawn(Box::pin(Arc::clone(&room).run()));
+            self.host.spawn(room.task());
             room
         });
         room.seat(&seat);
@@ -94,6 +96,15 @@ impl Rooms {
     pub(crate) fn close(&self, room: &Room) -> bool {
         let mut open = self.open();
         room.is_idle() && open.rooms.remove(&room.document).is_some()
+    }
+
+    /// Closes a room with all its seats. The next client of its document gets a new room.
+    pub(crate) fn abandon(&self, room: &Arc<Room>) {
+        let mut open = self.open();
+        if open.rooms.get(&room.document).is_some_and(|known| Arc::ptr_eq(known, room)) {
+            open.rooms.remove(&room.document);
+        }
+        room.close_seats(&Reason::TryAgain.because("the document is opened again after an error"));
     }
 
     async fn listen(self: Arc<Rooms>) {

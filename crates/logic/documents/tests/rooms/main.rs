@@ -199,6 +199,21 @@ fn a_client_with_a_copy_brings_a_deleted_document_back() {
 }
 
 #[test]
+fn after_a_panic_clients_reconnect_to_a_new_room_and_lose_nothing() {
+    let scene = scene();
+    let mut ann = writer(&scene, 1);
+    ann.save(ann.insert(0, "saved"));
+    ann.insert(5, ", unsent");
+    scene.0.restart_tasks();
+    ann.hear();
+    assert_eq!((ann.closed, scene.1.count()), (Some(Reason::TryAgain), 0));
+    let mut bob = writer(&scene, 2);
+    Client::new(&scene, ann.copy.clone()).open("write");
+    bob.hear();
+    assert_eq!(bob.text(), "saved, unsent");
+}
+
+#[test]
 fn fields_that_hold_no_update_are_skipped_reported_and_left_alone() {
     let scene = scene();
     scene.0.state().is_fatal = |job| job.updates.iter().any(|update| update == "fatal");

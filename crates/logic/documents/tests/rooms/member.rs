@@ -4,7 +4,7 @@ use available_tasks::{Clock, Databases, Notice, Pending, Words, check_answers};
 use clocks::{Monotonic, NodeId, WallTime};
 use commands::{Answer, AvailableProgram, Call, Ending, Surroundings};
 use documents::limits::Sizes;
-use documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms};
+use documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms, StartTask};
 use leaderless::Origin;
 use memory::Pool;
 use merging::{Merger, Reader, Start};
@@ -29,7 +29,7 @@ pub(crate) struct Member {
 pub(crate) struct State {
     merger: Merger,
     now: Monotonic,
-    tasks: Vec<Pending<()>>,
+    tasks: Vec<(StartTask, Pending<()>)>,
     /// While this is set, changes take effect and are not answered.
     pub(crate) lacks_copies: bool,
     /// Whether a job ends its process.
@@ -75,11 +75,18 @@ impl Member {
         let waker = Waker::from(Arc::clone(&woken));
         while woken.0.swap(false, Ordering::Relaxed) {
             let mut tasks = std::mem::take(&mut self.state().tasks);
-            tasks.retain_mut(|task| {
+            tasks.retain_mut(|(_, task)| {
                 task.as_mut().poll(&mut Context::from_waker(&waker)).is_pending()
             });
             self.state().tasks.append(&mut tasks);
         }
+    }
+
+    /// As a supervisor does after their panics.
+    pub(crate) fn restart_tasks(&self) {
+        let tasks = std::mem::take(&mut self.state().tasks);
+        tasks.into_iter().for_each(|(start, _)| Host::spawn(self, start));
+        self.settle();
     }
 
     pub(crate) fn pass(&self, seconds: u64) {
@@ -173,8 +180,9 @@ impl Host for Member {
         &self.memory
     }
 
-    fn spawn(&self, task: Pending<()>) {
-        self.state().tasks.push(task);
+    fn spawn(&self, mut start: StartTask) {
+        let task = start();
+        self.state().tasks.push((start, task));
     }
 
     fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>> {

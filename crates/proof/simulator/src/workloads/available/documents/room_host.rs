@@ -14,6 +14,7 @@ use determinism::MILLISECOND;
 use documents::wire::Access;
 use documents::{
     Admission, Closing, DocumentId, Event, Gate, Host, Job, JobFailure, JobKind, JobOutput, Rooms,
+    StartTask,
 };
 use memory::Pool;
 use std::sync::Arc;
@@ -161,8 +162,8 @@ impl Host for RoomHost {
         &self.memory
     }
 
-    fn spawn(&self, task: Pending<()>) {
-        self.gossip.spawn(task);
+    fn spawn(&self, mut start: StartTask) {
+        self.gossip.spawn(start());
     }
 
     fn run(&self, job: Job) -> Pending<Result<JobOutput, JobFailure>> {
