@@ -242,6 +242,12 @@ fn a_refused_start_is_a_dead_letter_for_those_who_may_start_it() {
          'select count(*) from quorate_dead_letters'",
     );
     assert_eq!(root.query("select peek()"), ["0", "SELECT 1"]);
+    // Nor does a view get those of its reader.
+    for kind in ["view", "materialized view"] {
+        let create = format!("create {kind} peek as select input from quorate_dead_letters");
+        let answer = session("eve", "postgres").query(&create).concat();
+        assert!(answer.contains("42P16"), "{answer}");
+    }
     grant("bob", PermissionKind::ReadWrite);
     assert_eq!(dead_letters(&mut session("bob", "shop"), columns), expected);
 

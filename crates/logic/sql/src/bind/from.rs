@@ -459,6 +459,14 @@ impl Binder<'_> {
 
     fn system_source(&mut self, relation: &'static SystemRelation, table: &str) -> Result<Source> {
         self.catalog()?;
+        if relation.name == system::DEAD_LETTERS && (self.is_kept || self.views > 0) {
+            let message = format!(
+                "a view cannot read {}: it would do so with the permissions of the user who reads \
+                 or refreshes it",
+                relation.name
+            );
+            return refuse(state::INVALID_TABLE_DEFINITION, message);
+        }
         let column = |(position, (name, data_type)): (usize, &(String, DataType))| {
             let origin = (relation.oid, i16::try_from(position + 1).unwrap_or(0));
             ScopeColumn::new(Some(table), name.clone(), *data_type, origin)

@@ -154,7 +154,7 @@ pub(crate) fn rows(
         "pg_rewrite" => dependencies::rules(&catalog, &mut table),
         "pg_database" => database_rows(context, &mut table)?,
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
-        "quorate_dead_letters" => dead_letters::rows(context, &mut table)?,
+        system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "pg_am" => {
             let indexes = ["btree", "hash", inverted::METHOD];

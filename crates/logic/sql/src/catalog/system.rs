@@ -12,6 +12,9 @@ use sql_types::value::data_type::{
 use super::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation, RelationKind, Schema};
 use crate::temporary::SCHEMA;
 
+/// The relation that shows the outbox's dead letters.
+pub(crate) const DEAD_LETTERS: &str = "quorate_dead_letters";
+
 #[derive(Debug)]
 pub(crate) struct SystemRelation {
     pub(crate) oid: u32,
