@@ -17,7 +17,7 @@ use crate::catalog::stored_names::shown_from;
 use crate::catalog::stored_text::with_standard_strings;
 use crate::context::Context;
 use crate::locks::Strength;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Signature;
 use crate::settings::SERVER_VERSION;
 
@@ -372,8 +372,12 @@ fn view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> 
     let query = catalog.relation(number(&arguments[0])).and_then(|relation| relation.query.clone());
     let Some(query) = query else { return Ok(Datum::Null) };
     let path = context.settings.search_path.clone();
-    let text = format!(" {};", crate::bind::view_text(context, &query, &path)?);
-    Ok(for_session(text, context))
+    // An earlier release may have stored a query that is rejected now. It must not stop a dump.
+    let text = match crate::bind::view_text(context, &query, &path) {
+        Err(Fail::Error(_)) => query,
+        text => text?,
+    };
+    Ok(for_session(format!(" {text};"), context))
 }
 
 /// The comment on an object, or on one of its columns.
