@@ -4,7 +4,7 @@
 //! in FROM. So only the rows that the locking query returns are locked. Not here: how locks are
 //! taken (`execute::lock`).
 
-use sql_types::error::{Error, state};
+use sql_types::error::state;
 use sqlparser::ast::{Distinct, GroupByExpr, LockClause, LockType, NonBlock, Select};
 
 use super::Binder;
@@ -82,25 +82,21 @@ impl Binder<'_> {
     }
 }
 
-/// How the rows are locked, if they are. Of several clauses, the strongest mode holds for all.
-pub(super) fn row_lock(locks: &[LockClause]) -> Result<Option<(RowLock, Waiting)>> {
+/// How the rows are locked, if they are. Of several clauses, the strongest mode holds for all, and
+/// so does NOWAIT, or else SKIP LOCKED. PostgreSQL merges the clauses of one table in this way.
+pub(super) fn row_lock(locks: &[LockClause]) -> Option<(RowLock, Waiting)> {
     const BY_STRENGTH: [RowLock; 4] =
         [RowLock::Update, RowLock::NoKeyUpdate, RowLock::Share, RowLock::KeyShare];
     let clauses = clauses(locks);
     let is_wanted = |mode: &RowLock| clauses.iter().any(|(wanted, _)| wanted == mode);
-    let (Some(mode), Some((_, first))) = (BY_STRENGTH.into_iter().find(is_wanted), clauses.first())
-    else {
-        return Ok(None);
+    let mode = BY_STRENGTH.into_iter().find(is_wanted)?;
+    let has = |option| clauses.iter().any(|(_, lock)| lock.nonblock == Some(option));
+    let wait = match (has(NonBlock::Nowait), has(NonBlock::SkipLocked)) {
+        (true, _) => Waiting::Refuse,
+        (false, true) => Waiting::Skip,
+        (false, false) => Waiting::Wait,
     };
-    if clauses.iter().any(|(_, lock)| lock.nonblock != first.nonblock) {
-        return Err(Error::unsupported("NOWAIT or SKIP LOCKED for only some tables").into());
-    }
-    let wait = match first.nonblock {
-        Some(NonBlock::Nowait) => Waiting::Refuse,
-        Some(NonBlock::SkipLocked) => Waiting::Skip,
-        None => Waiting::Wait,
-    };
-    Ok(Some((mode, wait)))
+    Some((mode, wait))
 }
 
 /// The clauses as the client wrote them. The parser puts a bare clause before one with KEY.

@@ -441,7 +441,7 @@ impl Binder<'_> {
         let on: Option<Vec<Expr>> = rest
             .distinct_on
             .map(|on| on.into_iter().map(|value| Expr::Column(place(value))).collect());
-        let lock = row_lock(locks)?;
+        let lock = row_lock(locks);
         let keys = self.lock_keys(locks)?;
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
         let width = values.len();

@@ -20,6 +20,7 @@ use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::parser::is_on_only;
 use crate::parser::query_clauses::is_descending;
+use crate::partitions::is_complete;
 use crate::write::named_columns;
 
 /// The feature level from which members know that a row may have no witness.
@@ -347,7 +348,12 @@ fn action(action: Option<ast::ReferentialAction>) -> ReferentialAction {
 }
 
 /// The unique index that tells whether a referred row exists.
-fn proving_index(table: &Relation, referred: &[usize], count: usize) -> Result<u32> {
+fn proving_index(
+    table: &Relation,
+    referred: &[usize],
+    count: usize,
+    is_valid: impl Fn(u32) -> bool,
+) -> Result<u32> {
     if referred.len() != count {
         let message = "number of referencing and referenced columns for foreign key disagree";
         return refuse(state::INVALID_FOREIGN_KEY, message);
@@ -359,7 +365,7 @@ fn proving_index(table: &Relation, referred: &[usize], count: usize) -> Result<u
         wanted.sort_unstable();
         index.unique && !index.excludes && index.predicate.is_none() && keys == wanted
     };
-    match table.indexes.iter().find(matches) {
+    match table.indexes.iter().filter(matches).find(|index| is_valid(index.oid)) {
         Some(index) => Ok(index.oid),
         None => {
             let message = format!(
@@ -460,7 +466,10 @@ fn add_foreign_key(
         },
         names => columns(&referred_table, names)?,
     };
-    let index = proving_index(&referred_table, &referred, own.len())?;
+    // The partitions of this table get the statement's new indexes only afterwards.
+    let is_valid =
+        |index| referred_table.oid == relation.oid || is_complete(catalog, &referred_table, index);
+    let index = proving_index(&referred_table, &referred, own.len(), is_valid)?;
     if referred_table.primary_key().is_some_and(|primary| primary.oid == index) {
         add_witness(context, catalog, table, &referred_table)?;
     }

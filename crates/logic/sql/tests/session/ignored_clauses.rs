@@ -85,7 +85,6 @@ fn clauses_that_are_not_built_are_rejected() {
     let mut client = client();
     for statement in [
         "merge into t using u on t.a = u.a when matched then delete returning t.a",
-        "select 1 from t, u for update of t for share of u skip locked",
         "create table n (a int check (a > 0) not enforced)",
         "alter table t add foreign key (b) references u not enforced",
         "create table n (a int references u match partial)",
