@@ -53,7 +53,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "outbox messages could not be delivered: see the {{ $value }} rows of quorate_dead_letters"
+          summary: "outbox messages could not be delivered: {{ $value }} dead letters wait for a retry"
 
       # Until an upgrade to feature level 6 is finalized, such messages are lost. The node's log has the reasons.
       - alert: QuorateEffectsDropped

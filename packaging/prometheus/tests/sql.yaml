@@ -73,7 +73,7 @@ tests:
         eval_time: 17m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "outbox messages could not be delivered: see the 2 rows of quorate_dead_letters"}
+            exp_annotations: {summary: "outbox messages could not be delivered: 2 dead letters wait for a retry"}
 
   - interval: 1m
     input_series:
