@@ -217,7 +217,7 @@ macro_rules! recorded {
             fn a_copy_that_does_not_fit_is_caught() =
                 Mutant::Core(Bug::CopyTooLarge), 0, "a copy leaves room on its disk";
             fn a_removal_that_leaves_one_copy_is_caught() =
-                Mutant::Core(Bug::LastCopyLeft), 2, "a removal leaves a group two copies";
+                Mutant::Core(Bug::LastCopyLeft), 1, "a removal leaves a group two copies";
             fn producer_ids_that_a_restored_cluster_gives_again_are_caught() =
                 Mutant::Core(Bug::RestoredIdsRepeated), 0,
                 "a producer can repeat its oldest batch";
