@@ -431,9 +431,8 @@ impl Settings {
             self.initial_advertise_peer_urls.as_deref(),
             self.peer.as_deref(),
         )?;
-        let peer_is_said = [&self.peer, &self.initial_cluster, &self.initial_advertise_peer_urls]
-            .into_iter()
-            .any(Option::is_some);
+        let peer_settings = [&self.peer, &self.initial_cluster, &self.initial_advertise_peer_urls];
+        let peer_is_said = peer_settings.into_iter().any(Option::is_some);
         let listeners = Listeners::read(&self, &own)?;
         let election_timeout = Duration::from_millis(self.election_ms.unwrap_or(1000));
         let engine = self.engine_limits()?;

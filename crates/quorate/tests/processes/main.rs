@@ -23,7 +23,6 @@ mod metrics;
 mod operations;
 mod plain_clients;
 mod real_processes;
-mod released_data;
 mod running;
 mod service_pages;
 mod slow_requests;

@@ -1,6 +1,8 @@
 //! An upgrade can be rolled back until it is finalized. `--test-feature-level` stands for the last
 //! release; `cargo xtask deep upgrade` runs the real one.
 
+mod released_data;
+
 use std::time::{Duration, Instant};
 
 use serde_json::Value;

@@ -347,6 +347,19 @@ fn action(action: Option<ast::ReferentialAction>) -> ReferentialAction {
     }
 }
 
+/// The columns that a foreign key names, or else those of the primary key.
+fn referred_columns(table: &Relation, names: &[Ident]) -> Result<Vec<usize>> {
+    match (names, table.primary_key()) {
+        ([], Some(primary)) => Ok(primary.keys.iter().filter_map(|key| key.column).collect()),
+        ([], None) => {
+            let name = &table.name;
+            let message = format!("there is no primary key for referenced table \"{name}\"");
+            refuse(state::UNDEFINED_OBJECT, message)
+        }
+        (names, _) => columns(table, names),
+    }
+}
+
 /// The unique index that tells whether a referred row exists.
 fn proving_index(
     table: &Relation,
@@ -455,17 +468,7 @@ fn add_foreign_key(
     };
     refuse_mixed(relation, &referred_table)?;
     renew(catalog, relation, &referred_table);
-    let referred = match &key.referred_columns[..] {
-        [] => match referred_table.primary_key() {
-            Some(primary) => primary.keys.iter().filter_map(|key| key.column).collect(),
-            None => {
-                let name = &referred_table.name;
-                let message = format!("there is no primary key for referenced table \"{name}\"");
-                return refuse(state::UNDEFINED_OBJECT, message);
-            }
-        },
-        names => columns(&referred_table, names)?,
-    };
+    let referred = referred_columns(&referred_table, &key.referred_columns)?;
     // The partitions of this table get the statement's new indexes only afterwards.
     let is_valid =
         |index| referred_table.oid == relation.oid || is_complete(catalog, &referred_table, index);

@@ -63,6 +63,9 @@ pub enum Mutant {
     Core(Bug),
 }
 
+/// The features with which transactions use the outbox.
+const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
+
 impl Mutant {
     /// Features that must be on for the bug to show.
     pub(crate) const fn features(self) -> &'static [Feature] {
@@ -129,9 +132,7 @@ impl Mutant {
                 | Bug::FirstClockRead
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
-            Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => {
-                &[Feature::TABLES, Feature::EFFECTS]
-            }
+            Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
             Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],
