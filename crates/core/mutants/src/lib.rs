@@ -9,11 +9,15 @@
 //! simulation can switch it off. Otherwise an assertion could stop a planted bug before the
 //! checkers see its effect.
 //!
-//! [`Threshold`] is the other thing that a simulation changes in production code.
+//! `Threshold` is the other thing that a simulation changes in production code. It needs the
+//! standard library, and so the feature `thresholds`: `consensus` builds without both.
+#![cfg_attr(not(any(feature = "planted", feature = "thresholds")), no_std)]
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "thresholds")]
 mod threshold;
 
+#[cfg(feature = "thresholds")]
 pub use threshold::{Crossings, ShrunkThresholds, Threshold, Thresholds};
 
 /// Whether bugs are compiled in. `quorate --version` shows it.
