@@ -58,7 +58,7 @@ fn check_manifest(path: &str, manifest: &Table) -> Vec<Violation> {
     for (section, value) in manifest {
         // Under another name, or by default, it could be asked for unseen.
         let has_one_name = section != "features"
-            || value.as_table().is_some_and(|features| features.keys().all(|key| key == FEATURE));
+            || value.as_table().is_some_and(|features| !features.values().any(names_feature));
         let allowed = NAMED_BY.contains(&(path, section.as_str())) && has_one_name;
         if !allowed && names_feature(value) {
             violations.push(Violation {
