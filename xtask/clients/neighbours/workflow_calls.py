@@ -30,7 +30,7 @@ from report import run
 from temporalio.api import operatorservice, workflowservice
 
 # The table of all calls that are served.
-SERVED = pathlib.Path(__file__).parents[3] / "crates/faces/temporal/src/calls.rs"
+SERVED = pathlib.Path(__file__).parents[3] / "crates/services/temporal/face/src/calls.rs"
 MESSAGE_BYTES = 4 << 20
 LONGEST_SECONDS = 2.0
 # How deep within a request fields are filled.

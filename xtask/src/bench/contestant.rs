@@ -53,7 +53,7 @@ impl Contestant {
 pub(super) struct Programs {
     pub(super) quorate: PathBuf,
     pub(super) etcd: PathBuf,
-    /// `crates/faces/etcd/examples/null_etcd.rs`.
+    /// `crates/services/etcd/face/examples/null_etcd.rs`.
     pub(super) null: PathBuf,
     /// `xtask/peers/raft`, if the run measures the Raft core.
     pub(super) raft_cores: Option<PathBuf>,

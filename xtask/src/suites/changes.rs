@@ -21,14 +21,14 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 const NEEDED_BY: [(&str, &str, &str); 12] = [
     ("simulation", "crates/proof/simulator/", "crates/quorate/"),
     ("lab", "crates/lab/lab/", "crates/quorate/src/lab.rs"),
-    ("failover", "crates/faces/etcd/", "crates/proof/harness/"),
-    ("etcdctl", "crates/faces/etcd/", "xtask/clients/differential/"),
-    ("kafka", "crates/faces/kafka/", "xtask/clients/kafka/"),
-    ("psql", "crates/faces/postgres/", "xtask/clients/postgres/"),
-    ("redis", "crates/faces/redis/", "xtask/clients/redis/"),
-    ("temporal", "crates/faces/temporal/", "xtask/clients/temporal/"),
-    ("documents", "crates/faces/web/", "xtask/clients/documents/"),
-    ("s3", "crates/faces/s3/", "xtask/clients/files/"),
+    ("failover", "crates/services/etcd/face/", "crates/proof/harness/"),
+    ("etcdctl", "crates/services/etcd/face/", "xtask/clients/differential/"),
+    ("kafka", "crates/services/kafka/face/", "xtask/clients/kafka/"),
+    ("psql", "crates/services/postgres/face/", "xtask/clients/postgres/"),
+    ("redis", "crates/services/redis/face/", "xtask/clients/redis/"),
+    ("temporal", "crates/services/temporal/face/", "xtask/clients/temporal/"),
+    ("documents", "crates/host/web/", "xtask/clients/documents/"),
+    ("s3", "crates/services/s3/face/", "xtask/clients/files/"),
     ("batch", "crates/quorate/", "examples/"),
     ("readme", "crates/quorate/", "README.md"),
 ];
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(needed("crates/core/consensus/src/lib.rs"), all);
         assert!(!needed("crates/core/wal/src/lib.rs").contains(&"lab"));
         assert_eq!(needed("Cargo.lock"), all);
-        assert_eq!(needed("crates/faces/kafka/src/lib.rs"), ["kafka", "batch", "readme"]);
+        assert_eq!(needed("crates/services/kafka/face/src/lib.rs"), ["kafka", "batch", "readme"]);
         assert_eq!(needed("xtask/clients/redis/checks.py"), ["redis"]);
         assert!(needed("docs/sql.md").is_empty());
     }

@@ -14,7 +14,7 @@ const FEATURE: &str = "planted";
 const NAMED_BY: [(&str, &str); 4] = [
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/proof/simulator/Cargo.toml", "dev-dependencies"),
-    ("crates/logic/sql/Cargo.toml", "dev-dependencies"),
+    ("crates/services/postgres/sql/Cargo.toml", "dev-dependencies"),
     ("crates/lab/catalogue/Cargo.toml", "dependencies"),
 ];
 
@@ -22,7 +22,7 @@ const NAMED_BY: [(&str, &str); 4] = [
 const PLANTERS: [&str; 4] = [
     "crates/core/mutants/",
     "crates/proof/simulator/",
-    "crates/logic/sql/tests/",
+    "crates/services/postgres/sql/tests/",
     "crates/lab/catalogue/",
 ];
 

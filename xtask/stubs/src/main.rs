@@ -1,4 +1,4 @@
-//! Generates the Rust code of `crates/etcd_api` and `crates/temporal_api` from their protocol
+//! Generates the Rust code of the crates `etcd_api` and `temporal_api` from their protocol
 //! files, so that builds of the product need not do it. Run `cargo run -p stubs` after a change of
 //! a `.proto` file. A test compares the result with the committed files.
 
@@ -20,8 +20,8 @@ struct Target {
 }
 
 const TARGETS: [Target; 2] = [
-    Target { folder: "crates/etcd_api", generate: etcd::generate },
-    Target { folder: "crates/temporal_api", generate: temporal::generate },
+    Target { folder: "crates/services/etcd/etcd_api", generate: etcd::generate },
+    Target { folder: "crates/services/temporal/temporal_api", generate: temporal::generate },
 ];
 
 impl Target {

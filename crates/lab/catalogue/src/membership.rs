@@ -4,7 +4,7 @@
 mod bully;
 mod emergent;
 // The server's file, unchanged. Its crate would bring the storage engine into the lab.
-#[path = "../../../core/leaderless/src/failure_detector.rs"]
+#[path = "../../../services/crdt/leaderless/src/failure_detector.rs"]
 mod failure_detector;
 mod gossip;
 mod kademlia;

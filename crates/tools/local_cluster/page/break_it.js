@@ -5,8 +5,8 @@
 
 import {
   Table, el, figures, fill, notice, state, verdict,
-} from "../../../faces/web/page/components.js";
-import { count, plural } from "../../../faces/web/page/format.js";
+} from "../../../host/web/page/components.js";
+import { count, plural } from "../../../host/web/page/format.js";
 import { drawLanes } from "./lanes.js";
 import { ring } from "./ring.js";
 
@@ -15,7 +15,7 @@ import { ring } from "./ring.js";
  * @typedef {import("./lanes.js").Experiment} Experiment
  * @typedef {import("./lanes.js").Fault} Fault
  * @typedef {import("./lanes.js").Tally} Tally
- * @typedef {import("../../../faces/web/page/components.js").Tone} Tone
+ * @typedef {import("../../../host/web/page/components.js").Tone} Tone
  */
 
 const POLL_MS = 250;

@@ -1,6 +1,6 @@
 // Lanes: the last seconds of each member. One lane has the roles, two the acknowledged writes.
 
-import { command, el, fill, svg } from "../../../faces/web/page/components.js";
+import { command, el, fill, svg } from "../../../host/web/page/components.js";
 
 /**
  * The types of `scene.rs`. Times are milliseconds.

@@ -1,6 +1,6 @@
 // Ring: the members as they are now, with the links between them.
 
-import { svg } from "../../../faces/web/page/components.js";
+import { svg } from "../../../host/web/page/components.js";
 import { ROLE_WORDS } from "./lanes.js";
 
 /** @typedef {import("./lanes.js").Scene} Scene */

@@ -31,9 +31,9 @@ const STYLES: &str = "text/css; charset=utf-8";
 macro_rules! of_console {
     ($name:literal, $kind:expr) => {
         (
-            concat!("/faces/web/page/", $name),
+            concat!("/host/web/page/", $name),
             $kind,
-            include_str!(concat!("../../../../faces/web/page/", $name)),
+            include_str!(concat!("../../../../host/web/page/", $name)),
         )
     };
 }

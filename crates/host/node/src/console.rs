@@ -4,7 +4,7 @@
 //! declares it ([`crate::Face::report`]), at this member or at all. The web port shares the answer
 //! between viewers and removes what a viewer may not see.
 //!
-//! Not here: the port, the frame of the pages and the filter (`faces/web`).
+//! Not here: the port, the frame of the pages and the filter (`host/web`).
 
 pub(crate) mod gathering;
 pub(crate) mod report_queue;

@@ -333,7 +333,7 @@ fn kubeadms_arguments_are_understood() {
 /// The file that the Debian package installs, as it is and with its example in force.
 #[test]
 fn the_packaged_settings_are_sound() {
-    let packaged = include_str!("../../../../packaging/quorate.toml");
+    let packaged = include_str!("../../../../../packaging/quorate.toml");
     let config = toml(packaged).resolve().expect("sound");
     assert_eq!(config.data_dir, std::path::Path::new("/var/lib/quorate"));
     let (_, example) = packaged.split_once("# One of three nodes:\n#\n").expect("an example");

@@ -1,7 +1,7 @@
 //! Face: the interface that every client protocol implements.
 //!
 //! The node binds the ports and owns the threads. A face serves the connections and sends requests
-//! to the core through a [`NodeHandle`]. Each face is a crate under `crates/faces`; the crate
+//! to the core through a [`NodeHandle`]. A face is `crates/services/NAME/face`; the crate
 //! `quorate` chooses which are built in. Not here: anything about a particular protocol.
 
 use crate::{ClientPort, NodeHandle, Question, Reporting};
