@@ -1,51 +1,15 @@
-//! The `quorate` binary: parses the command line and calls the crates that do the work.
+//! The `quorate` binary: the allocator, the log and the list of services.
 //!
-//! Exit codes: 0 success, 1 failure, 2 wrong usage, 3 a node that was removed from its cluster. One
-//! sentence says what is wrong.
+//! Requests pass all three, so this crate is optimised. Not here: the commands (`cli`).
 
-mod batch_jobs;
-mod bench;
-mod buckets;
-mod chaos;
-mod completions;
-mod dev;
-mod failover;
-mod home_directory;
-mod join;
-mod key_history;
-mod keys;
-mod lab;
-mod member;
-mod restore;
-mod role;
-mod sequence;
-mod server;
+mod logging;
 mod services;
-mod shards;
-mod sim;
-mod sim_progress;
-mod slots;
 mod small_memory;
-mod snapshot;
-mod start;
-mod status;
-mod topics;
-mod upgrade;
-mod user;
-mod workflows;
 
-use std::fmt::Display;
-use std::io::Write;
-use std::path::Path;
 use std::process::ExitCode;
 
-use admin::command_error::CommandError;
-use admin::key_history::Upkeep;
-use admin::target_cluster::TargetCluster;
-use clap::{CommandFactory, FromArgMatches};
-use cli::arguments::{self, Arguments, Contact, Task};
-use cli::{UsageError, client_variables, etcd_command_line};
-use local_cluster::member_process::Server;
+use cli::arguments::StartDevOptions;
+use node::{LogOutput, NodeConfig, Protocol, Service};
 
 /// The version, with the commit of the build if it was a git checkout (`build.rs`).
 const VERSION: &str = if simulator::PLANTED_BUGS_COMPILED_IN {
@@ -60,142 +24,50 @@ static ALLOCATOR: memory::CountingAllocator<memory::ThreadCache<mimalloc::MiMall
     // SAFETY: it is the only cache, and counting passes all calls on to it.
     memory::CountingAllocator(unsafe { memory::ThreadCache::new(mimalloc::MiMalloc) });
 
-/// Why a command failed.
-enum Failure {
-    /// The options are invalid; nothing was done.
-    Usage(String),
-    /// The command was tried and failed.
-    Failed(String),
-    /// The node was removed from its cluster. Another start would fail too.
-    Removed(String),
-    /// The command failed, and its output says why.
-    Told,
-}
-
-impl From<UsageError> for Failure {
-    fn from(UsageError(sentence): UsageError) -> Failure {
-        Failure::Usage(sentence)
-    }
-}
-
-impl From<CommandError> for Failure {
-    fn from(error: CommandError) -> Failure {
-        Failure::Failed(error.to_string())
-    }
-}
-
-/// Prints a line. If the reader has gone (a closed pipe), that is no failure.
-fn say(line: impl Display) {
-    let _gone = writeln!(std::io::stdout(), "{line}");
-}
-
 fn main() -> ExitCode {
-    let (arguments, notes) = match etcd_command_line::understand(std::env::args_os()) {
-        Ok(understood) => understood,
-        Err(sentence) => {
-            eprintln!("quorate: {sentence}");
-            return ExitCode::from(2);
-        }
-    };
-    let (arguments, note) = client_variables::add(arguments, |name| std::env::var_os(name));
-    if let Some(note) = note {
-        eprintln!("quorate: {note}");
-    }
-    let matches = Arguments::command().version(VERSION).try_get_matches_from(arguments);
-    let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
-        Ok(arguments) => arguments,
-        Err(error) => return arguments::refuse(&error),
-    };
-    match run(arguments.task, notes) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(Failure::Usage(sentence)) => {
-            eprintln!("quorate: {sentence}");
-            ExitCode::from(2)
-        }
-        Err(Failure::Failed(sentence)) => {
-            eprintln!("quorate: {sentence}");
-            ExitCode::FAILURE
-        }
-        Err(Failure::Removed(sentence)) => {
-            eprintln!("quorate: {sentence}");
-            ExitCode::from(3)
-        }
-        Err(Failure::Told) => ExitCode::FAILURE,
-    }
+    cli::run(&Quorate)
 }
 
-/// `notes` are about flags of etcd that are ignored.
-fn run(task: Task, notes: Vec<String>) -> Result<(), Failure> {
-    if matches!(task, Task::Start(_) | Task::Join(_)) {
+struct Quorate;
+
+impl cli::Binary for Quorate {
+    fn version(&self) -> &'static str {
+        VERSION
+    }
+
+    fn protocols(&self) -> Vec<Protocol> {
+        services::protocols()
+    }
+
+    fn workflow_protocol(&self) -> Protocol {
+        temporal::PROTOCOLS[0]
+    }
+
+    fn services(&self, config: &NodeConfig) -> Result<Vec<Service>, String> {
+        services::all(config)
+    }
+
+    fn start_dev_services(
+        &self,
+        config: &NodeConfig,
+        options: &StartDevOptions,
+    ) -> Result<Vec<Service>, String> {
+        services::for_start_dev(config, options)
+    }
+
+    fn backup_services(&self) -> Vec<Service> {
+        services::for_backups()
+    }
+
+    fn start_logging(&self, outputs: &[LogOutput], level: Option<&str>) -> Result<(), String> {
+        logging::start(outputs, level)
+    }
+
+    fn prepare_allocator(&self) {
         small_memory::save_if_short();
     }
-    match task {
-        Task::Start(options) => start::run(*options, notes),
-        Task::Join(options) => join::run(*options),
-        Task::Dev(options) => dev::run(options),
-        Task::Put(options) => keys::put(options),
-        Task::Get(options) => keys::get(options),
-        Task::Del(options) => keys::delete(&options),
-        Task::Watch(options) => keys::watch(&options),
-        Task::Status(options) => status::run(&options),
-        Task::Snapshot(options) => snapshot::run(options),
-        Task::Restore(options) => restore::run(options),
-        Task::Member(options) => member::run(options),
-        Task::Compact(options) => key_history::compact(&options),
-        Task::Defrag(contact) => key_history::at_each_member(&contact, Upkeep::Defragment),
-        Task::Disarm(contact) => key_history::at_each_member(&contact, Upkeep::Disarm),
-        Task::User(options) => user::run(options),
-        Task::Role(options) => role::run(options),
-        Task::Auth(options) => user::auth(&options),
-        Task::AccessKey(options) => buckets::access_key(&options),
-        Task::Buckets(options) => buckets::run(&options),
-        Task::Topics(options) => topics::topics(&options),
-        Task::Groups(options) => topics::groups(&options),
-        Task::Workflows(options) => workflows::list(&options),
-        Task::Queue(options) => workflows::queue(&options),
-        Task::Mapreduce(options) => batch_jobs::mapreduce(*options),
-        Task::Batch(options) => batch_jobs::batch(*options),
-        Task::Worker(options) => batch_jobs::worker(*options),
-        Task::Shards(options) => shards::list(&options),
-        Task::Slots(options) => slots::run(&options),
-        Task::Drain(options) => shards::drain(&options),
-        Task::Revive(options) => shards::revive(&options),
-        Task::Upgrade(options) => upgrade::run(&options),
-        Task::Server(options) => server::run(options),
-        Task::Sequence(options) => sequence::run(&options),
-        Task::Bench(options) => bench::run(&options),
-        Task::Sim(options) => sim::run(&options),
-        Task::Chaos(options) => chaos::run(&options),
-        Task::Failover(options) => failover::run(&options),
-        Task::Lab { arguments } => lab::run(&arguments),
-        Task::DocumentJobs { memory_bytes } => web::run_jobs(memory_bytes).map_err(Failure::Failed),
-        Task::Completions { shell } => completions::run(shell),
+
+    fn run_document_jobs(&self, memory_bytes: u64) -> Result<(), String> {
+        web::run_jobs(memory_bytes)
     }
-}
-
-/// Runs an asynchronous task on the current thread.
-fn on_one_thread<T>(task: impl Future<Output = Result<T, String>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::Failed(error.to_string()))?;
-    runtime.block_on(task).map_err(Failure::Failed)
-}
-
-/// Runs a command against the cluster that the options name.
-fn at_cluster<T>(
-    contact: &Contact,
-    command: impl AsyncFnOnce(TargetCluster<'_>) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let access = contact.access.access()?;
-    let cluster = TargetCluster { access: &access, endpoints: &contact.endpoints };
-    on_one_thread(async { Ok(command(cluster).await) })?
-}
-
-/// The program for the members of a local cluster: this one, or a stock etcd.
-fn server(etcd_binary: Option<&Path>, options: Vec<String>) -> Result<Server, Failure> {
-    if let Some(binary) = etcd_binary {
-        return Ok(Server::Etcd { binary: binary.to_path_buf() });
-    }
-    let binary = std::env::current_exe();
-    let binary = binary.map_err(|error| Failure::Failed(format!("where am I? {error}")))?;
-    Ok(Server::Quorate { binary, options })
 }

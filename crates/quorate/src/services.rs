@@ -3,11 +3,16 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
+use cli::arguments::StartDevOptions;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use node::{NodeConfig, Protocol, Service};
 use postgres::{PostgresFace, SpreadLimits};
 use redis::AvailableDatabases;
 use temporal::InitialSetup;
+
+/// The setting by which tests have workflows continue as new early.
+const SUGGESTED_EVENTS: &str = "limit.historyCount.suggestContinueAsNew";
+const PAYLOAD_BYTES: &str = "limit.blobSize.error";
 
 /// Creates all services with the node's settings.
 ///
@@ -17,11 +22,15 @@ pub(crate) fn all(config: &NodeConfig) -> Result<Vec<Service>, String> {
     with_workflows(config, InitialSetup::default())
 }
 
-/// As [`all`], with the namespaces of workflows that there should be.
-pub(crate) fn with_workflows(
+/// As [`all`], with the namespaces of workflows that `server start-dev` asks for.
+pub(crate) fn for_start_dev(
     config: &NodeConfig,
-    workflows: InitialSetup,
+    options: &StartDevOptions,
 ) -> Result<Vec<Service>, String> {
+    with_workflows(config, initial_setup(options)?)
+}
+
+fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Service>, String> {
     if config.requests.strict_reconfigurations.unwrap_or_else(is_called_etcd) {
         etcd::check_reconfigurations_strictly();
     }
@@ -76,6 +85,26 @@ pub(crate) fn protocols() -> Vec<Protocol> {
         s3::PROTOCOLS,
     ]
     .concat()
+}
+
+fn initial_setup(options: &StartDevOptions) -> Result<InitialSetup, String> {
+    let mut initial_setup = InitialSetup::default();
+    for name in options.namespaces.iter().filter(|name| *name != "default") {
+        initial_setup.add_namespace(name.clone());
+    }
+    for (name, kind) in &options.search_attributes {
+        initial_setup.add_search_attribute(name, kind)?;
+    }
+    for (name, value) in &options.dynamic_config_value {
+        let number =
+            || value.parse().map_err(|_| format!("{name} is {value:?}; it should be a number"));
+        match name.as_str() {
+            SUGGESTED_EVENTS => initial_setup.suggest_after(number()?),
+            PAYLOAD_BYTES => initial_setup.limit_payloads(number()?),
+            _ => {}
+        }
+    }
+    Ok(initial_setup)
 }
 
 /// Users who start this program under etcd's name expect etcd's strict check.

@@ -20,7 +20,7 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 /// that lie at the second path.
 const NEEDED_BY: [(&str, &str, &str); 12] = [
     ("simulation", "crates/proof/simulator/", "crates/quorate/"),
-    ("lab", "crates/lab/lab/", "crates/quorate/src/lab.rs"),
+    ("lab", "crates/lab/lab/", "crates/tools/cli/src/commands/lab.rs"),
     ("failover", "crates/services/etcd/face/", "crates/proof/harness/"),
     ("etcdctl", "crates/services/etcd/face/", "xtask/clients/differential/"),
     ("kafka", "crates/services/kafka/face/", "xtask/clients/kafka/"),

@@ -1,11 +1,11 @@
 //! `quorate upgrade`: ends the time in which an upgrade can be rolled back.
 
 use admin::upgrades;
-use cli::arguments::{UpgradeOptions, UpgradeTask};
 
-use crate::{Failure, on_one_thread, say};
+use super::{Failure, on_one_thread, say};
+use crate::arguments::{UpgradeOptions, UpgradeTask};
 
-pub(crate) fn run(options: &UpgradeOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &UpgradeOptions) -> Result<(), Failure> {
     let UpgradeTask::Finalize(contact) = &options.task;
     let access = contact.access.access()?;
     let levels = on_one_thread(upgrades::finalize(&access, &contact.endpoints))?;

@@ -2,34 +2,37 @@
 //!
 //! Not here: the meaning of the settings (`node::Settings`).
 
-use std::fs::OpenOptions;
-use std::io::{IsTerminal, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Mutex;
 
-use cli::arguments::StartOptions;
 use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Protocol, Settings, Stopper};
 use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::EnvFilter;
 
-use crate::dev::as_it_was_made;
-use crate::{Failure, services};
+use super::dev::as_it_was_made;
+use super::{Binary, Failure};
+use crate::arguments::StartOptions;
 
-pub(crate) fn run(options: StartOptions, notes: Vec<String>) -> Result<(), Failure> {
+pub(super) fn run(
+    binary: &dyn Binary,
+    options: StartOptions,
+    notes: Vec<String>,
+) -> Result<(), Failure> {
     let stop_with_stdin = options.stop_with_stdin;
-    let settings = settings(options, notes).and_then(as_it_was_made).map_err(Failure::Usage)?;
+    let settings = settings(binary, options, notes).and_then(|given| as_it_was_made(binary, given));
+    let settings = settings.map_err(Failure::Usage)?;
     let config = settings.resolve().map_err(Failure::Usage)?;
-    log_to(&config.observation.log_outputs, config.log_level.as_deref()).map_err(Failure::Usage)?;
-    let services = services::all(&config).map_err(Failure::Usage)?;
+    binary
+        .start_logging(&config.observation.log_outputs, config.log_level.as_deref())
+        .map_err(Failure::Usage)?;
+    let services = binary.services(&config).map_err(Failure::Usage)?;
     let node = Node::start(&config, services).map_err(|sentence| failure(&config, sentence))?;
     node.leave_merges_unfinished();
     serve(node, &config, stop_with_stdin)
 }
 
 /// Runs a started node until it is told to stop.
-pub(crate) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> Result<(), Failure> {
+pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> Result<(), Failure> {
     let Addresses { etcd, peer, admin } = node.addresses();
     let name = &config.name;
     eprintln!("{name} serves etcd clients on {etcd}, members on {peer}, operators on {admin}");
@@ -57,7 +60,7 @@ fn start_again() -> std::io::Error {
 }
 
 /// Why a node did not start, or ended. Its data directory records whether it was removed.
-pub(crate) fn failure(config: &NodeConfig, sentence: String) -> Failure {
+pub(super) fn failure(config: &NodeConfig, sentence: String) -> Failure {
     if DataDirectory::is_removed(&config.data_dir) {
         Failure::Removed(sentence)
     } else {
@@ -65,57 +68,9 @@ pub(crate) fn failure(config: &NodeConfig, sentence: String) -> Failure {
     }
 }
 
-/// Like [`log_to`], to standard error.
-pub(crate) fn log_to_stderr(level: Option<&str>) -> Result<(), String> {
-    log_to(&[LogOutput::StandardError], level)
-}
-
-/// Starts logging. The filter is `QUORATE_LOG`, or else the configured level.
-fn log_to(outputs: &[LogOutput], level: Option<&str>) -> Result<(), String> {
-    let filter = std::env::var("QUORATE_LOG");
-    let filter = filter.unwrap_or_else(|_| level.unwrap_or("info").to_owned());
-    let filter = EnvFilter::try_new(&filter)
-        .map_err(|error| format!("QUORATE_LOG is {filter:?}: {error}"))?;
-    let terminal = outputs.iter().all(|output| match output {
-        LogOutput::StandardError => std::io::stderr().is_terminal(),
-        LogOutput::StandardOutput => std::io::stdout().is_terminal(),
-        LogOutput::File(_) => false,
-    });
-    let writers = ToAll(outputs.iter().map(writer).collect());
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(terminal);
-    log.with_writer(Mutex::new(writers)).init();
-    Ok(())
-}
-
-/// If the log file cannot be opened, the log goes to standard error and the node still serves.
-fn writer(output: &LogOutput) -> Box<dyn Write + Send> {
-    match output {
-        LogOutput::StandardError => Box::new(std::io::stderr()),
-        LogOutput::StandardOutput => Box::new(std::io::stdout()),
-        LogOutput::File(path) => match OpenOptions::new().append(true).create(true).open(path) {
-            Ok(file) => Box::new(file),
-            Err(error) => {
-                eprintln!("quorate: cannot write the log to {}: {error}", path.display());
-                Box::new(std::io::stderr())
-            }
-        },
-    }
-}
-
-/// Writes the log to several outputs. If one fails, the others still get every line.
-struct ToAll(Vec<Box<dyn Write + Send>>);
-
-impl Write for ToAll {
-    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        for output in &mut self.0 {
-            let _lost = output.write_all(line).and_then(|()| output.flush());
-        }
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
+/// Starts logging to standard error.
+pub(super) fn log_to_stderr(binary: &dyn Binary, level: Option<&str>) -> Result<(), String> {
+    binary.start_logging(&[LogOutput::StandardError], level)
 }
 
 /// Stops the node in good order on SIGINT and SIGTERM.
@@ -154,8 +109,12 @@ fn stop_at_end_of_input(stopper: Stopper) -> Result<(), String> {
 
 /// Combines the settings: command line, environment, etcd's file, TOML file, defaults, in this
 /// order of priority.
-pub(crate) fn settings(options: StartOptions, notes: Vec<String>) -> Result<Settings, String> {
-    let protocols = services::protocols();
+pub(super) fn settings(
+    binary: &dyn Binary,
+    options: StartOptions,
+    notes: Vec<String>,
+) -> Result<Settings, String> {
+    let protocols = binary.protocols();
     let toml = |text: &str, origin: &str| Settings::from_file(text, origin, &protocols);
     let file = from_file(options.config.as_deref(), toml)?;
     let etcds_file = from_file(options.etcds.config_file.as_deref(), Settings::from_etcd_file)?;
@@ -167,7 +126,7 @@ pub(crate) fn settings(options: StartOptions, notes: Vec<String>) -> Result<Sett
     let environment = Settings::from_environment(variables, &protocols)?;
     let settings =
         Settings { notes, ..flags(options, &protocols) }.or(environment).or(etcds_file).or(file);
-    crate::home_directory::expand(settings)
+    super::home_directory::expand(settings)
 }
 
 /// The settings in a file, if one is given.

@@ -2,14 +2,14 @@
 //!
 //! Not here: the restore itself (`node::restore`).
 
-use cli::arguments::RestoreOptions;
 use node::{Refounding, Settings};
 
-use crate::snapshot::{date, quality, warn_of_flaws};
-use crate::{Failure, services};
+use super::snapshot::{date, quality, warn_of_flaws};
+use super::{Binary, Failure};
+use crate::arguments::RestoreOptions;
 
 /// Restores the backup, and prints the next steps.
-pub(crate) fn run(options: RestoreOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Failure> {
     let refounding =
         Refounding { bump_revision: options.bump_revision, mark_compacted: options.mark_compacted };
     let settings = Settings {
@@ -25,13 +25,13 @@ pub(crate) fn run(options: RestoreOptions) -> Result<(), Failure> {
     };
     let has_token = settings.initial_cluster_token.is_some();
     let config = settings.resolve().map_err(Failure::Usage)?;
-    let restored = node::restore(&options.file, &config, &services::for_backups(), refounding)
+    let restored = node::restore(&options.file, &config, &binary.backup_services(), refounding)
         .map_err(Failure::Failed)?;
     let topics = match restored.topics {
         0 => String::new(),
         topics => format!(" and {topics} topics"),
     };
-    crate::say(format!(
+    super::say(format!(
         "restored {} keys{topics} at revision {} into {}: member {} of the new cluster {:x}",
         restored.keys,
         restored.revision,
@@ -39,18 +39,18 @@ pub(crate) fn run(options: RestoreOptions) -> Result<(), Failure> {
         restored.member,
         restored.cluster
     ));
-    crate::say("tables, Redis keys, workflows, files and users are restored too, and not counted");
+    super::say("tables, Redis keys, workflows, files and users are restored too, and not counted");
     let label = restored.label.as_ref();
-    crate::say(match label {
+    super::say(match label {
         Some(taken) => format!("the backup is {}: taken at {}", quality(label), date(taken)),
         None => "the backup has no date: Redis keys get the TTL that they had then".to_owned(),
     });
     warn_of_flaws(label);
     if config.cluster.members.len() > 1 {
-        crate::say("restore every other member from the same file in the same way, then start all");
+        super::say("restore every other member from the same file in the same way, then start all");
     }
     if !has_token {
-        crate::say(
+        super::say(
             "to restore this backup once more while this cluster exists, add \
              --initial-cluster-token with a new name: otherwise both clusters have the same id",
         );

@@ -8,15 +8,15 @@ use admin::line_producer;
 use admin::topic_changes::{self, Created, NewTopic};
 use admin::topic_contact::Whereabouts;
 use admin::{shard_lists, topic_lists};
-use cli::arguments::{
+use clients::client_access::ClientAccess;
+
+use super::{Failure, on_one_thread, say};
+use crate::arguments::{
     AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, GroupOptions, ListTask,
     ProduceOptions, TopicOptions, TopicTask, ViewOptions,
 };
-use clients::client_access::ClientAccess;
 
-use crate::{Failure, on_one_thread, say};
-
-pub(crate) fn topics(options: &TopicOptions) -> Result<(), Failure> {
+pub(super) fn topics(options: &TopicOptions) -> Result<(), Failure> {
     let view = &options.view;
     let (access, endpoints) = (view.contact.access.access()?, &view.contact.endpoints);
     let shown = match &options.task {
@@ -117,7 +117,7 @@ fn consume(at: Whereabouts<'_>, options: &ConsumeOptions) -> Result<(), Failure>
     on_one_thread(line_consumer::consume(at, &options.topic, begin, &mut show))
 }
 
-pub(crate) fn groups(options: &GroupOptions) -> Result<(), Failure> {
+pub(super) fn groups(options: &GroupOptions) -> Result<(), Failure> {
     let view = &options.view;
     let (access, endpoints) = (view.contact.access.access()?, &view.contact.endpoints);
     let shown = options.task.as_ref();

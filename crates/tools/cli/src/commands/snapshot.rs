@@ -3,19 +3,20 @@
 use std::path::Path;
 
 use admin::backups::{self, Flawed};
-use cli::arguments::{SnapshotOptions, SnapshotTask};
 use clients::utc_time::rfc_3339;
 use node::{BackupFile, BackupLabel, ServiceContents};
 
-use crate::{Failure, at_cluster, say, services};
+use super::{Binary, Failure, at_cluster, say};
+use crate::arguments::{SnapshotOptions, SnapshotTask};
 
-pub(crate) fn run(options: SnapshotOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &'static dyn Binary, options: SnapshotOptions) -> Result<(), Failure> {
     match options.task {
         SnapshotTask::Save { file, strict, json, contact } => {
             let flawed = if strict { Flawed::Refused } else { Flawed::Saved };
             let saved = at_cluster(&contact, async |cluster| {
                 let saved =
-                    backups::save(cluster, &file, flawed, move |file| check(file, flawed)).await;
+                    backups::save(cluster, &file, flawed, move |file| check(binary, file, flawed))
+                        .await;
                 saved.map_err(|error| Failure::Failed(error.to_string()))
             })?;
             let label = saved.content.description().label.as_ref();
@@ -33,15 +34,15 @@ pub(crate) fn run(options: SnapshotOptions) -> Result<(), Failure> {
             }
         }
         SnapshotTask::Status { file, json } => {
-            let backup = check(&file, Flawed::Saved).map_err(Failure::Failed)?;
+            let backup = check(binary, &file, Flawed::Saved).map_err(Failure::Failed)?;
             if json { show_json(&backup) } else { show(&backup) }
         }
     }
     Ok(())
 }
 
-fn check(file: &Path, flawed: Flawed) -> Result<BackupFile, String> {
-    let backup = BackupFile::check(file, &services::for_backups())?;
+fn check(binary: &dyn Binary, file: &Path, flawed: Flawed) -> Result<BackupFile, String> {
+    let backup = BackupFile::check(file, &binary.backup_services())?;
     if flawed == Flawed::Refused && backup.description().label.is_none() {
         return Err("the member runs an older release, which does not tell whether a backup is \
                     complete: upgrade it, or leave out --strict"
@@ -50,18 +51,18 @@ fn check(file: &Path, flawed: Flawed) -> Result<BackupFile, String> {
     Ok(backup)
 }
 
-pub(crate) fn warn_of_flaws(label: Option<&BackupLabel>) {
+pub(super) fn warn_of_flaws(label: Option<&BackupLabel>) {
     for warning in label.into_iter().flat_map(BackupLabel::warnings) {
         eprintln!("quorate: warning: {warning}");
     }
 }
 
-pub(crate) fn date(label: &BackupLabel) -> String {
+pub(super) fn date(label: &BackupLabel) -> String {
     rfc_3339(label.taken_ms / 1000)
 }
 
 /// The quality of a backup in one word.
-pub(crate) fn quality(label: Option<&BackupLabel>) -> &'static str {
+pub(super) fn quality(label: Option<&BackupLabel>) -> &'static str {
     match label {
         None => "unknown",
         Some(label) if !label.stale.is_empty() => "stale",

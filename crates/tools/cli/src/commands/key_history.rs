@@ -1,11 +1,11 @@
 //! `quorate compact`, `defrag` and `disarm`: give back the space of old versions of keys.
 
 use admin::key_history::{self, Upkeep};
-use cli::arguments::{CompactOptions, Contact};
 
-use crate::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, say};
+use crate::arguments::{CompactOptions, Contact};
 
-pub(crate) fn compact(options: &CompactOptions) -> Result<(), Failure> {
+pub(super) fn compact(options: &CompactOptions) -> Result<(), Failure> {
     let revision = at_cluster(&options.contact, async |cluster| {
         Ok(key_history::compact(cluster, options.revision).await?)
     })?;
@@ -14,7 +14,7 @@ pub(crate) fn compact(options: &CompactOptions) -> Result<(), Failure> {
 }
 
 /// Goes on with the others if a member fails.
-pub(crate) fn at_each_member(contact: &Contact, upkeep: Upkeep) -> Result<(), Failure> {
+pub(super) fn at_each_member(contact: &Contact, upkeep: Upkeep) -> Result<(), Failure> {
     let done = match upkeep {
         Upkeep::Defragment => "defragmented",
         Upkeep::Disarm => "disarmed",

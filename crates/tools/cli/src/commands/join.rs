@@ -3,22 +3,22 @@
 //! Once the data directory has an identity, this is the same as `quorate start`.
 
 use admin::cluster_admission::{Admission, admit};
-use cli::arguments::JoinOptions;
 use local_cluster::local_member::{self, LocalMember};
 use local_cluster::port_plan::MemberAddresses;
 use node::{Addresses, Node, NodeConfig, NodeSeat, Settings};
 
-use crate::{Failure, services, start};
+use super::{Binary, Failure, start};
+use crate::arguments::JoinOptions;
 
 /// Joins the cluster, unless an earlier call did, and runs the node.
-pub(crate) fn run(options: JoinOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: JoinOptions) -> Result<(), Failure> {
     let JoinOptions { from, learner, replace, access, start } = options;
     let access = access.access()?;
     let stop_with_stdin = start.stop_with_stdin;
-    let settings = start::settings(start, Vec::new()).map_err(Failure::Usage)?;
+    let settings = start::settings(binary, start, Vec::new()).map_err(Failure::Usage)?;
     let alone = alone(&settings).map_err(Failure::Usage)?;
-    start::log_to_stderr(alone.log_level.as_deref()).map_err(Failure::Usage)?;
-    let services = services::all(&alone).map_err(Failure::Usage)?;
+    start::log_to_stderr(binary, alone.log_level.as_deref()).map_err(Failure::Usage)?;
+    let services = binary.services(&alone).map_err(Failure::Usage)?;
     let seat =
         NodeSeat::take(&alone, &services).map_err(|sentence| start::failure(&alone, sentence))?;
     let config = if seat.is_new() {
@@ -32,7 +32,7 @@ pub(crate) fn run(options: JoinOptions) -> Result<(), Failure> {
             replace,
         };
         let tell = |sentence: &str| eprintln!("quorate: {sentence}");
-        let admitted = match crate::on_one_thread(admit(&wanted, tell)) {
+        let admitted = match super::on_one_thread(admit(&wanted, tell)) {
             Ok(admitted) => admitted,
             Err(refusal) => {
                 seat.give_up();

@@ -2,12 +2,12 @@
 
 use admin::accounts::{Accounts, ROOT};
 use admin::grants::{Grant, Resource, Right, RoleGrants};
-use cli::arguments::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 
-use crate::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, say};
+use crate::arguments::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 
 /// After a change of permissions, prints those that the role has then.
-pub(crate) fn run(options: RoleOptions) -> Result<(), Failure> {
+pub(super) fn run(options: RoleOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match options.task {
             RoleTask::Add { role } => {

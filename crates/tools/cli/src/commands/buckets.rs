@@ -2,11 +2,11 @@
 
 use admin::buckets::{self, size};
 use admin::target_cluster::TargetCluster;
-use cli::arguments::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
 
-use crate::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, say};
+use crate::arguments::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
 
-pub(crate) fn run(options: &BucketOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &BucketOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match &options.task {
             None => say(buckets::list(cluster).await?.trim_end()),
@@ -36,7 +36,7 @@ async fn check(cluster: TargetCluster<'_>, bucket: &str) -> Result<(), Failure> 
     if damaged == 0 { Ok(()) } else { Err(Failure::Told) }
 }
 
-pub(crate) fn access_key(options: &AccessKeyOptions) -> Result<(), Failure> {
+pub(super) fn access_key(options: &AccessKeyOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match &options.task {
             AccessKeyTask::Add { name } => {

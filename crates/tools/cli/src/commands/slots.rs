@@ -1,11 +1,11 @@
 //! `quorate slots`: which group has which slots of Redis Cluster, and moves of them.
 
 use admin::slot_lists::{self, SlotContact};
-use cli::arguments::{SlotTask, SlotsOptions};
 
-use crate::{Failure, on_one_thread, say};
+use super::{Failure, on_one_thread, say};
+use crate::arguments::{SlotTask, SlotsOptions};
 
-pub(crate) fn run(options: &SlotsOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &SlotsOptions) -> Result<(), Failure> {
     let access = options.contact.access.access()?;
     let open = SlotContact::open(&access, &options.contact.endpoints, &options.redis_cluster);
     say(on_one_thread(async {

@@ -2,13 +2,13 @@
 
 use clap::CommandFactory;
 use clap_complete::{Shell, generate};
-use cli::arguments::Arguments;
 
-use crate::Failure;
+use super::Failure;
+use crate::arguments::Arguments;
 
-pub(crate) fn run(shell: Shell) -> Result<(), Failure> {
+pub(super) fn run(shell: Shell) -> Result<(), Failure> {
     let mut file = Vec::new();
     generate(shell, &mut Arguments::command(), "quorate", &mut file);
-    crate::say(String::from_utf8_lossy(&file).trim_end());
+    super::say(String::from_utf8_lossy(&file).trim_end());
     Ok(())
 }

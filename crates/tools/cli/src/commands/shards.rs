@@ -1,11 +1,11 @@
 //! `quorate shards`, `drain` and `revive`: which members keep what.
 
 use admin::shard_lists;
-use cli::arguments::{DrainOptions, ReviveOptions, ShardsOptions};
 
-use crate::{Failure, on_one_thread, say};
+use super::{Failure, on_one_thread, say};
+use crate::arguments::{DrainOptions, ReviveOptions, ShardsOptions};
 
-pub(crate) fn list(options: &ShardsOptions) -> Result<(), Failure> {
+pub(super) fn list(options: &ShardsOptions) -> Result<(), Failure> {
     let (access, endpoints) = (options.contact.access.access()?, &options.contact.endpoints);
     let groups = on_one_thread(shard_lists::groups(&access, endpoints))?;
     let text = match options.json {
@@ -17,7 +17,7 @@ pub(crate) fn list(options: &ShardsOptions) -> Result<(), Failure> {
 }
 
 /// Returns once the member leads nothing and votes nowhere without need.
-pub(crate) fn drain(options: &DrainOptions) -> Result<(), Failure> {
+pub(super) fn drain(options: &DrainOptions) -> Result<(), Failure> {
     let (access, endpoints) = (options.contact.access.access()?, &options.contact.endpoints);
     let member = &options.member;
     if options.end {
@@ -37,7 +37,7 @@ pub(crate) fn drain(options: &DrainOptions) -> Result<(), Failure> {
 }
 
 /// Returns once the group has a leader.
-pub(crate) fn revive(options: &ReviveOptions) -> Result<(), Failure> {
+pub(super) fn revive(options: &ReviveOptions) -> Result<(), Failure> {
     let (access, endpoints) = (options.contact.access.access()?, &options.contact.endpoints);
     let group = options.group;
     let (member, last) = on_one_thread(shard_lists::revive(&access, endpoints, group))?;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use cli::arguments::FailoverOptions;
 use clients::local_certificates::LocalCertificates;
 use harness::failover::failover_run::{self, FailoverPlan, Strike};
 use local_cluster::LocalCluster;
@@ -10,13 +9,14 @@ use local_cluster::cluster_users;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
-use crate::Failure;
+use super::Failure;
+use crate::arguments::FailoverOptions;
 
 /// Operations that must succeed for each strike, if the run ends after a number of strikes.
 const COMPLETED_PER_STRIKE: usize = 100;
 
 /// Runs the test. A broken promise is a failure.
-pub(crate) fn run(options: &FailoverOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &FailoverOptions) -> Result<(), Failure> {
     let addresses = port_plan::plan(options.nodes, options.offset).map_err(Failure::Usage)?;
     if options.data_dir.exists() {
         let path = options.data_dir.display();
@@ -29,7 +29,7 @@ pub(crate) fn run(options: &FailoverOptions) -> Result<(), Failure> {
     if options.no_sync {
         faults.push("--test-no-sync".to_owned());
     }
-    let mut server = crate::server(options.etcd_binary.as_deref(), faults)?;
+    let mut server = super::server(options.etcd_binary.as_deref(), faults)?;
     let upgrade_to = options.upgrade.then(|| server.clone());
     if let (true, Server::Quorate { binary, options: flags }) = (options.upgrade, &mut server) {
         match &options.upgrade_from {
@@ -53,9 +53,9 @@ pub(crate) fn run(options: &FailoverOptions) -> Result<(), Failure> {
         cluster.be_user(cluster_users::ROOT, &password);
         plan.root_password = Some(password);
     }
-    let report = crate::on_one_thread(failover_run::run(&mut cluster, &plan))?;
+    let report = super::on_one_thread(failover_run::run(&mut cluster, &plan))?;
     if options.json {
-        crate::say(report.to_json());
+        super::say(report.to_json());
     } else {
         print!("{report}");
     }
@@ -64,9 +64,9 @@ pub(crate) fn run(options: &FailoverOptions) -> Result<(), Failure> {
     }
     let path = options.data_dir.join("history.jsonl");
     match std::fs::write(&path, report.history.to_lines()) {
-        Ok(()) => crate::say(format_args!("the operations are in {}", path.display())),
+        Ok(()) => super::say(format_args!("the operations are in {}", path.display())),
         Err(error) => {
-            crate::say(format_args!("cannot keep the operations in {}: {error}", path.display()))
+            super::say(format_args!("cannot keep the operations in {}: {error}", path.display()))
         }
     }
     Err(Failure::Failed(format!("{} promises were broken", report.complaints.len())))

@@ -11,12 +11,12 @@ use batch::submission::definition::{Definition, JobOptions, MapReduce, Rules, Te
 use batch::submission::local::{self, Crew, JobDirectory, PrivateNode};
 use batch::submission::{self, attach, cancel, init};
 use batch::worker::{Private, WorkerSettings};
-use cli::arguments::{
-    BatchContact, BatchOptions, BatchTask, MapReduceOptions, RunOptions, WorkerOptions,
-};
 use node::{Node, Settings};
 
-use crate::{Failure, say, services};
+use super::{Binary, Failure, say};
+use crate::arguments::{
+    BatchContact, BatchOptions, BatchTask, MapReduceOptions, RunOptions, WorkerOptions,
+};
 
 const SORT_MIB: u32 = 64;
 /// The private node keeps only the history of one job.
@@ -34,19 +34,22 @@ impl From<BatchError> for Failure {
     }
 }
 
-pub(crate) fn mapreduce(options: MapReduceOptions) -> Result<(), Failure> {
+pub(super) fn mapreduce(binary: &dyn Binary, options: MapReduceOptions) -> Result<(), Failure> {
     let text =
         TextOptions { normalizes: options.normalize_text, skips_header: options.skip_header };
     let MapReduceOptions { inputs, mapper, reducer, combiner, partitions, output, run, at, .. } =
         options;
     let job = MapReduce { inputs, text, mapper, combiner, reducer, partitions, output };
-    run_job(&Definition::of_mapreduce(job, job_options(&run))?, &run, &at)
+    run_job(binary, &Definition::of_mapreduce(job, job_options(&run))?, &run, &at)
 }
 
-pub(crate) fn batch(BatchOptions { task, at }: BatchOptions) -> Result<(), Failure> {
+pub(super) fn batch(
+    binary: &dyn Binary,
+    BatchOptions { task, at }: BatchOptions,
+) -> Result<(), Failure> {
     let said = match task {
         BatchTask::Run { job, run } => {
-            return run_job(&Definition::of_file(&job, job_options(&run))?, &run, &at);
+            return run_job(binary, &Definition::of_file(&job, job_options(&run))?, &run, &at);
         }
         BatchTask::Attach { id } => wait_for(attach(&cluster(&at)?, &id)),
         BatchTask::Cancel { id } => wait_for(cancel(&cluster(&at)?, &id)),
@@ -55,7 +58,7 @@ pub(crate) fn batch(BatchOptions { task, at }: BatchOptions) -> Result<(), Failu
     said.map(say)
 }
 
-pub(crate) fn worker(options: WorkerOptions) -> Result<(), Failure> {
+pub(super) fn worker(options: WorkerOptions) -> Result<(), Failure> {
     let no_store =
         || Failure::Usage("say --s3, or --store with a directory that all workers share".into());
     let text = |word: &OsString| word.to_string_lossy().into_owned();
@@ -75,7 +78,12 @@ pub(crate) fn worker(options: WorkerOptions) -> Result<(), Failure> {
     wait_for(batch::worker::run(cluster(&options.at)?, settings))
 }
 
-fn run_job(definition: &Definition, run: &RunOptions, at: &BatchContact) -> Result<(), Failure> {
+fn run_job(
+    binary: &dyn Binary,
+    definition: &Definition,
+    run: &RunOptions,
+    at: &BatchContact,
+) -> Result<(), Failure> {
     let usage = |sentence: &str| Err(Failure::Usage(sentence.to_owned()));
     match &store(at).filter(|_| at.store.is_some() || !at.temporal.is_empty()) {
         Some(_) if run.workers.is_some() || run.sort_mib.is_some() => {
@@ -85,11 +93,12 @@ fn run_job(definition: &Definition, run: &RunOptions, at: &BatchContact) -> Resu
         None if !at.temporal.is_empty() => usage(
             "a job on a cluster needs --s3, or --store with a directory that its workers share",
         ),
-        None => run_locally(definition, run, at),
+        None => run_locally(binary, definition, run, at),
     }
 }
 
 fn run_locally(
+    binary: &dyn Binary,
     definition: &Definition,
     run: &RunOptions,
     at: &BatchContact,
@@ -107,7 +116,7 @@ fn run_locally(
     }
     let crew = Crew { count: run.workers.unwrap_or_else(cores), arguments };
     let (cluster, directory) = (cluster(at)?, JobDirectory::open(definition)?);
-    let start = || start_private_node(directory.path());
+    let start = || start_private_node(binary, directory.path());
     let started = (1..PORT_TRIES).fold(start(), |started, _| started.or_else(|_| start()));
     let result = started.and_then(|(node, private)| {
         let (stopper, (end, ended)) = (node.stopper(), tokio::sync::oneshot::channel());
@@ -126,7 +135,10 @@ fn run_locally(
 }
 
 /// A node for workflows alone, on free ports of loopback that demand the job's certificate.
-fn start_private_node(directory: &Path) -> Result<(Node, PrivateNode), Failure> {
+fn start_private_node(
+    binary: &dyn Binary,
+    directory: &Path,
+) -> Result<(Node, PrivateNode), Failure> {
     let files = PrivateNode::certificates(directory)?;
     let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let address = free.map_err(|error| Failure::Failed(format!("no free port: {error}")))?;
@@ -147,9 +159,9 @@ fn start_private_node(directory: &Path) -> Result<(Node, PrivateNode), Failure> 
         peer_trusted_ca_file: Some(files.authority),
         ..Settings::default()
     };
-    settings.set_address(temporal::PROTOCOLS[0], "temporal", address.to_string());
+    settings.set_address(binary.workflow_protocol(), "temporal", address.to_string());
     let config = settings.resolve().map_err(Failure::Failed)?;
-    let services = services::all(&config).map_err(Failure::Failed)?;
+    let services = binary.services(&config).map_err(Failure::Failed)?;
     let node = Node::start(&config, services).map_err(Failure::Failed)?;
     Ok((node, PrivateNode { directory: directory.to_owned(), address: address.to_string() }))
 }

@@ -2,11 +2,11 @@
 
 use admin::members::{self, NewMember};
 use admin::topic_lists::to_json;
-use cli::arguments::{MemberOptions, MemberTask};
 
-use crate::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, say};
+use crate::arguments::{MemberOptions, MemberTask};
 
-pub(crate) fn run(options: MemberOptions) -> Result<(), Failure> {
+pub(super) fn run(options: MemberOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match options.task {
             MemberTask::List { json } => {

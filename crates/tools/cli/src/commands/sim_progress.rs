@@ -13,7 +13,7 @@ const LINE_EVERY: Duration = Duration::from_secs(10);
 /// Interval between updates on a terminal.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-pub(crate) struct Progress {
+pub(super) struct Progress {
     seeds: Range<u64>,
     /// When the run ends, if its time is limited.
     give_up: Option<Instant>,
@@ -25,7 +25,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(seeds: Range<u64>, give_up: Option<Instant>) -> Progress {
+    pub(super) fn new(seeds: Range<u64>, give_up: Option<Instant>) -> Progress {
         let now = Instant::now();
         let is_terminal = std::io::stderr().is_terminal();
         Progress {
@@ -40,7 +40,7 @@ impl Progress {
     }
 
     /// Call it after each seed.
-    pub(crate) fn show(&mut self, totals: &Totals, report: &SeedReport) {
+    pub(super) fn show(&mut self, totals: &Totals, report: &SeedReport) {
         self.events += report.events;
         let every = if self.is_terminal { LOOK_EVERY } else { LINE_EVERY };
         if self.shown.elapsed() < every {
@@ -81,7 +81,7 @@ impl Progress {
     }
 
     /// Ends the updated line, before something else is printed.
-    pub(crate) fn make_way(&mut self) {
+    pub(super) fn make_way(&mut self) {
         if std::mem::take(&mut self.is_open) {
             eprintln!();
         }

@@ -1,12 +1,12 @@
 //! `quorate user` and `quorate auth`: who may log in, and whether clients have to.
 
 use admin::accounts::Accounts;
-use cli::arguments::{AuthOptions, AuthTask, UserOptions, UserTask};
-use cli::password_input;
 
-use crate::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, say};
+use crate::arguments::{AuthOptions, AuthTask, UserOptions, UserTask};
+use crate::password_input;
 
-pub(crate) fn run(options: UserOptions) -> Result<(), Failure> {
+pub(super) fn run(options: UserOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         let accounts = async || Accounts::of(cluster).await;
         match options.task {
@@ -50,7 +50,7 @@ pub(crate) fn run(options: UserOptions) -> Result<(), Failure> {
 }
 
 /// Prints whether authentication is on afterwards.
-pub(crate) fn auth(options: &AuthOptions) -> Result<(), Failure> {
+pub(super) fn auth(options: &AuthOptions) -> Result<(), Failure> {
     let is_on = at_cluster(&options.contact, async |cluster| {
         Ok(match options.task {
             AuthTask::Enable => Accounts::of(cluster).await?.enable().await.map(|()| true)?,

@@ -8,7 +8,7 @@ use node::Settings;
 /// directory of that name stays in use if it holds data.
 ///
 /// One sentence: the home directory is not known.
-pub(crate) fn expand(mut settings: Settings) -> Result<Settings, String> {
+pub(super) fn expand(mut settings: Settings) -> Result<Settings, String> {
     let Some(written) = settings.data_dir.take() else { return Ok(settings) };
     let holds_data = || std::fs::read_dir(&written).is_ok_and(|mut all| all.next().is_some());
     settings.data_dir = Some(match written.starts_with("~") && holds_data() {

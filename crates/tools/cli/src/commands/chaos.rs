@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use cli::arguments::ChaosOptions;
 use harness::chaos::chaos_plan::{Application, ChaosPlan, Fault, Target};
 use harness::chaos::chaos_run;
 use local_cluster::member_process::on_path;
@@ -11,13 +10,14 @@ use local_cluster::port_plan;
 use local_cluster::regions::{Regions, WantedRegions};
 use local_cluster::shell_word;
 
-use crate::Failure;
+use super::Failure;
+use crate::arguments::ChaosOptions;
 
 /// Default directory of the report; a number is added if it exists.
 const REPORT: &str = "chaos-report";
 
 /// Runs the test. A broken promise is a failure.
-pub(crate) fn run(options: &ChaosOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &ChaosOptions) -> Result<(), Failure> {
     let target = target(options)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
     let regions = wanted.of_new(options.nodes).map_err(|why| Failure::Usage(why.to_string()))?;
@@ -37,11 +37,11 @@ pub(crate) fn run(options: &ChaosOptions) -> Result<(), Failure> {
     plan.validate().map_err(Failure::Usage)?;
     chaos_run::refuse_directory(&plan.directory).map_err(Failure::Usage)?;
     let outcome =
-        crate::on_one_thread(chaos_run::run(&plan, &|line| crate::say(format_args!("{line}"))))?;
-    crate::say(&outcome.summary);
-    crate::say(format_args!("the report is {}", outcome.report.display()));
+        super::on_one_thread(chaos_run::run(&plan, &|line| super::say(format_args!("{line}"))))?;
+    super::say(&outcome.summary);
+    super::say(format_args!("the report is {}", outcome.report.display()));
     if let Some(conclusion) = &outcome.conclusion {
-        crate::say(conclusion);
+        super::say(conclusion);
     }
     match outcome.green {
         true => Ok(()),
@@ -72,7 +72,7 @@ fn target(options: &ChaosOptions) -> Result<Target, Failure> {
 
 /// Asks the lab first whether it can serve the protocol, so that a wrong name starts nothing.
 fn lab(name: &str, options: &ChaosOptions) -> Result<Target, Failure> {
-    let (binary, nodes) = (crate::lab::find()?, options.nodes);
+    let (binary, nodes) = (super::lab::find()?, options.nodes);
     let case = options.case.iter().map(|case| format!("--case={case}"));
     let protocol: Vec<String> = [name.to_owned()].into_iter().chain(case).collect();
     let mut check = std::process::Command::new(&binary);

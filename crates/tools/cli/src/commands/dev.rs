@@ -4,7 +4,6 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use cli::arguments::DevOptions;
 use clients::local_certificates::LocalCertificates;
 use local_cluster::ForeignPageCheck;
 use local_cluster::dev_cluster::{self, DevPlan};
@@ -13,7 +12,8 @@ use local_cluster::local_member;
 use local_cluster::regions::WantedRegions;
 use node::{Settings, Surroundings, foreign_page_objection};
 
-use crate::Failure;
+use super::{Binary, Failure};
+use crate::arguments::DevOptions;
 
 /// The rules of a node's ports, for a port on the loopback interface without logins.
 const FOREIGN_PAGES: ForeignPageCheck = |headers, uri| {
@@ -22,7 +22,7 @@ const FOREIGN_PAGES: ForeignPageCheck = |headers, uri| {
 };
 
 /// Runs the cluster until it is told to stop.
-pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
+pub(super) fn run(options: DevOptions) -> Result<(), Failure> {
     let layout = dev_directory::lay_out(&options.data_dir, options.nodes, options.offset);
     let layout = layout.map_err(Failure::Usage)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
@@ -35,14 +35,14 @@ pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
     let plan = DevPlan {
         layout,
         regions: regions.map_err(|error| Failure::Usage(error.to_string()))?,
-        server: crate::server(options.etcd_binary.as_deref(), faults)?,
+        server: super::server(options.etcd_binary.as_deref(), faults)?,
         data_dir: options.data_dir,
         json: options.json,
         restart: options.restart,
         secure: options.secure,
         break_it: options.enable_faults.then_some(FOREIGN_PAGES),
     };
-    crate::on_one_thread(dev_cluster::run(&plan))
+    super::on_one_thread(dev_cluster::run(&plan))
 }
 
 /// Completes the settings of `quorate start` for a member that `dev` or `join` created: name,
@@ -50,7 +50,10 @@ pub(crate) fn run(options: DevOptions) -> Result<(), Failure> {
 ///
 /// One sentence: the directory contains the nodes of a cluster, or a node that `quorate dev` must
 /// start first.
-pub(crate) fn as_it_was_made(mut settings: Settings) -> Result<Settings, String> {
+pub(super) fn as_it_was_made(
+    binary: &dyn Binary,
+    mut settings: Settings,
+) -> Result<Settings, String> {
     let name = settings.name.as_deref().unwrap_or("default");
     let usual = || Path::new("quorate-data").join(name);
     let data_dir: PathBuf = settings.data_dir.clone().unwrap_or_else(usual);
@@ -85,7 +88,7 @@ pub(crate) fn as_it_was_made(mut settings: Settings) -> Result<Settings, String>
     let listeners = place.addresses.by_name();
     let listeners = listeners.map(|(name, address)| format!("{name} = {address:?}\n"));
     let listeners: String = listeners.collect();
-    let mut made = Settings::from_file(&listeners, "addresses", &crate::services::protocols())?;
+    let mut made = Settings::from_file(&listeners, "addresses", &binary.protocols())?;
     made.name = Some(place.name);
     if settings.initial_cluster.is_some() || settings.initial_advertise_peer_urls.is_some() {
         // The settings give the peer address, and the member listens there.

@@ -2,15 +2,15 @@
 
 use admin::target_cluster::TargetCluster;
 use admin::workflow_lists::{self, Limits};
-use cli::arguments::{QueueOptions, QueueTask, TemporalContact, WorkflowOptions};
 use clients::client_access::ClientAccess;
 
-use crate::{Failure, on_one_thread, say};
+use super::{Failure, on_one_thread, say};
+use crate::arguments::{QueueOptions, QueueTask, TemporalContact, WorkflowOptions};
 
 /// Those of `quorate dev`. `quorate server start-dev` has the first, and no standard port for etcd.
 const STANDARD_ADDRESSES: [&str; 3] = ["127.0.0.1:7233", "127.0.0.1:17233", "127.0.0.1:27233"];
 
-pub(crate) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
+pub(super) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
     let (at, stuck) = (&options.at, options.stuck);
     let access = at.contact.access.access()?;
     let addresses = addresses(at, &access)?;
@@ -19,7 +19,7 @@ pub(crate) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(crate) fn queue(options: &QueueOptions) -> Result<(), Failure> {
+pub(super) fn queue(options: &QueueOptions) -> Result<(), Failure> {
     let at = &options.at;
     let access = at.contact.access.access()?;
     let addresses = addresses(at, &access)?;

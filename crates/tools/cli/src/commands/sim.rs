@@ -11,14 +11,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use cli::arguments::SimOptions;
 use simulator::{
     Listener, Options, Profile, Recording, SeedReport, ThresholdChoice, Totals, failure_page,
     run_seed, run_seed_heard, shrink, to_json,
 };
 
-use crate::Failure;
-use crate::sim_progress::Progress;
+use super::Failure;
+use super::sim_progress::Progress;
+use crate::arguments::SimOptions;
 
 /// Default seeds.
 const SEEDS: Range<u64> = 0..50;
@@ -39,7 +39,7 @@ const INTERRUPTED: i32 = 130;
 const TRIES: (u32, u32) = (60, 1_000);
 
 /// Runs the seeds. A violation is a failure; if a planted bug should cause one, its absence is.
-pub(crate) fn run(options: &SimOptions) -> Result<(), Failure> {
+pub(super) fn run(options: &SimOptions) -> Result<(), Failure> {
     let seeds = match (&options.seeds, options.seed) {
         (Some(seeds), _) => seeds.clone(),
         (None, Some(seed)) => seed..seed.saturating_add(1),
@@ -93,11 +93,11 @@ fn run_all(seeds: Range<u64>, how: &Options, options: &SimOptions) -> Result<Fou
         found.totals.add(report);
         if single || (report.violation.is_some() && !how.profile.is_beyond_promises()) {
             progress.make_way();
-            crate::say(report);
+            super::say(report);
         }
         if repeated.is_some_and(|trace| trace != report.trace_hash) {
             progress.make_way();
-            crate::say(format_args!("seed {}: a second run took another course", report.seed));
+            super::say(format_args!("seed {}: a second run took another course", report.seed));
             found.differing.push(report.seed);
         }
         let earliest = found.first_failure.as_ref().is_none_or(|first| report.seed < first.seed);
@@ -124,7 +124,7 @@ fn on_interrupt() -> Arc<AtomicBool> {
             eprintln!("\nthe seeds under way are completed first; Ctrl-C again ends at once");
             interrupted().await
         };
-        if crate::on_one_thread(waiting).is_ok() {
+        if super::on_one_thread(waiting).is_ok() {
             std::process::exit(INTERRUPTED);
         }
     });
@@ -168,15 +168,15 @@ fn each_report(
 }
 
 fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Failure> {
-    crate::say(&found.totals);
+    super::say(&found.totals);
     let draws_all = how.profile == Profile::Swarm && how.nodes.is_none() && how.features.is_none();
     let never: Vec<_> = found.totals.marks.never().collect();
     if draws_all && found.totals.seeds >= ENOUGH_SEEDS.0 {
-        never.iter().for_each(|mark| crate::say(format_args!("no seed reached {mark:?}")));
+        never.iter().for_each(|mark| super::say(format_args!("no seed reached {mark:?}")));
     }
     let uncrossed = found.totals.never_crossed();
     if how.thresholds == ThresholdChoice::Drawn && found.totals.seeds > 1 && !uncrossed.is_empty() {
-        crate::say(format_args!("thresholds that no seed crossed: {uncrossed:?}"));
+        super::say(format_args!("thresholds that no seed crossed: {uncrossed:?}"));
     }
     if let Some(seed) = found.differing.first() {
         return Err(Failure::Failed(format!("seed {seed} does not decide its run alone")));
@@ -197,7 +197,7 @@ fn conclude(found: Found, how: &Options, options: &SimOptions) -> Result<(), Fai
         Some(first) => {
             explain(&first, how, options)?;
             if how.profile.is_beyond_promises() {
-                crate::say("caught, as it must be: this profile goes beyond what is promised");
+                super::say("caught, as it must be: this profile goes beyond what is promised");
                 return Ok(());
             }
             Err(Failure::Failed(format!("to see it again: {}", command(first.seed, how))))
@@ -221,7 +221,7 @@ fn command(seed: u64, how: &Options) -> String {
 fn explain(first: &SeedReport, how: &Options, options: &SimOptions) -> Result<(), Failure> {
     let tries = if options.shrink { TRIES.1 } else { TRIES.0 };
     let shrunk = shrink(how, first, tries);
-    crate::say(format_args!(
+    super::say(format_args!(
         "the shortest way found, in {} runs, needs {} of {} faults:",
         shrunk.tries,
         shrunk.report.schedule.len(),
@@ -229,10 +229,10 @@ fn explain(first: &SeedReport, how: &Options, options: &SimOptions) -> Result<()
     ));
     for fault in &shrunk.report.schedule {
         let millis = fault.at.0 / 1_000_000;
-        crate::say(format_args!("  at {millis} ms: {:?}", fault.kind));
+        super::say(format_args!("  at {millis} ms: {:?}", fault.kind));
     }
     if let Some(violation) = &shrunk.report.violation {
-        crate::say(format_args!("  {violation}"));
+        super::say(format_args!("  {violation}"));
     }
     let recording = Recording::default();
     let _same = run_seed_heard(first.seed, &shrunk.options, recording.listener());
@@ -242,7 +242,7 @@ fn explain(first: &SeedReport, how: &Options, options: &SimOptions) -> Result<()
         std::fs::create_dir_all(&options.report).and_then(|()| std::fs::write(&path, page));
     written
         .map_err(|error| Failure::Failed(format!("cannot write {}: {error}", path.display())))?;
-    crate::say(format_args!("the story is in {}", path.display()));
+    super::say(format_args!("the story is in {}", path.display()));
     Ok(())
 }
 
@@ -264,7 +264,7 @@ fn traced(seed: u64, how: &Options, path: &Path, options: &SimOptions) -> Result
         (report, writer.join())
     });
     written.unwrap_or_else(|_| Err(std::io::Error::other("its thread failed"))).map_err(failed)?;
-    crate::say(&report);
+    super::say(&report);
     let mut found = Found { totals: Totals::default(), first_failure: None, differing: Vec::new() };
     found.totals.add(&report);
     found.first_failure = report.violation.is_some().then_some(report);
