@@ -12,7 +12,7 @@ use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle};
 use store::{Caller, StoreFailure};
 use tonic::{Request, Response, Status};
-use topic_reports::{
+use topic_tasks::reports::{
     ConsumerGroupReport, ConsumerPosition, PartitionReport, TopicInspector, TopicReport,
 };
 

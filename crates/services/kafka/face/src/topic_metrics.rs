@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 use store::StoreFailure;
-use topic_reports::{ConsumerPosition, PartitionReport, TopicInspector, TopicReport};
+use topic_tasks::reports::{ConsumerPosition, PartitionReport, TopicInspector, TopicReport};
 
 /// Most topics with series of their own: the first ones by name.
 const TOPICS_MAX: usize = 200;

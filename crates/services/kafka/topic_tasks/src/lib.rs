@@ -11,6 +11,7 @@ mod led;
 mod limits;
 mod named_locks;
 mod partition_moves;
+pub mod reports;
 mod transactions;
 
 pub use coordinator::{Coordinator, Leadership, coordinate_groups, read_offsets, write_fenced};

@@ -8,7 +8,7 @@ use node::{NodeHandle, Question, ReportError, wall_now};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use topic_reports::{
+use topic_tasks::reports::{
     ConsumerGroupReport, ConsumerPosition, PartitionReport, TopicInspector, TopicReport,
 };
 

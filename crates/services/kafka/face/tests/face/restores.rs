@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use store::{Engine, StateMachine, StoreLimits};
-use topic_reports::TopicInspector;
+use topic_tasks::reports::TopicInspector;
 use topics::{Append, Appended, CommittedOffset, Outcome, TopicPartition};
 
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,7 +2,6 @@
 //!
 //! They show what this member has applied, so any member can answer, even without a leader. Not
 //! here: Kafka's own calls for the same (`kafka`).
-#![forbid(unsafe_code)]
 
 use clocks::{GroupId, NodeId};
 use cluster::{PartitionPlace, Topic};
