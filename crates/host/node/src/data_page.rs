@@ -6,7 +6,7 @@
 use crate::{Access, NodeHandle, ReportError};
 use keyspace::command::PermissionKind;
 use serde_json::{Value, json};
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 use store::Caller;
 use tokio::sync::Semaphore;
@@ -118,10 +118,7 @@ pub fn contains(value: &[u8], wanted: &str) -> bool {
 /// A key as a parameter.
 #[must_use]
 pub fn to_hex(key: &[u8]) -> String {
-    key.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(key)
 }
 
 /// Reads what [`to_hex`] has written.
@@ -129,10 +126,8 @@ pub fn to_hex(key: &[u8]) -> String {
 /// # Errors
 /// It is something else.
 pub fn from_hex(text: &str) -> Result<Vec<u8>, ReportError> {
-    let digit = |digit: &u8| char::from(*digit).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?).ok();
-    let bytes: Option<Vec<u8>> = text.as_bytes().chunks(2).map(byte).collect();
-    bytes.ok_or_else(|| ReportError::Invalid(format!("{text:?} is no key in hexadecimal digits")))
+    let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
+    bytes.map_err(|_| ReportError::Invalid(format!("{text:?} is no key in hexadecimal digits")))
 }
 
 /// Checks the right to read `topic:NAME` or `database:NAME`. Call it first, so that the answer does

@@ -194,7 +194,7 @@ pub fn unescape(text: &str) -> String {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 fn sha256(bytes: &[u8]) -> String {

@@ -55,8 +55,7 @@ fn without_controls(line: &str) -> String {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    let digit = |number: u8| char::from(b"0123456789abcdef"[usize::from(number)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 /// SHA-256, in hexadecimal digits.

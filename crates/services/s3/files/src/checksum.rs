@@ -4,7 +4,6 @@ use bytes::Bytes;
 use crc::{CRC_64_NVME, Crc, Table};
 use prost::{Enumeration, Message};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
-use std::fmt::Write;
 
 static NVME: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_NVME);
 
@@ -163,10 +162,7 @@ impl Hasher {
 /// Lower-case hexadecimal digits, as in ETags and signatures.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 /// The generator of a reflected CRC, whose highest bit is the coefficient of x⁰.

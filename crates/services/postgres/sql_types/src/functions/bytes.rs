@@ -182,7 +182,7 @@ fn encode(arguments: &[Datum]) -> Result<Datum> {
     let bytes = bytes(&arguments[0]);
     let mut text = String::new();
     match arguments[1].as_text().to_lowercase().as_str() {
-        "hex" => text.extend(bytes.iter().map(|byte| format!("{byte:02x}"))),
+        "hex" => data_encoding::HEXLOWER.encode_append(&bytes, &mut text),
         "escape" => {
             for &byte in bytes.iter() {
                 match byte {

@@ -12,9 +12,7 @@ pub(super) fn read_text(text: &str) -> Option<Datum> {
 
 pub(super) fn write_text(key: &[u8], out: &mut Vec<u8>) {
     out.push(b'(');
-    for byte in key {
-        out.extend_from_slice(format!("{byte:02x}").as_bytes());
-    }
+    super::text_form::write_hex(key, out);
     out.push(b')');
 }
 

@@ -513,17 +513,20 @@ fn write_uuid(bytes: &[u8], out: &mut Vec<u8>) {
         if matches!(position, 4 | 6 | 8 | 10) {
             out.push(b'-');
         }
-        out.extend_from_slice(format!("{byte:02x}").as_bytes());
+        write_hex(&[*byte], out);
     }
+}
+
+pub(super) fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
+    let start = out.len();
+    out.resize(start + 2 * bytes.len(), 0);
+    data_encoding::HEXLOWER.encode_mut(bytes, &mut out[start..]);
 }
 
 fn write_bytea(bytes: &[u8], style: &Style, out: &mut Vec<u8>) {
     if !style.bytea_escape {
         out.extend_from_slice(b"\\x");
-        for byte in bytes {
-            out.extend_from_slice(format!("{byte:02x}").as_bytes());
-        }
-        return;
+        return write_hex(bytes, out);
     }
     for &byte in bytes {
         match byte {

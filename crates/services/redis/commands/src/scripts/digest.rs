@@ -5,10 +5,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 /// The digest in lower-case hexadecimal digits.
 pub(crate) fn hexadecimal_digest(text: &[u8]) -> Bytes {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digest = digest(&SHA1_FOR_LEGACY_USE_ONLY, text);
-    let digits = digest.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| DIGITS[usize::from(digit)]).collect::<Vec<u8>>().into()
+    data_encoding::HEXLOWER.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, text).as_ref()).into()
 }
 
 #[cfg(test)]

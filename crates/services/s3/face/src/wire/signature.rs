@@ -279,9 +279,7 @@ fn sha256_hex(bytes: &[u8]) -> String {
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |digit: &u8| char::from(*digit).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from((digit(pair.first()?)? << 4) | digit(pair.get(1)?)?).ok();
-    text.as_bytes().chunks(2).map(byte).collect()
+    data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
 fn malformed(why: &str) -> Refusal {
