@@ -1,4 +1,4 @@
-//! Puts the commit into the version that `quorate --version` shows: `0.1.0 (3ec8a33)`.
+//! Puts the commit into the version that `quorate --version` shows: `0.6.0 (3ec8a33)`.
 //!
 //! Without git or outside a git checkout, the version has no commit.
 

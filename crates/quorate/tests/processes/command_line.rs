@@ -140,7 +140,7 @@ fn shells_complete_what_there_is() {
     refused(&["completions", "tcl"], &[], &["tcl", "bash"]);
 }
 
-/// `quorate 0.1.0 (3ec8a33)`, or without the commit if there is no git. Tests run a binary with
+/// `quorate 0.6.0 (3ec8a33)`, or without the commit if there is no git. Tests run a binary with
 /// planted bugs, which says so.
 #[test]
 fn the_version_names_the_commit() {
