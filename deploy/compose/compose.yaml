@@ -1,4 +1,4 @@
-# Three members with Prometheus and Grafana, for one machine. docs/deploy.md says how to build the image.
+# Three members with Prometheus and Grafana, for one machine. docs/operate/containers.md says how to build the image.
 #
 # The members have the ports of `quorate dev`. All ports are published on 127.0.0.1 only, since none needs a login.
 name: quorate

@@ -1,4 +1,4 @@
-"""The load of `quorate chaos --load`: the shop and its customers. docs/chaos.md has the protocol.
+"""The load of `quorate chaos --load`: the shop and its customers. docs/learn/chaos.md has the protocol.
 
 It prints each operation, the breaker's state and the consumers' lag. Its input names the faults.
 """

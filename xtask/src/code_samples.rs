@@ -5,7 +5,7 @@
 //! (`suites::page_samples`).
 
 /// The pages whose `console` blocks are one session, in this order.
-pub(crate) const SESSION_PAGES: [&str; 2] = ["README.md", "docs/backup.md"];
+pub(crate) const SESSION_PAGES: [&str; 2] = ["README.md", "docs/operate/backup.md"];
 
 /// How a block is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +104,7 @@ mod tests {
     fn a_block_is_run_or_says_that_it_is_not() {
         let page = "- a list\n  ```sh\n  one\n    two\n  ```\n```go fragment\n```\n~~~text\n~~~\n\
                     ```\n```\n```go\n```\n```console\n```\n```sql\n";
-        let found = of_page("docs/sql.md", page);
+        let found = of_page("docs/use/postgresql.md", page);
         let first = Sample { line: 2, kind: Kind::Shell, text: "one\n  two\n".to_owned() };
         assert_eq!(found[0], Ok(first));
         let kinds = found[1..].iter().map(|one| one.as_ref().ok().map(|sample| sample.kind));

@@ -1,4 +1,4 @@
-# Three members on three machines. docs/deploy.md says how to build the image, and what to adapt.
+# Three members on three machines. docs/operate/containers.md says how to build the image, and what to adapt.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -95,7 +95,7 @@ def pods_restart_in_turn(pods: list[Pod]) -> None:
 
 
 def lost_volume_is_replaced(pod: Pod, other: Pod) -> None:
-    """As docs/deploy.md says."""
+    """As docs/operate/containers.md says."""
     pod.kill()
     shutil.rmtree(pod.moved(pod.variables["QUORATE_DATA_DIR"]))
     peer = f"{pod.variables['ADDRESS']}:2380"

@@ -1,7 +1,7 @@
 """PostgreSQL's own regression tests, sent to PostgreSQL 15 and here. Counts the equal answers of each file.
 
 Usage: with_regression.py FOLDER HOST:PORT… The folder is `src/test/regress` of PostgreSQL's source. A file fails
-if its share of equal answers is below that in docs/testing.md. RECORD=1 prints the lines for that table.
+if its share of equal answers is below that in docs/internals/testing.md. RECORD=1 prints the lines for that table.
 """
 
 import functools
@@ -18,7 +18,7 @@ from stock_server import stock_server
 
 FOLDER = pathlib.Path(sys.argv[1])
 HOST, PORT = sys.argv[2].rsplit(":", 1)
-RECORDED = pathlib.Path(__file__).parents[3] / "docs/testing.md"
+RECORDED = pathlib.Path(__file__).parents[3] / "docs/internals/testing.md"
 SECONDS_EACH = 5
 
 # About the server itself, or its files.

@@ -1,4 +1,4 @@
-"""Measures the recipes of docs/slots.md on three nodes, and prints the figures."""
+"""Measures the recipes of docs/use/redis-cluster.md on three nodes, and prints the figures."""
 
 import multiprocessing
 import pathlib

@@ -27,7 +27,7 @@ from temporalio.exceptions import WorkflowAlreadyStartedError
 from temporalio.service import RPCError, RPCStatusCode
 
 OLD, NEW, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
-# What clients may see of a member that stops: lost connections, and errors after which docs/sql.md
+# What clients may see of a member that stops: lost connections, and errors after which docs/use/postgresql.md
 # and Redis' clients say to try again. Releases up to level 4 cancel a running statement (57014).
 REPEATABLE_STATES = {"40001", "57014", "57P01", "57P02", "57P03"}
 REPEATABLE_WORDS = ("LOADING", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN")

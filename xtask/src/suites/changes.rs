@@ -152,6 +152,6 @@ mod tests {
         assert_eq!(needed("Cargo.lock"), all);
         assert_eq!(needed("crates/services/kafka/face/src/lib.rs"), ["kafka", "batch", "readme"]);
         assert_eq!(needed("xtask/clients/redis/checks.py"), ["redis"]);
-        assert!(needed("docs/sql.md").is_empty());
+        assert!(needed("docs/use/postgresql.md").is_empty());
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! The scripts in `xtask/clients/differential` run on a new cluster of three members of each kind.
 //! The output must be equal once ids, times and addresses are masked. Accepted differences are
-//! listed in `differences.txt` there, under their titles in docs/etcd.md; a listed difference that
-//! no longer occurs is a failure too. Not here: the commands (scripts) and the masks.
+//! listed in `differences.txt` there, under their titles in docs/reference/etcd.md; a listed
+//! difference that no longer occurs is a failure too. Not here: the commands (scripts) and the
+//! masks.
 
 mod listed_differences;
 mod transcript;

@@ -52,7 +52,7 @@ pub(super) fn short_lived(context: &Context, tally: &mut Tally) {
     run(context, tally, "short-lived");
 }
 
-/// What docs/operations.md says to do when something goes wrong.
+/// What docs/operate/troubleshooting.md says to do when something goes wrong.
 pub(super) fn troubles(context: &Context, tally: &mut Tally) {
     if let Err(why) = run_program(context, tally, "troubles.py", "troubles", "all".as_ref()) {
         tally.fail("healing: the table of troubles is tried to its end", &why);

@@ -12,7 +12,8 @@ use super::tally::Tally;
 use crate::code_samples::{self, Kind, Sample};
 
 /// The pages whose samples the gate runs.
-const GATE_PAGES: [&str; 4] = ["docs/kafka.md", "docs/sql.md", "docs/redis.md", "docs/recipes.md"];
+const GATE_PAGES: [&str; 4] =
+    ["docs/use/kafka.md", "docs/use/postgresql.md", "docs/use/redis.md", "docs/use/recipes.md"];
 
 /// All samples of all pages.
 pub(super) fn all(context: &Context, tally: &mut Tally) {

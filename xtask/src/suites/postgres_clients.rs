@@ -135,7 +135,7 @@ pub(super) fn captures(context: &Context, tally: &mut Tally) {
     });
 }
 
-/// PostgreSQL's regression tests have as many equal answers as `docs/testing.md` says.
+/// PostgreSQL's regression tests have as many equal answers as `docs/internals/testing.md` says.
 pub(super) fn regression(context: &Context, tally: &mut Tally) {
     run(context, tally, "regression", || {
         let folder = context.regression.as_ref().ok_or(

@@ -1,4 +1,4 @@
-//! Checks that the commands of the README and of docs/backup.md print what the pages show.
+//! Checks that the commands of the README and of docs/operate/backup.md print what the pages show.
 //!
 //! One shell runs every line of a `console` block that begins with `$ `, in order, next to a new
 //! `quorate dev`. `LEADER` stands for the leader's process id. Ports are moved, so that an etcd on

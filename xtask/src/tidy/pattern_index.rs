@@ -1,4 +1,5 @@
-//! The pattern index: `docs/patterns.md` gives each pattern its command, its file and its test.
+//! The pattern index: `docs/learn/patterns.md` gives each pattern its command, its file and its
+//! test.
 //!
 //! A row is `| Pattern (other name) | Purpose | [code](…) | [test](…) |`. The module doc of the
 //! file uses one of the names, and a sample that `deep docs` takes has a comment `# Pattern: …`.
@@ -9,7 +10,7 @@ use super::source_tree::SourceTree;
 use super::{Violation, links};
 use crate::code_samples::{self, Kind};
 
-const INDEX: &str = "docs/patterns.md";
+const INDEX: &str = "docs/learn/patterns.md";
 
 /// How the header of a table of patterns ends; the page has other tables too.
 const LAST_COLUMNS: &str = "| File | Tests |";

@@ -51,7 +51,7 @@ impl Fixture {
         }
         // One line that names them all is longer than a line may be: the fixture lists it.
         self.write(PATTERN_FILE, &format!("{first_line}\nfn shown() {{}}\n"));
-        self.write("docs/patterns.md", &format!("{rows}\n```sh\n{comments}```\n"));
+        self.write("docs/learn/patterns.md", &format!("{rows}\n```sh\n{comments}```\n"));
         self.link_from_readme(&[]);
     }
 
@@ -59,7 +59,7 @@ impl Fixture {
     fn link_from_readme(&self, targets: &[&str]) {
         let links = targets.iter().map(|target| format!("[more]({target})\n"));
         let links = links.collect::<Vec<_>>().concat();
-        self.write("README.md", &format!("# Read me\n[patterns](docs/patterns.md)\n{links}"));
+        self.write("README.md", &format!("# Read me\n[patterns](docs/learn/patterns.md)\n{links}"));
     }
 
     fn write(&self, path: &str, text: &str) {
@@ -337,7 +337,7 @@ fn a_declaration_without_a_body_is_not_a_long_function() {
 #[test]
 fn a_pattern_without_a_file_a_test_a_command_or_its_name_is_found() {
     let fixture = Fixture::new("patterns");
-    let index = "docs/patterns.md";
+    let index = "docs/learn/patterns.md";
     let tree = SourceTree::load(&fixture.root).expect("the fixture is readable");
     let page = tree.get(index).expect("the index is there").text.clone();
     let row = |file: &str, test: &str| format!("| heartbeat | It helps. | {file} | {test} |\n");
@@ -349,14 +349,14 @@ fn a_pattern_without_a_file_a_test_a_command_or_its_name_is_found() {
     ];
     for replacement in planted {
         fixture.write(index, &page.replace(&row(CODE_LINK, TEST_LINK), &replacement));
-        fixture.expect(&["pattern-index docs/patterns.md"]);
+        fixture.expect(&["pattern-index docs/learn/patterns.md"]);
     }
     fixture.write(index, &page.replace("# heartbeat: see", "# see"));
-    fixture.expect(&["pattern-index docs/patterns.md"]);
+    fixture.expect(&["pattern-index docs/learn/patterns.md"]);
     fixture.write(index, &page.replace("```sh", "```sh fragment"));
     assert_eq!(fixture.violations().len(), super::pattern_index::REQUIRED.len());
     fixture.remove(index);
-    fixture.expect(&["document-reference README.md", "pattern-index docs/patterns.md"]);
+    fixture.expect(&["document-reference README.md", "pattern-index docs/learn/patterns.md"]);
 }
 
 #[test]

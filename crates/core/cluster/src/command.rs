@@ -1,5 +1,5 @@
 //! The commands of the consistent core, their answers and errors. The encoding is in
-//! docs/formats.md, Commands.
+//! docs/internals/formats.md, Commands.
 
 use crate::available_databases::{QuorumView, get_options, put_options};
 use crate::member::{

@@ -1,4 +1,5 @@
-//! The engine keys of the consistent core's records. The byte tables are in docs/formats.md, State.
+//! The engine keys of the consistent core's records. The byte tables are in
+//! docs/internals/formats.md, State.
 
 use bytes::{BufMut, Bytes};
 use store::Layout;

@@ -1,4 +1,5 @@
-//! The encoding of commands in log entries. The byte table is in docs/formats.md, Commands.
+//! The encoding of commands in log entries. The byte table is in docs/internals/formats.md,
+//! Commands.
 //!
 //! Invariant: `decode(encode(c)) == c`. The decoder accepts any input: it never panics, its
 //! recursion is limited by [`TXN_DEPTH_MAX`], and it allocates at most a small multiple of the

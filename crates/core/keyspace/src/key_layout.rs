@@ -1,5 +1,5 @@
 //! The engine keys of a keyspace's records, and their encoding. The byte tables are in
-//! docs/formats.md, State.
+//! docs/internals/formats.md, State.
 //!
 //! Invariant: the engine sorts the records of a space in their natural order: user keys by their
 //! bytes, revisions by time.

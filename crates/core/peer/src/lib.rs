@@ -1,5 +1,5 @@
 //! The protocol between members: handshake, frames and the encoding of messages. The byte tables
-//! are in docs/formats.md, section "Peer protocol".
+//! are in docs/internals/formats.md, section "Peer protocol".
 //!
 //! Two members use one connection for all messages of consensus, in both directions. This pattern,
 //! Single-Socket Channel, is also used between Kafka brokers, in ZooKeeper's ZAB and in

@@ -1,5 +1,5 @@
-//! Encodes consensus state and entries as log records. The byte tables are in docs/formats.md,
-//! "Records of a group".
+//! Encodes consensus state and entries as log records. The byte tables are in
+//! docs/internals/formats.md, "Records of a group".
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use clocks::{LogPosition, NodeId, Term};

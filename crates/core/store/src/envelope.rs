@@ -1,5 +1,5 @@
 //! Envelope: a command in a log entry, with its session, its number and its caller. The byte table
-//! is in docs/formats.md, Commands.
+//! is in docs/internals/formats.md, Commands.
 //!
 //! With the session and the number, the state machine applies a repeated request only once. The
 //! command itself is opaque here; only the group's machine can read it. Invariant:
@@ -81,8 +81,8 @@ impl Caller {
     }
 }
 
-// Kinds of commands that every group supports. Those of the machines are listed in docs/formats.md.
-// No number is used twice.
+// Kinds of commands that every group supports. Those of the machines are listed in
+// docs/internals/formats.md. No number is used twice.
 const OPEN_SESSION: u8 = 1;
 const RAISE_RULES: u8 = 13;
 

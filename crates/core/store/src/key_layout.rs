@@ -1,4 +1,5 @@
-//! Key Layout: the engine keys of a group's records. The byte tables are in docs/formats.md, State.
+//! Key Layout: the engine keys of a group's records. The byte tables are in
+//! docs/internals/formats.md, State.
 //!
 //! Every key begins with (group u32, generation u32, space u8), big-endian. So a group, one of its
 //! generations, and a space of that are each one range of keys. Spaces 1 and 5 belong to the common

@@ -2,11 +2,11 @@
 
 /// Format version of the state in the engine.
 pub const STATE_FORMAT: u16 = 1;
-/// Version of the envelope that carries a command (docs/formats.md, Commands).
+/// Version of the envelope that carries a command (docs/internals/formats.md, Commands).
 pub const ENVELOPE_VERSION: u8 = 1;
 /// Version of the envelope that also names a caller.
 pub const ENVELOPE_VERSION_WITH_CALLER: u8 = 2;
-/// Version of the chunks of a snapshot (docs/formats.md, State).
+/// Version of the chunks of a snapshot (docs/internals/formats.md, State).
 pub const SNAPSHOT_VERSION: u8 = 1;
 /// Voters compare their chain hashes at every multiple of this index.
 pub const HASH_INTERVAL: u64 = 1024;

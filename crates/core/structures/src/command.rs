@@ -1,4 +1,4 @@
-//! What members send to the leader, and what the leader logs (docs/formats.md, Commands).
+//! What members send to the leader, and what the leader logs (docs/internals/formats.md, Commands).
 
 use crate::limits::DECISION_BYTES;
 use crate::space::Space;

@@ -1,5 +1,5 @@
-//! The spaces of a group's records (docs/formats.md, State). The name of a record begins with its
-//! space. The rest of a name, and the values, belong to who decides.
+//! The spaces of a group's records (docs/internals/formats.md, State). The name of a record begins
+//! with its space. The rest of a name, and the values, belong to who decides.
 
 use store::DecodeError;
 

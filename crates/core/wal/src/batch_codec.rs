@@ -1,5 +1,5 @@
 //! Encodes and decodes a batch, which one write makes durable completely or not at all. The layout
-//! is in docs/formats.md, "Batch".
+//! is in docs/internals/formats.md, "Batch".
 //!
 //! The header and each record have their own checksums. Together they cover every byte except the
 //! padding. A batch is valid only if all its records are, and if they fill it exactly.

@@ -1,4 +1,4 @@
-//! The records that the host appends to the log. The byte layout is in docs/formats.md.
+//! The records that the host appends to the log. The byte layout is in docs/internals/formats.md.
 
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition};

@@ -1,4 +1,4 @@
-//! Encodes and decodes one record. The layout is in docs/formats.md, "Record".
+//! Encodes and decodes one record. The layout is in docs/internals/formats.md, "Record".
 //!
 //! A record's checksum also covers its place: segment incarnation, byte offset and batch number.
 //! These are not stored with the record. So a record that is found in another place has a wrong

@@ -1,5 +1,5 @@
 //! Encodes and decodes the start of a segment: its header, and the records that repeat the state of
-//! every group. The layout is in docs/formats.md, "Segment header".
+//! every group. The layout is in docs/internals/formats.md, "Segment header".
 
 use crate::batch_codec;
 use crate::record_codec::{self, Belonging, FoundRecord, u32_at, u64_at};

@@ -1,7 +1,7 @@
 //! Profiles: what kind of world a seed draws, from one without faults to ones beyond the promises.
 //!
-//! A promise has limits (docs/guarantees.md). In the two profiles beyond them a violation is
-//! expected, and one that is not found says that the checks are hollow.
+//! A promise has limits (docs/reference/guarantees.md). In the two profiles beyond them a violation
+//! is expected, and one that is not found says that the checks are hollow.
 
 use crate::faults::fault_kind::FaultKind;
 use crate::faults::mutant::Mutant;

@@ -1,4 +1,4 @@
-//! Reads version 1 of the trace, which `quorate sim --trace` writes (docs/testing.md).
+//! Reads version 1 of the trace, which `quorate sim --trace` writes (docs/internals/testing.md).
 //!
 //! That version has no steps, bodies or logs, and counts nodes and clients from 0. Here they count
 //! from 1, and a node's state is its role, term and commit index in each group.

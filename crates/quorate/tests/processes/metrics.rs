@@ -1,5 +1,5 @@
 //! The metrics of running members. A strict parser reads the text format (version 0.0.4), and the
-//! list in docs/monitoring.md must match, as must the alert rules and the dashboard.
+//! list in docs/reference/metrics.md must match, as must the alert rules and the dashboard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -100,9 +100,9 @@ fn check_histogram(family: &Family) {
     }
 }
 
-/// Name → type of the metrics that docs/monitoring.md lists.
+/// Name → type of the metrics that docs/reference/metrics.md lists.
 fn documented() -> BTreeMap<String, String> {
-    let document = include_str!("../../../../docs/monitoring.md");
+    let document = include_str!("../../../../docs/reference/metrics.md");
     let (_, section) = document.split_once("\n## Metrics\n").expect("a section on metrics");
     let (section, _) = section.split_once("\n## ").expect("it is not the last one");
     let rows = section.lines().filter_map(|line| line.strip_prefix("| `quorate_"));

@@ -1,4 +1,4 @@
-//! The next number of a sequence, as described in docs/locks.md: the version of a key, which a
+//! The next number of a sequence, as described in docs/use/locks.md: the version of a key, which a
 //! transaction increases if it is unchanged.
 //!
 //! Invariant: no two callers get the same number. A number is skipped if the answer to its caller

@@ -248,7 +248,8 @@ pub struct SimOptions {
     /// [default: chosen by the seed].
     #[arg(long, value_parser = parse_feature, value_delimiter = ',')]
     pub features: Vec<Feature>,
-    /// Write the events of the single seed to this file, as lines of JSON (docs/testing.md).
+    /// Write the events of the single seed to this file, as lines of JSON
+    /// (docs/internals/testing.md).
     #[arg(long)]
     pub trace: Option<PathBuf>,
     /// Include the steps of every machine in the trace.

@@ -1,5 +1,5 @@
-//! Reads which member owns a data directory, from its file `identity` (docs/formats.md, "Data
-//! directory"). `quorate dev` needs that before it starts the member.
+//! Reads which member owns a data directory, from its file `identity` (docs/internals/formats.md,
+//! "Data directory"). `quorate dev` needs that before it starts the member.
 //!
 //! The member itself checks the file and reports errors in it.
 

@@ -2,8 +2,8 @@
 //! directory that records them. The next `quorate dev` reads it, and so does `quorate start`
 //! without other options.
 //!
-//! docs/formats.md describes the file under "Data directory". Not here: the list of members
-//! (`dev_directory`).
+//! docs/internals/formats.md describes the file under "Data directory". Not here: the list of
+//! members (`dev_directory`).
 
 use std::fs::{DirBuilder, File};
 use std::io::{ErrorKind, Read, Write};

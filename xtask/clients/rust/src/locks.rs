@@ -1,4 +1,4 @@
-//! Locks of the server, and the fence without which they are none (docs/locks.md).
+//! Locks of the server, and the fence without which they are none (docs/use/locks.md).
 
 use std::time::Duration;
 

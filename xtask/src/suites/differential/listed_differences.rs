@@ -2,7 +2,7 @@
 //!
 //! A block of `differences.txt` reads
 //! ```text
-//! [3.4 3.6, kv] Title of the difference in docs/etcd.md
+//! [3.4 3.6, kv] Title of the difference in docs/reference/etcd.md
 //! $ etcdctl command
 //! - what etcd said
 //! + what Quorate says
@@ -16,7 +16,7 @@ use std::path::Path;
 const LIST: &str = "xtask/clients/differential/differences.txt";
 
 /// Where every difference is explained.
-const DOCUMENT: &str = "docs/etcd.md";
+const DOCUMENT: &str = "docs/reference/etcd.md";
 
 /// A command that does not say what it says against etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]

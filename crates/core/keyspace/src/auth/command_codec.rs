@@ -1,4 +1,4 @@
-//! The encoding of the commands that change users and roles (docs/formats.md, Commands).
+//! The encoding of the commands that change users and roles (docs/internals/formats.md, Commands).
 
 use super::AccessKey;
 use super::records::{get_permission, put_permission};

@@ -1,5 +1,5 @@
 //! The records of users, roles and authentication in the engine. The byte tables are in
-//! docs/formats.md, State.
+//! docs/internals/formats.md, State.
 
 use super::range_permissions::RangePermissions;
 use crate::command::{Permission, PermissionKind, TokenSecret};

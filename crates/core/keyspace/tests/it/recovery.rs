@@ -123,7 +123,7 @@ fn compaction_leaves_one_version_of_each_live_key_and_the_events_of_its_revision
         let contents = group.engine.contents();
         contents.iter().filter(|(key, _)| key[7] == 1 && key[8] == space).count()
     };
-    // Spaces of docs/formats.md: current, history, events. One more: the deletion.
+    // Spaces of docs/internals/formats.md: current, history, events. One more: the deletion.
     assert_eq!([of(2), of(3), of(4)], [live, live + 1, live + 1]);
 }
 

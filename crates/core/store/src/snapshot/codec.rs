@@ -1,5 +1,6 @@
-//! Encodes and decodes the chunks of a snapshot (docs/formats.md, State). A chunk contains tagged
-//! records and a checksum. The checksum also covers the snapshot's position and the chunk's number.
+//! Encodes and decodes the chunks of a snapshot (docs/internals/formats.md, State). A chunk
+//! contains tagged records and a checksum. The checksum also covers the snapshot's position and the
+//! chunk's number.
 
 use crate::chain_hash::ChainHash;
 use crate::codec::{DecodeError, get_u8, put_bytes};
@@ -11,8 +12,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use clocks::LogPosition;
 use std::ops::Bound;
 
-// The tags of the common records. Those of the machines are listed in docs/formats.md. No number is
-// used twice.
+// The tags of the common records. Those of the machines are listed in docs/internals/formats.md. No
+// number is used twice.
 pub(super) const HEADER: u8 = 1;
 pub(super) const SESSION: u8 = 3;
 pub(super) const TRAILER: u8 = 5;

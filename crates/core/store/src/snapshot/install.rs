@@ -44,7 +44,7 @@ pub(crate) enum Staged {
 /// A record of a snapshot, for tools that inspect it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TakenRecord {
-    /// The type of the record (docs/formats.md, State).
+    /// The type of the record (docs/internals/formats.md, State).
     pub tag: u8,
     /// The bytes after the tag.
     pub fields: Bytes,

@@ -1,5 +1,5 @@
 //! Backup file: snapshots of all groups as a stream of bytes that can be checked for completeness
-//! (format: docs/formats.md, Backup file).
+//! (format: docs/internals/formats.md, Backup file).
 //!
 //! `etcdctl snapshot save` writes the stream to a file. It requires only that the length modulo 512
 //! is 32, and that the last 32 bytes are the SHA-256 of the rest. The content is snapshots in the

@@ -1,9 +1,9 @@
 //! Maps etcd's flags and `ETCD_*` variables to settings of this program.
 //!
 //! A flag with an equivalent setting is accepted. A flag that tunes a mechanism which does not
-//! exist here is ignored, with a note in the log (docs/etcd.md lists these). A flag is refused if
-//! ignoring it would break something that the user relies on. Flags that etcd does not know are
-//! left to the settings.
+//! exist here is ignored, with a note in the log (docs/reference/etcd.md lists these). A flag is
+//! refused if ignoring it would break something that the user relies on. Flags that etcd does not
+//! know are left to the settings.
 
 /// How one of etcd's flags is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ use Meaning::{ConfigFile, Ignored, Named, Refused, Same};
 
 const LOG: &str = "snapshots are taken, and the log is cut, when there is something to cut";
 const ENGINE: &str = "the storage engine is another one and needs no such tuning";
-const TUNED: &str = "connections keep the limits of docs/etcd.md";
+const TUNED: &str = "connections keep the limits of docs/reference/etcd.md";
 const ALWAYS: &str = "it is always so";
 const CHECKED: &str = "replicas are compared all the time, whatever is set";
 const LEASES: &str = "leases survive a change of leader, whatever is set";

@@ -1,9 +1,9 @@
 //! The response of `/metrics` as Prometheus text (version 0.0.4): the node's counters
 //! ([`Meters`](crate::Meters)), and gauges that are read for each request.
 //!
-//! docs/monitoring.md lists the metrics that begin with `quorate_`; a test compares the list with a
-//! real response. Each metric has exactly one HELP and one TYPE, whether or not the core answers.
-//! Not here: metrics for each method, which the etcd face keeps.
+//! docs/reference/metrics.md lists the metrics that begin with `quorate_`; a test compares the list
+//! with a real response. Each metric has exactly one HELP and one TYPE, whether or not the core
+//! answers. Not here: metrics for each method, which the etcd face keeps.
 
 use crate::NodeHandle;
 use crate::metrics::meters::Gauge;

@@ -4,8 +4,8 @@
 //! so that the identity no longer depends on settings. It also lists the other members' addresses
 //! of that time, because a member without state must still find them.
 //!
-//! Invariant: each identity has exactly one form as text, checksum included. docs/formats.md
-//! describes it under "Data directory".
+//! Invariant: each identity has exactly one form as text, checksum included.
+//! docs/internals/formats.md describes it under "Data directory".
 
 use clocks::NodeId;
 use std::fmt::Write;

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_BYTES_MAX: u64 = 2 << 30;
 const GLANCE_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Where the engine keeps long values (docs/formats.md, Data directory).
+/// Where the engine keeps long values (docs/internals/formats.md, Data directory).
 const VALUE_FILES: &str = "state/long-values";
 
 /// The log may take this much of the disk for members that are away, and no more than this many

@@ -1,7 +1,7 @@
 //! The journal of a chaos run: all data of the report as one JSON document.
 //!
-//! docs/chaos.md describes the schema. A change that affects readers increases [`SCHEMA`]. Times
-//! are milliseconds since the start of the run unless their name tells otherwise.
+//! docs/learn/chaos.md describes the schema. A change that affects readers increases [`SCHEMA`].
+//! Times are milliseconds since the start of the run unless their name tells otherwise.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Flips a bit in an old, synced part of a write-ahead log. docs/formats.md describes the file.
+//! Flips a bit in an old, synced part of a write-ahead log. docs/internals/formats.md describes the
+//! file.
 //!
 //! The damaged batch is in the newest segment, which recovery always reads. It is not one of the
 //! last batches, where damage looks like a torn write. It also holds no state of a group, without

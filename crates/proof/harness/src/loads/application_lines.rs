@@ -1,4 +1,4 @@
-//! The lines of JSON by which a user's load and check report to a chaos run. docs/chaos.md
+//! The lines of JSON by which a user's load and check report to a chaos run. docs/learn/chaos.md
 //! describes them. Other output is kept as words.
 //!
 //! Invariant: no output makes the run use more than a bounded amount of memory, and a line that is

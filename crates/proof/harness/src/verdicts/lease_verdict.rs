@@ -19,7 +19,7 @@ use crate::verdicts::verdict::{Verdict, shortened};
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;
 
-/// Quorate's promise (docs/guarantees.md), with three more seconds for a busy machine.
+/// Quorate's promise (docs/reference/guarantees.md), with three more seconds for a busy machine.
 pub(crate) const OURS: Promise = Promise {
     drift_ppm: 500,
     // The slack, without the drift of clocks and a rounded millisecond.

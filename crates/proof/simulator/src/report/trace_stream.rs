@@ -1,8 +1,8 @@
 //! Trace: what happens in a run, as a stream of events that people and programs can read.
 //!
 //! Invariant: listening changes nothing in the run. The JSON form of every event is documented in
-//! docs/testing.md and carries a version. Not here: the rolling hash (`trace_hash`), pictures
-//! (`failure_page`).
+//! docs/internals/testing.md and carries a version. Not here: the rolling hash (`trace_hash`),
+//! pictures (`failure_page`).
 
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;

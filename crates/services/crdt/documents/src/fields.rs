@@ -1,4 +1,5 @@
-//! Fields: how the updates of a document lie in its hash. The names are in docs/formats.md.
+//! Fields: how the updates of a document lie in its hash. The names are in
+//! docs/internals/formats.md.
 //!
 //! A field is named by the SHA-256 of its update. So an update that arrives twice is stored once,
 //! and a name stands for the same content at every member. Invariant: what does not match its name

@@ -1,4 +1,4 @@
-//! What members ask each other, and what they answer. The bytes are in docs/formats.md.
+//! What members ask each other, and what they answer. The bytes are in docs/internals/formats.md.
 
 use crate::{Dot, Origin, Vector};
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,4 +1,4 @@
-//! The engine keys of the records. The byte tables are in docs/formats.md, State.
+//! The engine keys of the records. The byte tables are in docs/internals/formats.md, State.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;

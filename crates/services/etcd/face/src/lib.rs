@@ -7,9 +7,9 @@
 //! listener ─▶ front_end ─▶ dispatch ─┬─▶ the services: keyspace, watch, lease, cluster and so on
 //! (one per runtime)                  └─▶ http_endpoints: /version /health /livez /readyz /metrics
 //! ```
-//! Runtimes share nothing: a connection stays on the runtime that accepted it. docs/etcd.md lists
-//! what is supported. Not here: the meaning of a command (`store`). `wire` validates and translates
-//! messages and has the error texts.
+//! Runtimes share nothing: a connection stays on the runtime that accepted it.
+//! docs/reference/etcd.md lists what is supported. Not here: the meaning of a command (`store`).
+//! `wire` validates and translates messages and has the error texts.
 
 #![forbid(unsafe_code)]
 

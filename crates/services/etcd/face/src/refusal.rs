@@ -17,7 +17,7 @@ pub(super) fn failed_read(failure: &StoreFailure) -> Status {
 
 /// The status for a method that does not exist here.
 pub(super) fn unimplemented(method: &str) -> Status {
-    Status::unimplemented(format!("quorate: {method} is not built yet; see docs/etcd.md"))
+    Status::unimplemented(format!("quorate: {method} is not built yet; see docs/reference/etcd.md"))
 }
 
 #[cfg(test)]

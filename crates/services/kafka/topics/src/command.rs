@@ -1,5 +1,5 @@
-//! The commands of a group of partitions, and their answers. The encoding is in docs/formats.md,
-//! Commands.
+//! The commands of a group of partitions, and their answers. The encoding is in
+//! docs/internals/formats.md, Commands.
 
 use crate::committed_offset::{get_offset, get_place, put_offset, put_place};
 use crate::limits::ADMISSION_LEVEL;

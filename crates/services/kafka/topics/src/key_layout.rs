@@ -1,4 +1,5 @@
-//! The engine keys of a group's partitions, producers and offsets (docs/formats.md, State).
+//! The engine keys of a group's partitions, producers and offsets (docs/internals/formats.md,
+//! State).
 //!
 //! The keys of batches and segments contain their *last* offset. So the first key at or after an
 //! offset belongs to the batch that contains it.

@@ -1,4 +1,5 @@
-//! The commands of a group of rows, and their answers. docs/formats.md lists their numbers.
+//! The commands of a group of rows, and their answers. docs/internals/formats.md lists their
+//! numbers.
 
 use crate::commit::{Commit, Holder, Parts, Read, Timestamp, Write};
 use crate::limits::LEVEL_4_STORAGE;

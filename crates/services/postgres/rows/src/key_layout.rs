@@ -1,4 +1,4 @@
-//! The engine keys of a group of rows (docs/formats.md, State).
+//! The engine keys of a group of rows (docs/internals/formats.md, State).
 
 use crate::limits::STORAGE_BYTES;
 use crate::{Span, Timestamp};

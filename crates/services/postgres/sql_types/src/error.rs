@@ -202,7 +202,7 @@ impl Error {
     /// For what PostgreSQL serves and this server does not.
     pub fn unsupported(what: impl std::fmt::Display) -> Self {
         Self::new(state::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
-            .hint("docs/sql.md lists what is served.")
+            .hint("docs/reference/postgresql.md lists what is served.")
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 //! Lock Call: what members say to each other about the locks of their sessions.
 //!
 //! The leader of the first group with rows knows them all (`lock_keeper`). Nothing of this is
-//! logged. docs/formats.md lists the fields.
+//! logged. docs/internals/formats.md lists the fields.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{NodeId, Term};

@@ -1,5 +1,5 @@
 //! The records of keys: a string with its value, or a structure whose elements have records of
-//! their own. The byte tables are in docs/formats.md, State.
+//! their own. The byte tables are in docs/internals/formats.md, State.
 
 use crate::limits::{DATABASES, STRING_BYTES_MAX};
 use bytes::{Bytes, BytesMut};

@@ -1,4 +1,5 @@
-//! The commands of a group of chunks (docs/formats.md, Files). Both can be repeated without harm.
+//! The commands of a group of chunks (docs/internals/formats.md, Files). Both can be repeated
+//! without harm.
 
 use crate::ChunkId;
 use bytes::{BufMut, Bytes, BytesMut};

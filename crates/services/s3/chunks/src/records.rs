@@ -1,4 +1,5 @@
-//! The records of a group of chunks, in the engine and in snapshots (docs/formats.md, Files).
+//! The records of a group of chunks, in the engine and in snapshots (docs/internals/formats.md,
+//! Files).
 
 use crate::ChunkId;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,5 +1,5 @@
-//! The names of the group's records (docs/formats.md, Files). Numbers are big-endian, so names sort
-//! as their fields do. The names of files contain no NUL.
+//! The names of the group's records (docs/internals/formats.md, Files). Numbers are big-endian, so
+//! names sort as their fields do. The names of files contain no NUL.
 
 use crate::records::{Garbage, Id};
 use bytes::Bytes;

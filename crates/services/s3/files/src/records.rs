@@ -1,5 +1,6 @@
-//! The values of the group's records, as Protocol Buffers (docs/formats.md, Files). Their names are
-//! in `names`. Times that end in `date_ms` are dates for clients; all others are the group's time.
+//! The values of the group's records, as Protocol Buffers (docs/internals/formats.md, Files). Their
+//! names are in `names`. Times that end in `date_ms` are dates for clients; all others are the
+//! group's time.
 
 use crate::checksum::{Checksum, Scheme};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The names of records (docs/formats.md, Workflows). A namespace is a database of
+//! The names of records (docs/internals/formats.md, Workflows). A namespace is a database of
 //! `structures::Space`, and a run is a structure in it.
 
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,5 +1,5 @@
-//! What records hold (docs/formats.md, Workflows). They are encoded as protocol messages, so a
-//! later version can add fields. Dates are milliseconds since 1970, and 0 stands for none.
+//! What records hold (docs/internals/formats.md, Workflows). They are encoded as protocol messages,
+//! so a later version can add fields. Dates are milliseconds since 1970, and 0 stands for none.
 
 use crate::exchange::Given;
 use crate::runs::run_ids::run_id;

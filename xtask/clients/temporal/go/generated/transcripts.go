@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// Fields that only Temporal's server has. docs/temporal.md lists them.
+// Fields that only Temporal's server has. docs/reference/temporal.md lists them.
 var leftOut = []string{"taskId", "prevAutoResetPoints"}
 
 // Fields that differ in each play. They have to be set at both servers, or at none.

@@ -1,5 +1,5 @@
 //! The Election service: candidates queue, and the first one leads. The revision at which the
-//! leader's key was created is its fencing token (`rev`, docs/locks.md).
+//! leader's key was created is its fencing token (`rev`, docs/use/locks.md).
 
 use crate::key_watch::KeyWatch;
 use crate::locks::lock_queue::{LockQueue, OnBehalf, keys_of};

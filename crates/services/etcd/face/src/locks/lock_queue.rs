@@ -6,7 +6,7 @@
 //! queue, whatever step was in progress.
 //!
 //! A holder may believe that it has the lock after it lost it. Only the fencing token protects
-//! against that: the revision at which the holder's key was created (docs/locks.md).
+//! against that: the revision at which the holder's key was created (docs/use/locks.md).
 //!
 //! All requests go to the KV service on the caller's behalf, so that its permissions apply.
 

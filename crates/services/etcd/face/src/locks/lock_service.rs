@@ -1,5 +1,5 @@
 //! The Lock service. The reply's revision and the one at which the key was created are fencing
-//! tokens: both are greater for each new holder (docs/locks.md).
+//! tokens: both are greater for each new holder (docs/use/locks.md).
 
 use crate::locks::lock_queue::{LOST_LOCK, LockQueue, OnBehalf};
 use crate::wire::lock::Line;

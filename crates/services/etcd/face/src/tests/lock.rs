@@ -1,4 +1,4 @@
-//! Locks over the wire; and why a lock without a fence is not a lock (docs/locks.md).
+//! Locks over the wire; and why a lock without a fence is not a lock (docs/use/locks.md).
 
 use super::fake_core::{FakeCore, block_on};
 use crate::wire::pb;

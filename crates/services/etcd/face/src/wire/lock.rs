@@ -2,7 +2,7 @@
 //! each belongs to a lease. The lease whose key was created first holds the lock, or leads.
 //!
 //! etcd's server and its Go client use the same keys, so that all of them share one queue. The
-//! revision at which a key was created is its fencing token (docs/locks.md).
+//! revision at which a key was created is its fencing token (docs/use/locks.md).
 
 use super::errors::{Code, ProtocolError};
 use super::{mvccpb, pb};

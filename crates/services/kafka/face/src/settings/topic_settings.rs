@@ -48,7 +48,8 @@ const fn setting(name: &'static str, default: &'static str, kind: Kind) -> Setti
 const FOREVER: &str = "9223372036854775807";
 const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 
-/// Those without an effect here are kept, so that tools find what they have set (docs/kafka.md).
+/// Those without an effect here are kept, so that tools find what they have set
+/// (docs/reference/kafka.md).
 pub(crate) const ALL: [Setting; 37] = [
     setting("cleanup.policy", "delete", Kind::Choices(&["delete", "compact"])),
     setting("compression.gzip.level", "-1", Kind::Between(-1, 9)),

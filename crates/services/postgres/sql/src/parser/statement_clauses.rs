@@ -3,8 +3,8 @@
 //!
 //! Each pattern names all fields of its node, so a new field fails to compile. A field that is
 //! matched with `_` is read where the statement runs, or only records spelling, unless a comment
-//! says otherwise. docs/sql.md lists what is accepted without effect. Not here: queries and writes
-//! (`query_clauses`).
+//! says otherwise. docs/reference/postgresql.md lists what is accepted without effect. Not here:
+//! queries and writes (`query_clauses`).
 
 use sql_types::error::Error;
 use sqlparser::ast::{

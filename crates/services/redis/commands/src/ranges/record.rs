@@ -1,4 +1,4 @@
-//! What a group knows of a range. The byte tables are in docs/formats.md, Slots.
+//! What a group knows of a range. The byte tables are in docs/internals/formats.md, Slots.
 //!
 //! A range has three records among the counters: this one, which seldom changes, its database, and
 //! the next number for a structure. The first one stays when the range leaves, so that the group

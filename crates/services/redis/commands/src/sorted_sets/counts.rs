@@ -3,7 +3,7 @@
 //! The order is divided into *spans* of neighbouring members. A node of the tree lists spans or
 //! other nodes, with how many members each has. A node has two records: its counts, which every
 //! write changes, and its shape, which few do. They lie behind the order, so they are copied, moved
-//! and deleted with the set. The byte tables are in docs/formats.md, State.
+//! and deleted with the set. The byte tables are in docs/internals/formats.md, State.
 //!
 //! Invariant: the counts are exact. A span that has too many members only costs time, and later
 //! writes divide it. So a set of any size can begin with a single one.
