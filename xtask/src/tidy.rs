@@ -3,13 +3,15 @@
 //! Each rule is a function from the tree to its violations and knows nothing of the others; the
 //! exceptions are applied last. Not here: what rustfmt and clippy already enforce.
 
+mod build_settings;
 mod dead_files;
-mod dependency_edges;
 mod documents;
 mod exceptions;
 mod harness_imports;
+mod layers;
 mod lengths;
 mod links;
+mod manifests;
 mod marks;
 mod masked_source;
 mod names;
@@ -79,7 +81,8 @@ pub(crate) fn complain(root: &Path) -> Result<(), String> {
 /// Every violation that no exception covers, and every exception that covers nothing.
 fn check(tree: &SourceTree) -> Vec<Violation> {
     let mut violations = Vec::new();
-    violations.extend(dependency_edges::check(tree));
+    violations.extend(layers::check(tree));
+    violations.extend(build_settings::check(tree));
     violations.extend(harness_imports::check(tree));
     violations.extend(names::check(tree));
     violations.extend(lengths::check(tree));

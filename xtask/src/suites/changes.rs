@@ -147,6 +147,10 @@ mod tests {
     fn a_change_needs_the_clients_of_what_depends_on_it() {
         let all: Vec<_> = NEEDED_BY.iter().map(|(step, ..)| *step).collect();
         assert!(GATE.knows(&all));
+        // A stale path would skip its step silently.
+        for path in NEEDED_BY.iter().flat_map(|(_, folder, path)| [folder, path]) {
+            assert!(crate::workspace_root().join(path).exists(), "{path}");
+        }
         assert_eq!(needed("crates/core/consensus/src/lib.rs"), all);
         assert!(!needed("crates/core/wal/src/lib.rs").contains(&"lab"));
         assert_eq!(needed("Cargo.lock"), all);

@@ -3,7 +3,7 @@
 //! In every Markdown file, a relative link with its anchor and a back-quoted `crates/…` path must
 //! exist. After `path::name`, or a link to a Rust file with the title `name`, that file must
 //! contain `fn name`. So no guarantee outlives its test. In the manual, every fenced block says how
-//! it is run.
+//! it is run. Code, error messages and alert rules may name only pages that exist.
 
 use super::Violation;
 use super::links::{self, Link};
@@ -18,6 +18,7 @@ pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (path, file) in tree.files() {
         if !path.ends_with(".md") {
+            violations.extend(missing_pages(tree, path, &file.text));
             continue;
         }
         if code_samples::is_page(path) {
@@ -37,6 +38,23 @@ pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
             if let Some(message) = broken_link(tree, &link) {
                 violations.push(violation(path, link.line, link.target, message));
             }
+        }
+    }
+    violations
+}
+
+/// The pages such as `docs/use/kafka.md` that a file of the product names, and that do not exist.
+fn missing_pages(tree: &SourceTree, path: &str, text: &str) -> Vec<Violation> {
+    if path.starts_with("xtask/src/") || path.ends_with(".proto") {
+        return Vec::new();
+    }
+    let is_outside = |sign: char| !(sign.is_ascii_alphanumeric() || "/-_.".contains(sign));
+    let mut violations = Vec::new();
+    for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| text.contains("docs/")) {
+        let words = text.split(is_outside).map(|word| word.trim_end_matches('.'));
+        let pages = words.filter(|word| code_samples::is_page(word) && word.starts_with("docs/"));
+        for page in pages.filter(|page| !tree.exists(page)) {
+            violations.push(violation(path, line, page, format!("{page} does not exist")));
         }
     }
     violations

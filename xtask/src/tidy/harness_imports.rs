@@ -1,6 +1,6 @@
 //! Imports of the test harness: only the commands that test a cluster may have them.
 //!
-//! The table of dependency edges knows whole crates. The binary and its options need the harness
+//! The layers know whole crates. The command line needs the harness
 //! for three commands, so this rule looks at files.
 
 use super::Violation;

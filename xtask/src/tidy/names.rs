@@ -26,9 +26,6 @@ const CORE_CRATES: [&str; 16] = [
     "catalogue",
 ];
 
-/// Folders that hold the crates of one layer.
-const LAYERS: [&str; 6] = ["core", "state", "logic", "faces", "proof", "lab"];
-
 /// The same, but they wait, through a host or as one.
 const WAITING_CRATES: [&str; 6] =
     ["available_tasks", "simulator", "sql_tasks", "table_tasks", "tasks", "topic_tasks"];
@@ -98,9 +95,6 @@ pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
         violations.extend(module_doc(path, &file.text));
         violations.extend(banned("banned-everywhere", path, &file.masked, &BANNED_EVERYWHERE));
         let Some((name, inside)) = crate_of(path) else { continue };
-        if !inside.starts_with("src/") {
-            continue;
-        }
         if WAITING_CRATES.contains(&name) {
             let rules: Vec<_> =
                 BANNED_IN_CORE.into_iter().filter(|(_, why)| *why != SYNCHRONOUS).collect();
@@ -113,17 +107,17 @@ pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
         if name == "checkers" {
             violations.extend(banned("banned-in-core", path, &file.masked, &BANNED_IN_CHECKERS));
         }
-        if inside == "src/lib.rs" && NO_STD_CRATES.contains(&name) {
+        if inside == "lib.rs" && NO_STD_CRATES.contains(&name) {
             violations.extend(no_std(path, &file.masked));
         }
     }
     violations
 }
 
-/// `crates/<layer>/<name>/<inside>`; what has no layer stands at the top.
+/// The folder's name of the crate around a source file, and the file's path below `src`.
 fn crate_of(path: &str) -> Option<(&str, &str)> {
-    let (first, rest) = path.strip_prefix("crates/")?.split_once('/')?;
-    if LAYERS.contains(&first) { rest.split_once('/') } else { Some((first, rest)) }
+    let (folder, inside) = path.strip_prefix("crates/")?.split_once("/src/")?;
+    Some((folder.rsplit('/').next()?, inside))
 }
 
 fn file_name(path: &str) -> Option<Violation> {

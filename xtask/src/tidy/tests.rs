@@ -9,9 +9,8 @@ use super::source_tree::SourceTree;
 use super::{check, exceptions};
 
 const PATTERN_FILE: &str = "crates/clocks/src/pattern.rs";
-const CODE_LINK: &str = "[code](../crates/clocks/src/pattern.rs)";
-const TEST_LINK: &str = "[test](../crates/clocks/src/pattern.rs \"shown\")";
-const MANIFEST: &str = "[dependencies]\n[lints]\nworkspace = true\n";
+const CODE_LINK: &str = "[code](../../crates/clocks/src/pattern.rs)";
+const TEST_LINK: &str = "[test](../../crates/clocks/src/pattern.rs \"shown\")";
 
 /// A directory that goes away with the test.
 struct Fixture {
@@ -23,21 +22,29 @@ impl Fixture {
     fn new(name: &str) -> Fixture {
         let root = std::env::temp_dir().join(format!("quorate-tidy-{}-{name}", std::process::id()));
         let fixture = Fixture { root };
-        fixture.write("crates/clocks/Cargo.toml", MANIFEST);
+        fixture.write_manifest("clocks", "core", "");
         fixture.write(
             "crates/clocks/src/lib.rs",
             "//! Clocks.\n#![no_std]\nmod pattern;\npub mod public;\n",
         );
         fixture.write("crates/clocks/src/public.rs", "//! Public.\n");
-        fixture.write("crates/core/store/Cargo.toml", MANIFEST);
+        fixture.write_manifest("core/store", "core", "");
         fixture.write("crates/core/store/src/lib.rs", "//! Store: HashMap is only named here.\n");
-        fixture.write("crates/proof/checkers/Cargo.toml", MANIFEST);
+        fixture.write_manifest("proof/checkers", "checker", "");
         fixture.write(
             "crates/proof/checkers/src/lib.rs",
             "//! Checkers.\nuse std::collections::HashMap;\n",
         );
         fixture.write_pattern_index();
         fixture
+    }
+
+    /// `folder` lies below `crates`; `rest` is TOML.
+    fn write_manifest(&self, folder: &str, layer: &str, rest: &str) {
+        let name = folder.trim_end_matches("/face").rsplit('/').next().expect("a name");
+        let package = format!("[package]\nname = {name:?}\nmetadata.quorate.layer = {layer:?}\n");
+        let manifest = format!("{package}[lints]\nworkspace = true\n{rest}\n");
+        self.write(&format!("crates/{folder}/Cargo.toml"), &manifest);
     }
 
     fn write_pattern_index(&self) {
@@ -110,46 +117,101 @@ fn a_folder_with_too_many_files_is_found() {
 }
 
 #[test]
-fn a_forbidden_edge_is_found() {
-    let fixture = Fixture::new("edge");
-    fixture.write("crates/core/store/src/lib.rs", "//! Store.\nuse consensus::Core;\n");
-    let manifest = "[dependencies]\nconsensus.workspace = true\n[lints]\nworkspace = true\n";
-    fixture.write("crates/core/store/Cargo.toml", manifest);
-    fixture.expect(&["dependency-edge crates/core/store/Cargo.toml"]);
+fn an_import_that_breaks_a_layer_rule_is_found() {
+    const CRATES: [(&str, &str); 13] = [
+        ("core/consensus", "core"),
+        ("core/store", "core"),
+        ("core/tasks", "logic"),
+        ("core/keyspace", "state"),
+        ("host/node", "host"),
+        ("host/web", "face"),
+        ("services/kafka/face", "face"),
+        ("services/kafka/topics", "state"),
+        ("services/kafka/coordinators", "logic"),
+        ("services/s3/files", "logic"),
+        ("proof/simulator", "simulation"),
+        ("tools/admin", "tool"),
+        ("lab/runner", "lab"),
+    ];
+    let fixture = Fixture::new("layers");
+    let is_allowed = |folder: &str, import: &str| {
+        for (other, layer) in CRATES {
+            let imports = format!("[dependencies]\n{import}.workspace = true");
+            fixture.write_manifest(other, layer, if other == folder { &imports } else { "" });
+        }
+        !fixture.violations().contains(&format!("layer crates/{folder}/Cargo.toml"))
+    };
+    for (folder, allowed, forbidden) in [
+        ("services/kafka/face", "node coordinators topics hyper", "web files simulator admin"),
+        ("services/kafka/coordinators", "topics tasks regex", "node kafka files hyper"),
+        ("services/kafka/topics", "store bytes", "tokio keyspace consensus tasks node"),
+        ("host/node", "tasks keyspace consensus tokio", "web topics coordinators"),
+        ("core/tasks", "keyspace consensus", "topics coordinators"),
+        ("core/store", "clocks", "consensus keyspace serde"),
+        ("core/consensus", "clocks bytes", "store crc32c"),
+        ("proof/simulator", "files coordinators checkers", "node kafka admin socket2"),
+        ("tools/admin", "checkers tokio", "store topics files node"),
+        ("lab/runner", "checkers", "store node tokio"),
+    ] {
+        allowed.split(' ').for_each(|name| assert!(is_allowed(folder, name), "{folder}: {name}"));
+        forbidden
+            .split(' ')
+            .for_each(|name| assert!(!is_allowed(folder, name), "{folder}: {name}"));
+    }
 }
 
 #[test]
-fn a_dependency_outside_the_allowlist_is_found_however_it_is_written() {
+fn a_forbidden_library_is_found_however_it_is_written() {
     let fixture = Fixture::new("allowlist");
-    fixture.write("crates/core/store/src/lib.rs", "//! Store.\nuse {serde, regex, log, random};\n");
-    fixture.write(
-        "crates/core/store/Cargo.toml",
-        "[dependencies]\nserde = \"1\"\nrandom = { package = \"rand\", version = \"0\" }\n\
-         [dev-dependencies]\nregex = \"1\"\n[target.'cfg(unix)'.dependencies]\nlog = \"1\"\n\
-         [lints]\nworkspace = true\n",
-    );
-    let found = fixture.violations();
-    let edges = found.iter().filter(|v| v.starts_with("dependency-edge")).count();
-    assert_eq!(edges, 4, "{found:?}");
+    fixture.write("crates/core/store/src/lib.rs", "//! Store.\nuse {serde, regex, log, rand};\n");
+    let dependencies = "[dependencies]\nserde = \"1\"\nbytes = { package = \"rand\" }\n\
+                        [dev-dependencies]\nregex = \"1\"\n\
+                        [target.'cfg(unix)'.dependencies]\nlog = \"1\"";
+    fixture.write_manifest("core/store", "core", dependencies);
+    fixture.expect(&["layer crates/core/store/Cargo.toml"; 3]);
 }
 
 #[test]
-fn a_crate_without_a_row_and_a_manifest_without_lints_are_found() {
+fn a_manifest_without_layer_and_lints_is_found() {
     let fixture = Fixture::new("row");
-    fixture.write("crates/extra/Cargo.toml", MANIFEST);
-    fixture.write("crates/core/store/Cargo.toml", "[dependencies]\n");
-    fixture.expect(&[
-        "dependency-edge crates/core/store/Cargo.toml",
-        "dependency-edge crates/extra/Cargo.toml",
-    ]);
+    fixture.write("crates/extra/Cargo.toml", "[dependencies]\n");
+    fixture.expect(&["layer crates/extra/Cargo.toml", "lints crates/extra/Cargo.toml"]);
 }
 
 #[test]
-fn a_dependency_without_a_rule_is_found() {
+fn an_unused_dependency_is_found() {
     let fixture = Fixture::new("dead-dependency");
-    let manifest = "[dependencies]\nbytes = \"1\"\n[lints]\nworkspace = true\n";
-    fixture.write("crates/core/store/Cargo.toml", manifest);
+    fixture.write_manifest("core/store", "core", "[dependencies]\nbytes = \"1\"");
     fixture.expect(&["dead-dependency crates/core/store/Cargo.toml"]);
+}
+
+#[test]
+fn a_test_that_its_manifest_turns_off_is_found() {
+    let fixture = Fixture::new("skipped");
+    fixture.write_manifest("core/store", "core", "[lib]\ntest = false\ndoctest = false");
+    fixture.write("crates/core/store/src/lib.rs", "//! Store.\n//! ```text\n//! ```\n");
+    fixture.expect(&[]);
+    for test in ["#[test]\nfn holds() {}", "/// ```\n/// ```"] {
+        fixture.write("crates/core/store/src/lib.rs", &format!("//! Store.\n{test}\n"));
+        fixture.expect(&["skipped-test crates/core/store/Cargo.toml"]);
+    }
+}
+
+#[test]
+fn a_package_that_would_ship_unoptimised_is_found() {
+    let fixture = Fixture::new("profiles");
+    let release = "[profile.release.package]\naxum.opt-level = 0\n";
+    fixture.write("Cargo.toml", release);
+    fixture.expect(&["unoptimised-package Cargo.toml"]);
+    fixture.write("Cargo.toml", &format!("{release}[profile.dist.package]\naxum.opt-level = 3\n"));
+    fixture.expect(&[]);
+}
+
+#[test]
+fn an_alert_that_names_a_missing_page_is_found() {
+    let fixture = Fixture::new("pointer");
+    fixture.write("packaging/alerts.yaml", "See docs/learn/patterns.md.\nSee docs/gone.md#disk.\n");
+    fixture.expect(&["document-reference packaging/alerts.yaml"]);
 }
 
 #[test]
@@ -265,14 +327,13 @@ fn a_mark_that_nothing_sets_is_found() {
 #[test]
 fn a_planted_bug_in_what_ships_is_found() {
     let fixture = Fixture::new("planted");
-    let manifest = |text: &str| format!("{text}\n[lints]\nworkspace = true\n");
     fixture.write("crates/core/mutants/src/lib.rs", "//! Mutants.\n");
-    let by_default = manifest("[features]\nplanted = []\ndefault = [\"planted\"]");
-    fixture.write("crates/core/mutants/Cargo.toml", &by_default);
+    let by_default = "[features]\nplanted = []\ndefault = [\"planted\"]";
+    fixture.write_manifest("core/mutants", "core", by_default);
     fixture
         .write("crates/core/store/src/lib.rs", "//! Store.\nmod command;\nuse mutants::planted;\n");
-    let asked_for = manifest("[dependencies]\nmutants = { features = [\"planted\"] }");
-    fixture.write("crates/core/store/Cargo.toml", &asked_for);
+    let asked_for = "[dependencies]\nmutants = { features = [\"planted\"] }";
+    fixture.write_manifest("core/store", "core", asked_for);
     fixture.write("crates/core/store/src/command.rs", "//! Command.\nuse mutants::{Bug, plant};\n");
     fixture.expect(&[
         "planted-bugs crates/core/mutants/Cargo.toml",
@@ -344,7 +405,7 @@ fn a_pattern_without_a_file_a_test_a_command_or_its_name_is_found() {
     let planted = [
         String::new(),
         row("none", TEST_LINK),
-        row("[about something else](../crates/clocks/src/public.rs)", TEST_LINK),
+        row("[about something else](../../crates/clocks/src/public.rs)", TEST_LINK),
         row(CODE_LINK, "by hand"),
     ];
     for replacement in planted {
