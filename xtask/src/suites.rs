@@ -40,6 +40,7 @@ pub(crate) mod stock_etcd;
 mod tally;
 mod temporal_clients;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -82,6 +83,12 @@ impl Context {
         let target = target.map_or_else(|| root.join("target"), PathBuf::from);
         let (root, scratch) = (root.to_path_buf(), Scratch::new(target.join("ci")));
         Context { root, target, profile, etcd_binary, sqllogictests, captures, regression, scratch }
+    }
+
+    /// For steps that run at the same time: each lane removes only its own steps' data.
+    fn beside(&self) -> Context {
+        let etcd_binary = self.etcd_binary.clone();
+        Context::new(&self.root, self.profile, Outside { etcd_binary, ..Outside::default() })
     }
 
     /// Cargo, as if it were called from a shell. Build scripts that look at the variables by which
@@ -130,50 +137,63 @@ const BUILD: &str = "build";
 pub(crate) struct Suite {
     steps: &'static [Step],
     profile: &'static str,
+    second_lane: Option<SecondLane>,
+}
+
+/// Steps that run on a second thread, once the first has reached the step `from`.
+#[derive(Clone, Copy)]
+struct SecondLane {
+    from: &'static str,
+    steps: &'static [&'static str],
 }
 
 /// What `.ci/run` runs after the tests.
-pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug" };
+pub(crate) const GATE: Suite =
+    Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
 pub(crate) const DEEP: [(&str, Suite); 34] = [
-    ("core", Suite { steps: deep::CORE, profile: "release" }),
-    ("seeds", Suite { steps: deep::SEEDS, profile: "release" }),
-    ("more-seeds", Suite { steps: deep::MORE_SEEDS, profile: "release" }),
-    ("etcd", Suite { steps: deep::ETCD, profile: "release" }),
-    ("clients", Suite { steps: deep::CLIENTS, profile: "release" }),
-    ("kafka", Suite { steps: deep::KAFKA, profile: "release" }),
-    ("kubernetes", Suite { steps: deep::KUBERNETES, profile: "release" }),
-    ("postgres", Suite { steps: deep::POSTGRES, profile: "release" }),
-    ("plans", Suite { steps: deep::PLANS, profile: "release" }),
-    ("moves", Suite { steps: deep::MOVES, profile: "release" }),
-    ("applications", Suite { steps: deep::APPLICATIONS, profile: "release" }),
-    ("redis", Suite { steps: deep::REDIS, profile: "release" }),
-    ("slots", Suite { steps: redis_clients::slots::STEPS, profile: "release" }),
-    ("slot-seeds", Suite { steps: deep::SLOT_SEEDS, profile: "release" }),
-    ("available", Suite { steps: deep::AVAILABLE, profile: "release" }),
-    ("temporal", Suite { steps: deep::TEMPORAL, profile: "release" }),
-    ("shop", Suite { steps: deep::SHOP, profile: "release" }),
-    ("batch", Suite { steps: deep::BATCH, profile: "release" }),
-    ("files", Suite { steps: deep::FILES, profile: "release" }),
-    ("file-seeds", Suite { steps: deep::FILE_SEEDS, profile: "release" }),
-    ("healing", Suite { steps: deep::HEALING, profile: "release" }),
-    ("upgrade", Suite { steps: client_suites::upgrade::DEEP, profile: "release" }),
-    ("lab", Suite { steps: lab_steps::DEEP, profile: "release" }),
-    ("console", Suite { steps: client_suites::console::DEEP, profile: "release" }),
-    ("documents", Suite { steps: client_suites::documents::DEEP, profile: "release" }),
-    ("document-seeds", Suite { steps: deep::DOCUMENT_SEEDS, profile: "release" }),
-    ("neighbours", Suite { steps: deep::NEIGHBOURS, profile: "release" }),
-    ("largest-calls", Suite { steps: deep::LARGEST_CALLS, profile: "release" }),
-    ("instructions", Suite { steps: deep::INSTRUCTIONS, profile: "release" }),
-    ("break-it", Suite { steps: operations_steps::BREAK_IT, profile: "release" }),
-    ("alerts", Suite { steps: operations_steps::ALERTS, profile: "release" }),
-    ("deploy", Suite { steps: operations_steps::DEPLOY, profile: "release" }),
-    ("docs", Suite { steps: deep::DOCS, profile: "release" }),
-    ("package", Suite { steps: deep::PACKAGE, profile: "dist" }),
+    ("core", Suite::deep(deep::CORE)),
+    ("seeds", Suite::deep(deep::SEEDS)),
+    ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
+    ("etcd", Suite::deep(deep::ETCD)),
+    ("clients", Suite::deep(deep::CLIENTS)),
+    ("kafka", Suite::deep(deep::KAFKA)),
+    ("kubernetes", Suite::deep(deep::KUBERNETES)),
+    ("postgres", Suite::deep(deep::POSTGRES)),
+    ("plans", Suite::deep(deep::PLANS)),
+    ("moves", Suite::deep(deep::MOVES)),
+    ("applications", Suite::deep(deep::APPLICATIONS)),
+    ("redis", Suite::deep(deep::REDIS)),
+    ("slots", Suite::deep(redis_clients::slots::STEPS)),
+    ("slot-seeds", Suite::deep(deep::SLOT_SEEDS)),
+    ("available", Suite::deep(deep::AVAILABLE)),
+    ("temporal", Suite::deep(deep::TEMPORAL)),
+    ("shop", Suite::deep(deep::SHOP)),
+    ("batch", Suite::deep(deep::BATCH)),
+    ("files", Suite::deep(deep::FILES)),
+    ("file-seeds", Suite::deep(deep::FILE_SEEDS)),
+    ("healing", Suite::deep(deep::HEALING)),
+    ("upgrade", Suite::deep(client_suites::upgrade::DEEP)),
+    ("lab", Suite::deep(lab_steps::DEEP)),
+    ("console", Suite::deep(client_suites::console::DEEP)),
+    ("documents", Suite::deep(client_suites::documents::DEEP)),
+    ("document-seeds", Suite::deep(deep::DOCUMENT_SEEDS)),
+    ("neighbours", Suite::deep(deep::NEIGHBOURS)),
+    ("largest-calls", Suite::deep(deep::LARGEST_CALLS)),
+    ("instructions", Suite::deep(deep::INSTRUCTIONS)),
+    ("break-it", Suite::deep(operations_steps::BREAK_IT)),
+    ("alerts", Suite::deep(operations_steps::ALERTS)),
+    ("deploy", Suite::deep(operations_steps::DEPLOY)),
+    ("docs", Suite::deep(deep::DOCS)),
+    ("package", Suite { steps: deep::PACKAGE, profile: "dist", second_lane: None }),
 ];
 
 impl Suite {
+    const fn deep(steps: &'static [Step]) -> Suite {
+        Suite { steps, profile: "release", second_lane: None }
+    }
+
     /// Whether each of `names` is a step of this suite.
     pub(crate) fn knows(&self, names: &[&str]) -> bool {
         names.iter().all(|name| self.step_names().contains(name))
@@ -216,11 +236,22 @@ impl Suite {
     }
 
     fn run_steps(&self, context: &Context, wanted: &[&str], tally: &mut Tally) {
-        for (at, step) in self.steps.iter().enumerate() {
-            if self.runs(at, wanted) {
-                context.run(step, tally);
+        let lane = self.second_lane.unwrap_or(SecondLane { from: "", steps: &[] });
+        let fork = self.steps.iter().position(|(name, _)| *name == lane.from);
+        let fork = fork.unwrap_or(self.steps.len());
+        let run = |context: &Context, tally: &mut Tally, places: Range<usize>, is_second: bool| {
+            let is_in_lane = |at: usize| lane.steps.contains(&self.steps[at].0) == is_second;
+            for at in places.filter(|at| self.runs(*at, wanted) && is_in_lane(*at)) {
+                context.run(&self.steps[at], tally);
             }
-        }
+        };
+        run(context, tally, 0..fork, false);
+        let (beside, mut second) = (context.beside(), Tally::default());
+        std::thread::scope(|scope| {
+            scope.spawn(|| run(&beside, &mut second, fork..self.steps.len(), true));
+            run(context, tally, fork..self.steps.len(), false);
+        });
+        tally.add(second);
     }
 }
 
@@ -237,5 +268,21 @@ mod tests {
         assert_eq!(run(&["tidy"]), ["tidy"]);
         assert_eq!(run(&["readme"]), ["build", "readme"]);
         assert_eq!(run(&[]), GATE.step_names());
+    }
+
+    #[test]
+    fn each_step_runs_once_in_one_lane() {
+        let passes: fn(&Context, &mut Tally) = |_, tally| tally.pass("it ran");
+        let steps = Vec::from(["first", "fork", "beside", "last"].map(|name| (name, passes)));
+        let second_lane = Some(SecondLane { from: "fork", steps: &["beside"] });
+        let suite = Suite { steps: steps.leak(), profile: "debug", second_lane };
+        let context = Context::new(&crate::workspace_root(), "debug", Outside::default());
+        let mut tally = Tally::default();
+        suite.run_steps(&context, &[], &mut tally);
+        assert_eq!(tally.step_names(), ["first", "fork", "last", "beside"]);
+
+        let names = GATE.step_names();
+        let behind: Vec<_> = names.split(|name| *name == gate::SECOND_LANE.from).collect();
+        assert!(gate::SECOND_LANE.steps.iter().all(|name| behind[1].contains(name)));
     }
 }

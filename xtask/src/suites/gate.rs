@@ -2,13 +2,15 @@
 //!
 //! They run the binary that `cargo test --workspace` has built. Long checks are in `deep`.
 
+mod product_features;
+
 use std::path::Path;
 use std::process::Command;
 
 use super::shell::{output, run_to_end};
 use super::tally::Tally;
 use super::{
-    Context, Step, etcdctl_suite, failover_steps, kafka_clients, linters, page_samples,
+    Context, SecondLane, Step, etcdctl_suite, failover_steps, kafka_clients, linters, page_samples,
     postgres_steps, readme_session, redis_clients, simulation_steps, temporal_clients,
 };
 
@@ -33,6 +35,11 @@ pub(super) const STEPS: &[Step] = &[
     ("readme", readme),
 ];
 
+/// These run beside the other steps with stock clients. They have ports of their own, and check
+/// no times.
+pub(super) const SECOND_LANE: SecondLane =
+    SecondLane { from: "etcdctl", steps: &["slots", "s3", "batch"] };
+
 fn format(context: &Context, tally: &mut Tally) {
     let mut command = context.cargo(&["fmt", "--all", "--check"]);
     tally.check("rustfmt has nothing to change", || run_to_end(&mut command));
@@ -53,12 +60,10 @@ fn tidy(context: &Context, tally: &mut Tally) {
     tally.check("tidy finds no violation", || crate::tidy::complain(&context.root));
 }
 
-/// The binary comes with the tests, so that it is not built twice. Tests may ask dependencies for
-/// features that the product does not ask for, planted bugs among them: whether it does without is
-/// only checked.
+/// The binary comes with the tests, so that it is not built twice.
 fn build(context: &Context, tally: &mut Tally) {
-    let mut alone = context.cargo(&["check", "--locked", "--quiet", "--package", "quorate"]);
-    tally.check("the product compiles by itself", || run_to_end(&mut alone));
+    let features = || product_features::check(context);
+    tally.check("the product needs no feature that only tests turn on", features);
     let mut tests = context.cargo(&["test", "--workspace", "--no-run", "--quiet"]);
     tally.check("the binary builds", || run_to_end(&mut tests));
 }

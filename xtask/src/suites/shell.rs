@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
 
 /// What a program said and how it ended.
 #[derive(Debug)]
@@ -65,6 +66,9 @@ pub(crate) fn ensure_installed(program: &str, package: &str) -> Result<(), Strin
 
 /// Runs Debian's `apt-get`, as root.
 pub(crate) fn packages(arguments: &[&str]) -> Result<String, String> {
+    // apt fails if another one runs.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock();
     let root = output(Command::new("id").arg("-u"))?.trim() == "0";
     let mut command = Command::new(if root { "apt-get" } else { "sudo" });
     if !root {

@@ -44,6 +44,18 @@ impl Tally {
         self.failures.push(name.to_owned());
     }
 
+    /// Takes in the counts of steps that ran beside these.
+    pub(crate) fn add(&mut self, other: Tally) {
+        self.passed += other.passed;
+        self.failures.extend(other.failures);
+        self.steps.extend(other.steps);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn step_names(&self) -> Vec<&'static str> {
+        self.steps.iter().map(|(name, _)| *name).collect()
+    }
+
     /// Prints the time of each step, what failed, and the counts.
     pub(crate) fn conclude(self) -> ExitCode {
         for (name, took) in &self.steps {
