@@ -1,0 +1,49 @@
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+env:
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  package:
+    runs-on: ubuntu-24.04
+    # The binaries need at least the C library that they were built with.
+    container: rust:1.95-bookworm
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: The tag names the server's version
+        run: test "v$(cargo pkgid quorate | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"
+      - run: cargo xtask package
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: |
+            target/package/*.tar.gz
+            target/package/*.deb
+          if-no-files-found: error
+
+  release:
+    needs: package
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+      - run: sha256sum quorate* > SHA256SUMS
+      - name: Attach the files to a draft release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes quorate* SHA256SUMS
