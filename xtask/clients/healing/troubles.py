@@ -1,4 +1,4 @@
-"""The table `When something goes wrong` of docs/operate/troubleshooting.md, row by row, on a running cluster.
+"""The sections on failed nodes in docs/operate/troubleshooting.md, row by row, on a running cluster.
 
 Usage: troubles.py WHICH QUORATE DIRECTORY FIRST_PORT, where WHICH is `all`. Not here: full disks,
 lost majorities, older copies and restored clusters, which `checks.py` and the tests try.
