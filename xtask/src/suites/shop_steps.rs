@@ -68,7 +68,7 @@ pub(super) fn lost_coordinator(context: &Context, tally: &mut Tally) {
         let modules = std::env::join_paths([shared_modules(context), context.root.join(FOLDER)]);
         let mut checks = bounded(&python);
         checks.env("PYTHONPATH", modules.map_err(|error| error.to_string())?).arg("-B");
-        checks.arg(context.root.join("xtask/clients/shop/lost_coordinator.py"));
+        checks.arg(context.root.join("xtask/clients/shop/checks.py"));
         checks.arg(context.binary()).arg(context.scratch("shop-coordinator")?).arg(FIRST_PORT);
         told(tally, "shop", &mut checks)
     });
