@@ -22,7 +22,7 @@ fn quorate(words: &[&str], data_dir: &Path) -> Output {
     command.args(words).arg("--data-dir").arg(data_dir).output().expect("it runs")
 }
 
-/// Of a line such as `n1  pid 4711  etcd …`.
+/// Of a line such as `n1  pid 4711`.
 fn process_id(line: &str) -> String {
     line.split_whitespace().nth(2).expect("a process id").to_owned()
 }
@@ -69,9 +69,13 @@ fn dev_brings_back_whatever_became_of_its_members() {
     let n1 = process_id(&dev.line_with("n1  pid"));
     dev.line_with("has lost its log");
     let n2 = process_id(&dev.line_with("n2  pid"));
+    let addresses = dev.line_with("postgres  ");
+    assert!(addresses.contains("127.0.0.1:8233") && addresses.len() <= 100, "{addresses}");
     let kill = dev.line_with("kill -9 ");
     assert!(kill.contains("1 of 3 nodes are no majority"), "{kill}");
     assert!(dev.line_with(" join ").contains(" --replace n3 --name n4 "));
+    let consoles = dev.line_with("console: ");
+    assert!(consoles.contains(":5185") && consoles.contains(":25185"), "{consoles}");
     talk(until_it_has_the_key(places[0]));
 
     // A member that was started by hand keeps `dev` from reporting that all have ended.

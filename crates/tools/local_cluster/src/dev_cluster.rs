@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::address_table::address_table;
 use crate::break_it::{BreakIt, Cast, ForeignPageCheck, Order};
 use crate::cluster_users;
 use crate::dev_directory::{self, Layout};
@@ -297,6 +298,9 @@ impl DevCluster<'_> {
             say("{\"ready\":true}");
         } else {
             let report = self.status().await?;
+            let running = (0..self.cluster.len()).filter(|member| self.runs(*member));
+            let running: Vec<_> = running.map(|member| self.cluster.spec(member)).collect();
+            say(&format!("\n{}", address_table(&running)));
             say(&self.hints(&report));
         }
         self.watch_over().await
@@ -413,14 +417,15 @@ impl DevCluster<'_> {
             members,
             access: self.cluster.access().clone(),
             declaration,
-            console: self.console(),
+            console: self.consoles().into_iter().next(),
         }
     }
 
-    /// The URL of the first console. Members that were removed are not among the specs.
-    fn console(&self) -> Option<String> {
-        let Server::Quorate { .. } = self.plan.server else { return None };
-        self.cluster.specs().iter().find_map(|spec| self.guide().console(&spec.addresses))
+    /// The URLs of all consoles. Members that were removed are not among the specs.
+    fn consoles(&self) -> Vec<String> {
+        let Server::Quorate { .. } = self.plan.server else { return Vec::new() };
+        let specs = self.cluster.specs().iter();
+        specs.filter_map(|spec| self.guide().console(&spec.addresses)).collect()
     }
 
     /// Carries out an order of the page that breaks the cluster.
@@ -472,12 +477,14 @@ impl DevCluster<'_> {
         self.cluster.running() > 0 || self.by_hand.iter().any(Option::is_some)
     }
 
+    fn runs(&self, member: usize) -> bool {
+        self.cluster.is_running(member) || self.by_hand[member].is_some()
+    }
+
     /// The client addresses of the running members.
     fn endpoints(&self) -> Vec<String> {
-        let runs =
-            |member: &usize| self.cluster.is_running(*member) || self.by_hand[*member].is_some();
         let members = self.cluster.endpoints().into_iter().enumerate();
-        members.filter(|(member, _)| runs(member)).map(|(_, endpoint)| endpoint).collect()
+        members.filter(|(member, _)| self.runs(*member)).map(|(_, endpoint)| endpoint).collect()
     }
 
     fn note_removal(&self, member: usize) -> Result<(), String> {
@@ -535,10 +542,8 @@ impl DevCluster<'_> {
             let line = ReadyLine { name, pid, addresses, data_dir, region, break_it };
             say(&serde_json::to_string(&line).expect("strings are always JSON"));
         } else {
-            let addresses =
-                addresses.by_name().map(|(name, address)| format!("  {name} {address}"));
             let region = region.map(|region| format!("  region {region}")).unwrap_or_default();
-            say(&format!("{name}  pid {pid:<7}{}{region}", addresses.collect::<String>()));
+            say(&format!("{name}  pid {pid}{region}"));
         }
     }
 
@@ -576,7 +581,8 @@ impl DevCluster<'_> {
                 text.push_str(&format!("If its data is lost, replace it:\n  {join}\n"));
             }
         }
-        let console = self.console().map(|url| format!("\nconsole: {url}"));
+        let consoles = self.consoles().join("  ");
+        let console = (!consoles.is_empty()).then(|| format!("\nconsole: {consoles}"));
         let break_it = self.break_it.as_ref().map(|page| format!("\nbreak it: {}", page.url()));
         let pages: String = console.into_iter().chain(break_it).collect();
         let end = if pages.is_empty() { "" } else { "\n" };

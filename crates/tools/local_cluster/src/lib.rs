@@ -15,6 +15,7 @@ pub mod port_plan;
 pub mod regions;
 pub mod seeded_choice;
 
+mod address_table;
 mod break_it;
 mod dev_guide;
 mod dev_regions;
