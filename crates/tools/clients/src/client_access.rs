@@ -20,8 +20,9 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, AlertDescription, ClientConfig, ConfigBuilder};
+use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::Uri;
+use tonic::codegen::http::{self, Uri};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -180,10 +181,16 @@ impl ClientAccess {
         endpoint: &str,
         timeout: Duration,
     ) -> Result<Transport, ConnectError> {
-        if self.lacks_tls(endpoint).await {
+        let channel = self.connect(endpoint, timeout).await;
+        // A port without TLS logs a warning about the probe, so it follows only a failure.
+        let has_failed = match &channel {
+            Ok(channel) => !self.is_secure() && breaks_off(channel.clone()).await,
+            Err(_) => true,
+        };
+        if has_failed && self.lacks_tls(endpoint).await {
             return Err(ConnectError::Refused(format!("{endpoint} speaks TLS: say --cacert")));
         }
-        let channel = self.connect(endpoint, timeout).await?;
+        let channel = channel?;
         let key = self.user().map(|(name, password)| format!("Bearer {name}:{password}").parse());
         let key = key.transpose();
         let key = key.map_err(|_| ConnectError::Refused("the password is no plain text".into()))?;
@@ -293,6 +300,21 @@ impl ClientAccess {
         };
         tokio::time::timeout(CONNECT_TIMEOUT, probe).await.ok().flatten()
     }
+}
+
+/// Whether the server ends the connection instead of answering gRPC's health check, which needs
+/// no login. Connecting alone does not show that, since it does not wait for the server.
+async fn breaks_off(mut channel: Channel) -> bool {
+    const EMPTY_MESSAGE: &str = "\0\0\0\0\0";
+    let request = http::Request::post("/grpc.health.v1.Health/Check")
+        .header("content-type", "application/grpc")
+        .body(Body::new(EMPTY_MESSAGE.to_owned()))
+        .expect("the path and the header are valid");
+    let check = async {
+        std::future::poll_fn(|context| channel.poll_ready(context)).await?;
+        channel.call(request).await
+    };
+    matches!(tokio::time::timeout(CONNECT_TIMEOUT, check).await, Ok(Err(_)))
 }
 
 /// A connector that always uses TLS to `address`.
@@ -517,6 +539,9 @@ mod tests {
             assert!(plain.lacks_tls(&addresses[0]).await);
             assert!(!plain.lacks_tls(&addresses[1]).await);
             assert!(!secure.lacks_tls(&addresses[0]).await);
+            let refused = plain.temporal_channel(&addresses[0], CONNECT_TIMEOUT).await;
+            let Err(ConnectError::Refused(why)) = refused else { panic!("it needs TLS") };
+            assert!(why.contains("speaks TLS: say --cacert"), "{why}");
             let advice = secure.lacks_https(&format!("http://{}", addresses[0])).await;
             let expected = format!("--advertise-etcd https://{}", addresses[0]);
             assert!(advice.is_some_and(|advice| advice.ends_with(&expected)));
@@ -530,6 +555,17 @@ mod tests {
             () = serve => {}
         }
         std::fs::remove_dir_all(&directory).expect("the test's own directory");
+    }
+
+    #[tokio::test]
+    async fn a_port_that_has_not_failed_gets_no_tls_probe() {
+        let port = listener().await;
+        let address = port.local_addr().expect("bound").to_string();
+        let plain = ClientAccess::default();
+        plain.temporal_channel(&address, 10 * CONNECT_TIMEOUT).await.expect("it listens");
+        let mut first = port.accept().await.expect("one").0;
+        assert_eq!(first.read_u8().await.expect("a byte"), b'P', "HTTP/2 begins with PRI");
+        assert!(tokio::time::timeout(Duration::ZERO, port.accept()).await.is_err());
     }
 
     /// A server with the members' certificate. With `authority`, it also requires one from clients.
