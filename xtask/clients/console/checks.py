@@ -19,7 +19,7 @@ from tab import FLAGS, Tab
 PAGES = {
     "cluster": ["start n3", "silent", "n3 is down"],
     "time": ["n3 fell silent", "pg_sleep", "lacks n3"],
-    "space": ["orders", "stock", "onerror"],
+    "space": ["needs an hour", "orders", "stock", "onerror"],
     "topics": ["billing", "falls behind", HOSTILE],
     "topics?topic=orders": ["billing", "falls behind"],
     "sql": ["pg_sleep", "onerror", "lacks n3"],

@@ -85,7 +85,7 @@ function headline(rows) {
     return verdict("bad", `${first.member} is out of space, and writes are refused.`, { detail });
   }
   if (!forecast) {
-    const detail = "A forecast needs three minutes of a node's history.";
+    const detail = "A forecast needs an hour of a node's history.";
     return verdict("idle", "It is too early to say how long the space will last.", { detail });
   }
   const detail = reasoning(member, forecast);
@@ -97,14 +97,11 @@ function headline(rows) {
 }
 
 /** The figures from which a forecast follows. @type {(member: string, it: Forecast) => string} */
-function reasoning(member, { seen_ms, state_growth, limit }) {
+function reasoning(member, { seen_ms, limit }) {
   const seen = `the last ${duration(seen_ms)}`;
-  if (!limit) return `At ${member}, neither the state nor the disk's use has grown in ${seen}.`;
+  if (!limit) return `The state of ${member} has not grown in ${seen}.`;
   const left = `${member} has ${bytes(limit.room)} of its ${limit.kind} left for writes.`;
-  const used = `By ${seen}, ${bytes(limit.growth)} of that goes each day`;
-  if (limit.growth <= state_growth) return `${left} ${used} to the state.`;
-  const own = bytes(Math.max(0, state_growth));
-  return `${left} ${used}: ${own} to the state, the rest to the log or to other programs.`;
+  return `${left} Over ${seen}, its state grew by ${bytes(limit.growth)} a day.`;
 }
 
 /** @param {Space[]} rows */
@@ -153,7 +150,6 @@ function nodeTable() {
       { title: "State", kind: "number", cell: stored },
       { title: "Trend", kind: "short", cell: ({ trend }) => sparkline(trend, "Size of the state") },
       { title: "Growth", kind: "number", cell: ({ forecast }) => growth(forecast?.state_growth) },
-      { title: "Fills at", kind: "number", cell: (it) => growth(it.forecast?.limit?.growth) },
       { title: "Lasts", kind: "number", cell: lasts },
     ],
   });

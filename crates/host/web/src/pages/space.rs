@@ -1,7 +1,8 @@
-//! The page Space: one member's disk, and how long it will last.
+//! The page Storage: one member's disk, and how long it will last.
 //!
-//! The forecast is a least-squares line through the last hours. Merges and recycled log files make
-//! the sizes rise and fall, so two single points would mislead. The services say what they store.
+//! The forecast is a least-squares line through the size of the state in the last hours. Merges
+//! make the size rise and fall, so two single points would mislead. The disk's free space gives no
+//! trend, since other programs change it too. The services say what they store.
 
 use crate::history::{History, Window, second};
 use crate::machine::{DataDisk, DiskSpace};
@@ -10,9 +11,9 @@ use serde::Serialize;
 use std::time::Duration;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// A forecast looks at six hours by minute, and needs some minutes.
+/// A forecast looks at six hours by minute. It needs one: a burst of minutes says nothing of days.
 const MINUTES_SEEN: i64 = 360;
-const MINUTES_MIN: usize = 3;
+const MINUTES_MIN: usize = 60;
 
 /// Sizes are bytes.
 #[derive(Serialize)]
@@ -44,7 +45,7 @@ struct Forecast {
 struct Limit {
     /// `disk` or `quota`.
     kind: &'static str,
-    /// The bytes that are left, and those that are used up in a day, also by other programs.
+    /// The bytes that are left, and those that the state takes in a day.
     room: u64,
     growth: f64,
     full_in_ms: f64,
@@ -59,11 +60,8 @@ pub(super) async fn answer(
     let status = status.map_err(|error| ReportError::Unavailable(error.to_string()))?;
     let first_second = (second(monotonic_now()) / 60 + 1 - MINUTES_SEEN) * 60;
     let window = Window { first_second, step_s: 60, columns: MINUTES_SEEN };
-    let read = |name| {
-        let values = history.map(|history| history.series().read(name, window));
-        values.into_iter().flatten().skip_while(Option::is_none).collect::<Vec<_>>()
-    };
-    let (free, trend) = (read("free"), read("state"));
+    let trend = history.map(|history| history.series().read("state", window));
+    let trend: Vec<_> = trend.into_iter().flatten().skip_while(Option::is_none).collect();
     let (disk, state, quota) = (disk.space(), node.engine_bytes(), node.quota_bytes());
     let room = Room {
         on_disk: disk.map(|disk| disk.free.saturating_sub(disk.short_below)),
@@ -75,7 +73,7 @@ pub(super) async fn answer(
         log: status.log_bytes,
         quota,
         is_full: room.on_disk == Some(0) || status.short_of_space.contains(&node.member_id()),
-        forecast: forecast(&free, &trend, room),
+        forecast: forecast(&trend, room),
         trend,
     })
 }
@@ -87,22 +85,18 @@ struct Room {
     in_quota: Option<u64>,
 }
 
-fn forecast(free: &[Option<f64>], state: &[Option<f64>], room: Room) -> Option<Forecast> {
+fn forecast(state: &[Option<f64>], room: Room) -> Option<Forecast> {
     const DAY_MINUTES: f64 = 24.0 * 60.0;
-    let (disk_growth, state_growth) = (-slope(free)?, slope(state)?);
-    // Other programs may free space for a while, but not for ever.
-    let limits = [
-        ("disk", room.on_disk, disk_growth.max(state_growth)),
-        ("quota", room.in_quota, state_growth),
-    ];
-    let nearing = limits.into_iter().filter_map(|(kind, room, growth)| {
+    let growth = slope(state)?;
+    let limits = [("disk", room.on_disk), ("quota", room.in_quota)];
+    let nearing = limits.into_iter().filter_map(|(kind, room)| {
         let room = room.filter(|_| growth > 0.0)?;
         let full_in_ms = room as f64 / growth * 60e3;
         Some(Limit { kind, room, growth: growth * DAY_MINUTES, full_in_ms })
     });
     Some(Forecast {
-        seen_ms: (free.len() - 1) * 60_000,
-        state_growth: state_growth * DAY_MINUTES,
+        seen_ms: (state.len() - 1) * 60_000,
+        state_growth: growth * DAY_MINUTES,
         limit: nearing.min_by(|one, other| one.full_in_ms.total_cmp(&other.full_in_ms)),
     })
 }
@@ -124,24 +118,36 @@ fn slope(values: &[Option<f64>]) -> Option<f64> {
 mod tests {
     use super::*;
 
-    fn minutes_left(free: &[f64], state: &[f64], in_quota: Option<u64>) -> Option<f64> {
-        let known = |values: &[f64]| values.iter().copied().map(Some).collect::<Vec<_>>();
+    fn minutes_left(state: impl Iterator<Item = u32>, in_quota: Option<u64>) -> Option<f64> {
+        let state: Vec<_> = state.map(|bytes| Some(f64::from(bytes))).collect();
         let room = Room { on_disk: Some(1000), in_quota };
-        Some(forecast(&known(free), &known(state), room)?.limit?.full_in_ms / 60e3)
+        Some(forecast(&state, room)?.limit?.full_in_ms / 60e3)
+    }
+
+    fn growing(minutes: u32) -> impl Iterator<Item = u32> {
+        (0..minutes).map(|minute| 5 * minute)
     }
 
     #[test]
     fn the_nearer_limit_decides() {
-        let (free, state) = ([1020.0, 1010.0, 1000.0], [0.0, 5.0, 10.0]);
-        assert_eq!(minutes_left(&free, &state, None), Some(100.0));
-        assert_eq!(minutes_left(&free, &state, Some(50)), Some(10.0));
-        assert_eq!(minutes_left(&[0.0, 500.0, 1000.0], &state, None), Some(200.0), "others delete");
-        assert_eq!(minutes_left(&free[..2], &state[..2], None), None, "too early to say");
+        assert_eq!(minutes_left(growing(60), None), Some(200.0));
+        assert_eq!(minutes_left(growing(60), Some(50)), Some(10.0));
     }
 
     #[test]
-    fn sizes_that_rise_and_fall_fill_nothing() {
-        assert_eq!(minutes_left(&[900.0, 1000.0, 1000.0, 900.0], &[7.0; 4], Some(50)), None);
-        assert_eq!(slope(&[Some(1.0), None, Some(5.0), None, Some(9.0)]), Some(2.0));
+    fn less_than_an_hour_of_history_gives_no_forecast() {
+        assert_eq!(minutes_left(growing(59), Some(50)), None);
+    }
+
+    #[test]
+    fn a_state_that_does_not_grow_fills_nothing_however_little_is_free() {
+        let rises_and_falls = [900, 1000, 1000, 900].into_iter().cycle().take(60);
+        assert_eq!(minutes_left(rises_and_falls, Some(1)), None);
+    }
+
+    #[test]
+    fn minutes_without_a_sample_keep_their_place() {
+        let state = growing(120).map(|bytes| (bytes % 2 == 0).then_some(f64::from(bytes)));
+        assert_eq!(slope(&state.collect::<Vec<_>>()), Some(5.0));
     }
 }
