@@ -101,7 +101,9 @@ class Audit:
 
 def events(cluster: Cluster) -> Counter[str]:
     """How often the topic has each order."""
-    reader = Consumer(cluster.kafka | {"group.id": "audit", "enable.partition.eof": True})
+    # The client requires a group id. Without a commit, the cluster creates no consumer group.
+    settings = {"group.id": "audit", "enable.auto.commit": False, "enable.partition.eof": True}
+    reader = Consumer(cluster.kafka | settings)
     unread = set(reader.list_topics(TOPIC, timeout=30).topics[TOPIC].partitions)
     reader.assign([TopicPartition(TOPIC, part, OFFSET_BEGINNING) for part in unread])
     found: Counter[str] = Counter()

@@ -27,8 +27,8 @@ SETTLE_SECONDS = 100
 QUIET_SECONDS = 8
 
 
-def set_up(cluster: Cluster) -> None:
-    """Can be repeated."""
+def create_tables(cluster: Cluster) -> None:
+    """Idempotent, so it can be retried."""
     with cluster.sql() as sql:
         sql.execute(Path(__file__).with_name("schema.sql").read_text())
         parts = "insert into totals select generate_series(0, %s::int) on conflict do nothing"
@@ -38,6 +38,11 @@ def set_up(cluster: Cluster) -> None:
         )
         if len(cluster.addresses["postgres"]) > 1 and sql.execute(groups).rowcount == 1:
             sql.execute("alter table stock move")
+
+
+def set_up(cluster: Cluster) -> None:
+    """Idempotent: each start of the shop runs it."""
+    repeated(partial(create_tables, cluster))
     if TOPIC not in cluster.quorate("topics").split():
         cluster.quorate("topics", "create", TOPIC, "--partitions", str(PARTITIONS))
     # A circuit breaker, a bulkhead and a retry budget protect the payment service.

@@ -1,21 +1,62 @@
-"""The shop's consumers go on if their coordinator freezes while they wait for a rebalance.
+"""Checks of the shop's parts: its set-up, its audit, and consumers whose coordinator freezes.
 
-Usage: lost_coordinator.py BINARY DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`.
+Usage: checks.py BINARY DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`.
 """
 
 import multiprocessing
 import os
+import pathlib
 import sys
 
+import audit
+import cluster as clients
+import psycopg
+import shop
 import totals
-from confluent_kafka import Consumer, ConsumerGroupState
+from confluent_kafka import Consumer, ConsumerGroupState, Producer
 from confluent_kafka.admin import AdminClient
 from nodes import Cluster, until
-from report import run
+from report import equal, run
 
 cluster = Cluster(sys.argv[1], sys.argv[2], int(sys.argv[3]), 3)
 BROKERS = {"bootstrap.servers": cluster.all("kafka"), "log_level": 2}
 PATIENCE = 60
+
+
+def single_node(name, port_offset):
+    """A node with all protocols of the shop, and the shop's clients for it."""
+    directory = pathlib.Path(sys.argv[2], name)
+    directory.mkdir()
+    node = Cluster(sys.argv[1], directory, int(sys.argv[3]) + port_offset, 1)
+    node.faces += ("temporal",)
+    addresses = {protocol: [node.all(protocol)] for protocol in clients.PROTOCOLS}
+    return node, clients.Cluster(addresses, sys.argv[1], directory)
+
+
+def the_set_up_retries_after_a_connection_times_out():
+    node, of_shop = single_node("set-up", 40)
+
+    def times_out_once(*_):
+        of_shop.sql.connect = clients.open_sql
+        raise psycopg.errors.ConnectionTimeout("connection timeout expired")
+
+    of_shop.sql.connect = times_out_once
+    with node:
+        shop.set_up(of_shop)
+        equal(len(of_shop.rows("select * from totals")), shop.PARTITIONS)
+
+
+def the_audit_leaves_no_consumer_group():
+    node, of_shop = single_node("audit", 50)
+    with node:
+        of_shop.quorate("topics", "create", clients.TOPIC)
+        producer = Producer(of_shop.kafka)
+        producer.produce(clients.TOPIC, b'{"id": "first"}')
+        equal(producer.flush(PATIENCE), 0)
+        equal(audit.events(of_shop), {"first": 1})
+        admin = AdminClient(of_shop.kafka)
+        groups = admin.list_consumer_groups(request_timeout=PATIENCE).result()
+        equal(([group.group_id for group in groups.valid], groups.errors), ([], []))
 
 
 def member():
@@ -55,4 +96,5 @@ def a_consumer_leaves_a_frozen_coordinator():
 
 
 if __name__ == "__main__":
-    run([a_consumer_leaves_a_frozen_coordinator])
+    run([a_consumer_leaves_a_frozen_coordinator, the_set_up_retries_after_a_connection_times_out,
+         the_audit_leaves_no_consumer_group])
