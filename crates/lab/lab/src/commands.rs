@@ -25,36 +25,36 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
-const EXIT_CODES: &str = "Exit code 0: every promise held. 1: a promise broke, or the run proves \
-    too little. 2: an argument was wrong.";
+const EXIT_CODES: &str = "Exit code 0: every guarantee held. 1: a guarantee was violated, or the \
+    run is inconclusive. 2: an argument was wrong.";
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Name the protocols and their cases
+    /// List the protocols and their cases (known bugs)
     List,
-    /// Show a protocol's source, promises, parameters and cases
+    /// Show a protocol's source, guarantees, parameters and cases
     Show(list::Show),
-    /// Simulate a protocol under load and faults, and check its promises
+    /// Simulate a protocol under load and faults, and check its guarantees
     Run(run::Run),
-    /// Switch a known bug on, and find a short run that breaks a promise
+    /// Enable a known bug, and find a short run that violates a guarantee
     Break(break_case::Break),
-    /// Search for a run that breaks a promise
+    /// Search for a run that violates a guarantee
     Hunt(hunt::Hunt),
-    /// Run a .run file
+    /// Replay a .run file
     Replay(replay::Replay),
-    /// Go on from a step of a .run file by hand
+    /// Continue a .run file interactively from one of its steps
     Step(step::Stepping),
     /// Try every order of steps within bounds
     Explore(explore::Explore),
-    /// Measure protocols side by side: latency, messages, syncs and outage
+    /// Measure protocols side by side: latency, messages, fsyncs and outage
     Compare(compare::Compare),
     /// Check what a protocol's paper says about it
     Reproduce(reproduce::Reproduce),
     /// Run a protocol as real processes, for redis-cli
     Serve(serve::ServeOptions),
-    /// Make a crate for a protocol of your own
+    /// Create a crate for a protocol of your own
     New(new_crate::NewOptions),
-    /// Be a protocol's node as a stepped program, for `run --bin`
+    /// Run one node of a protocol as a stepped program, for `run --bin`
     Node(NodeCommand),
 }
 

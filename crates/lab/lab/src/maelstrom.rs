@@ -63,7 +63,7 @@ pub(crate) struct ProgramOptions {
     /// A program that speaks Maelstrom's protocol, in place of a protocol
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) bin: Option<PathBuf>,
-    /// Check this in place of the workload's usual promise, such as snapshot-isolation
+    /// Check this in place of the workload's usual guarantee, such as snapshot-isolation
     #[arg(long, requires = "bin")]
     promise: Option<String>,
     /// The program's arguments

@@ -43,13 +43,13 @@ pub(crate) struct ServeOptions {
     /// The first node's port for clients. The others follow, and peers use the ports 100 above
     #[arg(long, default_value_t = 8601, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port: u16,
-    /// Directory for the journals. A later start goes on with them [default: PROTOCOL-data]
+    /// Directory for the journals. A later start resumes from them [default: PROTOCOL-data]
     #[arg(long)]
     data_dir: Option<PathBuf>,
     /// Only check the options
     #[arg(long, hide = true)]
     check: bool,
-    /// Be this one node
+    /// Run only this node
     #[arg(long, hide = true, requires_all = ["redis", "peer", "peers", "data_dir"])]
     name: Option<NodeId>,
     #[arg(long, hide = true, requires = "name", value_parser = loopback)]
@@ -59,7 +59,7 @@ pub(crate) struct ServeOptions {
     /// Where each node is reached, in order
     #[arg(long, hide = true, requires = "name", value_parser = loopback, value_delimiter = ',')]
     peers: Vec<SocketAddr>,
-    /// End when standard input does, so that no node outlives its parent
+    /// Exit when standard input closes, so that no node outlives its parent
     #[arg(long, hide = true, requires = "name")]
     stop_with_stdin: bool,
 }

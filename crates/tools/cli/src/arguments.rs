@@ -63,7 +63,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use simulator::{Feature, Profile};
 
-/// A replicated store that serves the clients of etcd, Kafka, PostgreSQL, Redis, Temporal and S3.
+/// A fault-tolerant server for PostgreSQL, Kafka, Redis, S3, etcd and Temporal clients.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, args_override_self = true)]
 pub struct Arguments {
@@ -81,67 +81,69 @@ pub enum Task {
     Join(Box<JoinOptions>),
     /// Start a local cluster for trials and development.
     Dev(DevOptions),
-    /// Write a key of etcd's clients.
+    /// Write an etcd key.
     Put(PutOptions),
-    /// Print such a key and its value.
+    /// Print an etcd key and its value.
     Get(GetOptions),
-    /// Delete such a key.
+    /// Delete an etcd key.
     Del(KeyOptions),
-    /// Print changes of such a key as they happen.
+    /// Print changes to an etcd key as they happen.
     Watch(KeyOptions),
-    /// Show the state of every member and of the cluster.
+    /// Show the state of every node and of the cluster.
     Status(StatusOptions),
-    /// List, add, promote, update and remove members, or move the leader.
+    /// List, add, promote, update and remove the cluster's nodes, or transfer leadership.
     Member(MemberOptions),
     /// Save a backup, or check one.
     Snapshot(SnapshotOptions),
-    /// Create the data directory of a new cluster's member from a backup. Run it once for each
-    /// member, with the same backup and options.
+    /// Restore a backup into the data directory of a node of a new cluster. Run it once for each
+    /// node, with the same backup and options.
     Restore(RestoreOptions),
-    /// Drop old versions of keys.
+    /// Drop old revisions of etcd keys.
     #[command(alias = "compaction")]
     Compact(CompactOptions),
-    /// Have each member give back the space of deleted data now.
+    /// Reclaim the disk space of deleted data on every node now.
     Defrag(Contact),
-    /// End the alarm about a full quota at each member. Writes go on until the state grows.
+    /// Clear the quota alarm on every node. Writes continue until the data grows again.
     Disarm(Contact),
     /// Add and delete users, and change their passwords and roles.
     User(UserOptions),
-    /// Add and delete roles, and grant them keys, topics, databases, namespaces and buckets.
+    /// Add and delete roles, and grant them permissions on keys, topics, databases, namespaces and
+    /// buckets.
     Role(RoleOptions),
     /// Turn authentication on or off.
     Auth(AuthOptions),
-    /// Add, list and remove the access keys with which S3's clients sign requests.
+    /// Add, list and remove S3 access keys.
     AccessKey(AccessKeyOptions),
-    /// Show what S3's buckets hold, set a quota, or check that all files can be read.
+    /// Show the size of S3 buckets, set a quota, or check that all objects can be read.
     Buckets(BucketOptions),
-    /// Show Kafka's topics: leaders, replicas in sync, offsets. Or create, change, move and delete
+    /// Show Kafka topics: leaders, in-sync replicas, offsets. Or create, change, move and delete
     /// them, and produce or consume records.
     Topics(TopicOptions),
-    /// Show the consumer groups of Kafka's topics, and how far they lag.
+    /// Show Kafka consumer groups and their lag.
     Groups(GroupOptions),
-    /// Show which workflows run, and what they wait for.
+    /// List running workflows and what they wait for.
     Workflows(WorkflowOptions),
-    /// Show a task queue of workflows, or limit what it gives out.
+    /// Show a workflow task queue, or set its concurrency limit, rate limit, circuit breaker and
+    /// retry budget.
     Queue(QueueOptions),
     /// Run your own commands over the lines of files, topics and tables: map, sort, reduce. Needs
-    /// no cluster, and goes on after Ctrl-C or a crash.
+    /// no cluster, and resumes after Ctrl-C or a crash.
     Mapreduce(Box<MapReduceOptions>),
-    /// Run a graph of such stages from a file, or follow or cancel a job.
+    /// Run a graph of MapReduce stages from a file, or follow or cancel a job.
     Batch(Box<BatchOptions>),
     /// Run the commands of a cluster's batch jobs on this machine.
     Worker(Box<WorkerOptions>),
-    /// Run a server for test suites of Temporal's SDKs.
+    /// Run a server for test suites that use a Temporal SDK.
     Server(ServerOptions),
-    /// Show which members keep which replication groups (Raft groups).
+    /// Show the Raft groups, with their leaders and replicas.
     Shards(ShardsOptions),
-    /// Show which groups have which slots of Redis Cluster, or move slots.
+    /// Show which Raft group owns each Redis Cluster slot, or move slots.
     Slots(SlotsOptions),
-    /// Have a member lead no replication group, and vote in none that others can keep. Use it
-    /// before maintenance, or before the member is removed.
+    /// Move all leadership off a node, and all voting replicas that other nodes can take. Use it
+    /// before maintenance, or before the node is removed.
     Drain(DrainOptions),
-    /// Let a replication group that has lost its majority for good go on with the copy that is
-    /// left. Remove the lost members first. What only they had is lost.
+    /// Recover a Raft group that has permanently lost its majority from a surviving replica. Remove
+    /// the lost nodes first. Writes that only they had are lost.
     Revive(ReviveOptions),
     /// Finalize a rolling upgrade. Until then it can be rolled back.
     Upgrade(UpgradeOptions),
@@ -188,16 +190,16 @@ pub struct DevOptions {
     /// outgoing connections.
     #[arg(long)]
     pub offset: Option<u16>,
-    /// Spread the nodes of a new cluster over so many regions, with a delay between them.
+    /// Spread the nodes of a new cluster over this many regions, with a delay between them.
     #[arg(long)]
     pub regions: Option<usize>,
-    /// Round trip between two regions, at most 300ms [default: 80ms].
+    /// Round-trip time between two regions, at most 300ms [default: 80ms].
     #[arg(long, value_parser = chaos_options::parse_delay)]
     pub region_delay: Option<std::time::Duration>,
     /// Print a line of JSON for each node that is ready, then {"ready":true}.
     #[arg(long)]
     pub json: bool,
-    /// Restart nodes that end.
+    /// Restart nodes that exit.
     #[arg(long)]
     pub restart: bool,
     /// Use TLS and authentication. The certificates and the password of the user root are created
@@ -225,7 +227,7 @@ pub struct SequenceOptions {
 /// Options of `sim`.
 #[derive(Debug, Args)]
 pub struct SimOptions {
-    /// Seeds to run, such as 0..200, without the last one [default: 0..50].
+    /// Seeds to run, such as 0..200; the end is exclusive [default: 0..50].
     #[arg(long, value_parser = parse_seeds)]
     pub seeds: Option<Range<u64>>,
     /// A single seed to run, such as one that failed.
@@ -237,14 +239,14 @@ pub struct SimOptions {
     /// Start no more seeds after this many hours, such as 0.5. Without --seeds, run until then.
     #[arg(long, value_parser = parse_hours, conflicts_with = "seed")]
     pub hours: Option<f64>,
-    /// Members of every cluster, 3 to 5 [default: chosen by the seed].
+    /// Nodes of every cluster, 3 to 5 [default: chosen by the seed].
     #[arg(long, value_parser = parse_nodes)]
     pub nodes: Option<usize>,
     /// Kind of faults: calm, swarm, hostile, wan or founding. beyond-clock-bound and lying-fsync
     /// exceed what the guarantees cover; these runs must find a violation.
     #[arg(long, value_parser = parse_profile, default_value = "swarm")]
     pub profile: Profile,
-    /// Exercise only these features, such as Available,Documents, and with few clients of etcd
+    /// Exercise only these features, such as Available,Documents, and with few etcd clients
     /// [default: chosen by the seed].
     #[arg(long, value_parser = parse_feature, value_delimiter = ',')]
     pub features: Vec<Feature>,
@@ -302,13 +304,13 @@ pub struct FailoverOptions {
     /// hits all nodes.
     #[arg(long)]
     pub power_loss: bool,
-    /// Do not sync the log. The run must then find lost writes.
+    /// Do not fsync the log. The run must then find lost writes.
     #[arg(long, requires = "power_loss")]
     pub no_sync: bool,
     /// Pause leaders for a few seconds instead of killing them.
     #[arg(long, conflicts_with = "power_loss")]
     pub pause: bool,
-    /// Isolate leaders from the other members for a few seconds instead of killing them.
+    /// Isolate leaders from the other nodes for a few seconds instead of killing them.
     #[arg(long, conflicts_with_all = ["power_loss", "pause"])]
     pub cut_off: bool,
     /// Start with nodes that support only feature level 1, and upgrade them one by one.
@@ -317,7 +319,7 @@ pub struct FailoverOptions {
     /// Start with this older binary instead.
     #[arg(long, requires = "upgrade")]
     pub upgrade_from: Option<PathBuf>,
-    /// Use TLS between members and with clients.
+    /// Use TLS between nodes and with clients.
     #[arg(long)]
     pub tls: bool,
     /// Use TLS and authentication.
@@ -344,13 +346,13 @@ pub struct FailoverOptions {
     /// Print one line of JSON.
     #[arg(long)]
     pub json: bool,
-    /// Number of members.
+    /// Number of nodes.
     #[arg(long, default_value_t = 3)]
     pub nodes: usize,
     /// Number added to every port.
     #[arg(long, default_value_t = 0)]
     pub offset: u16,
-    /// Directory for the data of the members. It must not exist.
+    /// Directory for the data of the nodes. It must not exist.
     #[arg(long)]
     pub data_dir: PathBuf,
     /// Seed of the load.

@@ -17,12 +17,12 @@ use crate::table::counted;
 
 #[derive(Args)]
 pub(crate) struct Break {
-    /// A protocol that `list` names
+    /// A protocol from `list`
     #[arg(required_unless_present = "all")]
     protocol: Option<String>,
     /// One of its cases [default: each of them]
     case: Option<String>,
-    /// Take every case of every protocol
+    /// Run every case of every protocol
     #[arg(long, conflicts_with = "protocol")]
     all: bool,
     /// Do not search: replay the case's recorded run
@@ -37,7 +37,7 @@ pub(crate) struct Break {
     /// The first seed to try
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Where the run and its picture go [default: here]
+    /// Directory for the run and its diagram [default: the current directory]
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
 }

@@ -23,8 +23,8 @@ const OPERATIONS_MAX: f64 = 200_000.0;
 
 #[derive(Args)]
 pub(crate) struct Compare {
-    /// Protocols, each with its own settings if need be: multi-paxos:NAME=VALUE,NAME=VALUE
-    /// [default: all that offer the workload]
+    /// Protocols, each with its own settings if needed: multi-paxos:NAME=VALUE,NAME=VALUE [default:
+    /// all that offer the workload]
     protocols: Vec<String>,
     /// The number of servers [default: each protocol's]
     #[arg(long)]
@@ -38,20 +38,20 @@ pub(crate) struct Compare {
     /// The share of writes that go to one common key; for transactions, several with commas
     #[arg(long, default_value = "0%", value_delimiter = ',')]
     conflicts: Vec<Percent>,
-    /// Operations a second; several, separated by commas, show where a protocol saturates
+    /// Operations per second; several, separated by commas, show where a protocol saturates
     #[arg(long, default_value = "100", value_delimiter = ',')]
     #[arg(value_parser = value_parser!(u64).range(1..=1_000_000))]
     rate: Vec<u64>,
     /// The simulated time of each run [default: as long as 500 operations take, 0.2s to 60s]
     #[arg(long = "for", value_name = "TIME", value_parser = positive)]
     length: Option<Duration>,
-    /// The processor time to take one input or to send one message
+    /// The CPU time to handle one input or to send one message
     #[arg(long, value_name = "TIME", default_value = "20us", value_parser = positive)]
     processor: Duration,
-    /// The time of one sync
+    /// The duration of one fsync
     #[arg(long, value_name = "TIME", default_value = "1ms", value_parser = positive)]
     sync: Duration,
-    /// The runs whose operations are pooled; elections put the leader in different places
+    /// Seeds of the runs whose operations are pooled; elections put the leader in different places
     #[arg(long, value_name = "FROM..TO", default_value = "0..5")]
     seeds: Seeds,
     /// Print JSON in place of the table

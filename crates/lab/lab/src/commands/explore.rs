@@ -18,10 +18,10 @@ pub(crate) struct Explore {
     protocol: String,
     #[command(flatten)]
     plan: PlanOptions,
-    /// The most calls and timeouts in a run; in Paxos each begins a ballot
+    /// The maximum number of requests and timeouts in a run; in Paxos each begins a ballot
     #[arg(long, default_value_t = 2)]
     ballots: u32,
-    /// The most power losses in a run
+    /// The maximum number of power losses in a run
     #[arg(long, default_value_t = 0)]
     crashes: u32,
     /// The operation of the next client, such as "write x 1"; may be repeated [default: from the
@@ -32,7 +32,7 @@ pub(crate) struct Explore {
     #[arg(long, default_value_t = 20_000_000)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000_000))]
     states: u32,
-    /// Where a broken run and its picture go [default: here]
+    /// Directory for a failing run and its diagram [default: the current directory]
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
 }

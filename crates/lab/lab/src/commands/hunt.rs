@@ -17,7 +17,7 @@ use crate::table::counted;
 
 #[derive(Args)]
 pub(crate) struct Hunt {
-    /// A protocol that `list` names
+    /// A protocol from `list`
     #[arg(required_unless_present = "bin", conflicts_with_all = ProgramOptions::NAMES)]
     protocol: Option<String>,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub(crate) struct Hunt {
     /// Give up after this many runs
     #[arg(long)]
     runs: Option<u64>,
-    /// Where a broken run and its picture go [default: here]
+    /// Directory for a failing run and its diagram [default: the current directory]
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
     #[command(flatten)]

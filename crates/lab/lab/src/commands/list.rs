@@ -9,7 +9,7 @@ use crate::table::Table;
 
 #[derive(Args)]
 pub(crate) struct Show {
-    /// A protocol that `list` names
+    /// A protocol from `list`
     protocol: String,
 }
 

@@ -21,13 +21,13 @@ pub(crate) struct Replay {
     /// Switch the file's case off
     #[arg(long)]
     without_bug: bool,
-    /// Write the picture of the run
+    /// Write a diagram of the run
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Print each single step, and each step that was skipped
     #[arg(long, short)]
     verbose: bool,
-    /// If a promise breaks, shrink the run and write NAME.run and NAME.html
+    /// If a guarantee is violated, shrink the run and write NAME.run and NAME.html
     #[arg(long, value_name = "NAME")]
     shrink: Option<PathBuf>,
     #[command(flatten)]

@@ -20,7 +20,7 @@ const THOROUGH_SEEDS: u64 = 100;
 
 #[derive(Args)]
 pub(crate) struct Run {
-    /// A protocol that `list` names
+    /// A protocol from `list`
     #[arg(required_unless_present_any = ["all", "bin"], conflicts_with = "duration")]
     #[arg(conflicts_with_all = ProgramOptions::NAMES)]
     pub(crate) protocol: Option<String>,
@@ -30,23 +30,23 @@ pub(crate) struct Run {
     all: bool,
     #[command(flatten)]
     pub(crate) plan: PlanOptions,
-    /// Decides delays, load and faults
+    /// The seed that determines delays, load and faults
     #[arg(long, default_value_t = 0)]
     pub(crate) seed: u64,
-    /// Run these seeds, without the last
+    /// Run this range of seeds; the end is exclusive
     #[arg(long, value_name = "FROM..TO", conflicts_with_all = ["seed", "html", "save"])]
     pub(crate) seeds: Option<Seeds>,
     #[arg(long, value_name = "N", help = TWINS_HELP, conflicts_with = "bin")]
     twins: Option<u32>,
     #[arg(long, help = FAULTS_HELP)]
     pub(crate) faults: Option<Faults>,
-    /// Write the picture of the whole run
+    /// Write a diagram of the whole run
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Write the steps of the whole run, as a .run file
     #[arg(long, value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
-    /// Where a broken run and its picture go [default: here]
+    /// Directory for a failing run and its diagram [default: the current directory]
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) out: Option<PathBuf>,
     /// How long a program that is not stepped gets load and faults [default: 24s]

@@ -20,7 +20,7 @@ use crate::protocols::Protocols;
 
 #[derive(clap::Args)]
 pub(crate) struct NodeCommand {
-    /// A protocol that `list` names
+    /// A protocol from `list`
     protocol: String,
     /// Switch on a case that `show` lists
     #[arg(long)]

@@ -15,7 +15,7 @@ const DEFAULT_ENDPOINTS: &str = "127.0.0.1:2379,127.0.0.1:12379,127.0.0.1:22379"
 /// The cluster to ask.
 #[derive(Debug, Args)]
 pub struct Contact {
-    /// host:port of any member. If there are several, the first that answers is used.
+    /// host:port of any node. If there are several, the first that responds is used.
     #[arg(long, global = true, value_delimiter = ',', default_value = DEFAULT_ENDPOINTS)]
     pub endpoints: Vec<String>,
     #[command(flatten)]
@@ -33,7 +33,7 @@ impl Contact {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Access")]
 pub struct AccessOptions {
-    /// CA certificate (PEM) that signed the members' certificates. Turns TLS on.
+    /// CA certificate (PEM) that signed the nodes' certificates. Turns TLS on.
     #[arg(long, global = true)]
     cacert: Option<PathBuf>,
     /// Client certificate (PEM).
@@ -42,7 +42,7 @@ pub struct AccessOptions {
     /// The certificate's private key (PEM).
     #[arg(long, global = true)]
     key: Option<PathBuf>,
-    /// User to log in as: USER or USER:PASSWORD. A terminal is asked for a missing password.
+    /// User to log in as: USER or USER:PASSWORD. Prompts for a missing password on a terminal.
     #[arg(long, global = true)]
     user: Option<String>,
     /// The user's password. QUORATE_PASSWORD keeps it off the command line; so do QUORATE_USER,

@@ -17,13 +17,13 @@ pub struct SnapshotOptions {
 /// Commands for backups.
 #[derive(Debug, Subcommand)]
 pub enum SnapshotTask {
-    /// Save a backup of all data and users. The file appears once it is whole and checked, and only
-    /// its owner can read it.
+    /// Save a backup of all data and users. The file appears once it is complete and verified, and
+    /// only its owner can read it.
     Save {
-        /// The backup file. One that exists is replaced.
+        /// The backup file. An existing file is replaced.
         file: PathBuf,
         /// Fail and keep the old file, instead of warning, if the backup may lack acknowledged
-        /// writes or its groups do not fit together.
+        /// writes or its Raft groups are not consistent with each other.
         #[arg(long)]
         strict: bool,
         /// Print JSON, as `snapshot status` does.
@@ -32,7 +32,7 @@ pub enum SnapshotTask {
         #[command(flatten)]
         contact: Contact,
     },
-    /// Check the whole file, and show its date, its quality and what it holds.
+    /// Verify the whole file, and show its date, its quality and its contents.
     Status {
         /// The backup file.
         file: PathBuf,
@@ -47,26 +47,26 @@ pub enum SnapshotTask {
 pub struct RestoreOptions {
     /// The backup file.
     pub file: PathBuf,
-    /// Data directory of this member. It must be empty or not exist.
+    /// Data directory of this node. It must be empty or not exist.
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// Name of this member [default: default].
+    /// Name of this node [default: default].
     #[arg(long)]
     pub name: Option<String>,
-    /// All members of the new cluster: NAME=host:port, separated by commas [default: this member].
+    /// All nodes of the new cluster: NAME=host:port, separated by commas [default: this node].
     #[arg(long)]
     pub initial_cluster: Option<String>,
-    /// Part of the cluster's id. Use different tokens for clusters with the same members [default:
+    /// Part of the cluster's id. Use different tokens for clusters with the same nodes [default:
     /// quorate-cluster].
     #[arg(long)]
     pub initial_cluster_token: Option<String>,
-    /// URL at which the other members reach this one [default: as in --initial-cluster].
+    /// URL at which the other nodes reach this one [default: as in --initial-cluster].
     #[arg(long)]
     pub initial_advertise_peer_urls: Option<String>,
     /// Number to add to the revision, so that clients never see a revision twice.
     #[arg(long, default_value_t = 0, requires = "mark_compacted")]
     pub bump_revision: u64,
-    /// Mark all restored revisions as compacted, so that watches of the old cluster end.
+    /// Mark all restored revisions as compacted, so that watches from the old cluster are canceled.
     #[arg(long, requires = "bump_revision")]
     pub mark_compacted: bool,
 }

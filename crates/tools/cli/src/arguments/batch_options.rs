@@ -13,17 +13,17 @@ use super::chaos_options::parse_duration;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct BatchContact {
-    /// host:port at which members serve Temporal's clients [default: as --endpoints tell].
+    /// host:port of the nodes' Temporal listeners [default: discovered through --endpoints].
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub temporal: Vec<String>,
-    /// The same for Kafka's clients.
+    /// host:port of the nodes' Kafka listeners.
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub kafka: Vec<String>,
-    /// The same for PostgreSQL's clients.
+    /// host:port of the nodes' PostgreSQL listeners.
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub postgres: Vec<String>,
-    /// The same for S3's clients, the nearest member first. The key is that in AWS_ACCESS_KEY_ID
-    /// and AWS_SECRET_ACCESS_KEY.
+    /// host:port of the nodes' S3 listeners, the nearest first. Credentials come from
+    /// AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub s3: Vec<String>,
     /// Namespace of the jobs and their workers.
@@ -79,17 +79,17 @@ pub struct MapReduceOptions {
 /// How a job runs.
 #[derive(Debug, Args)]
 pub struct RunOptions {
-    /// A file that the commands find in their directory. Files that a command names by a relative
+    /// A file to ship to the commands' working directory. Files that a command names by a relative
     /// path are shipped anyway. Can be repeated.
     #[arg(long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// A variable for the commands. Can be repeated.
+    /// An environment variable for the commands. Can be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_variable)]
     pub env: Vec<(String, String)>,
     /// Fail an attempt that runs longer, such as 90s or 10m [default: no limit].
     #[arg(long, value_name = "TIME", value_parser = parse_limit)]
     pub task_timeout: Option<Duration>,
-    /// Start no second attempt beside a slow one.
+    /// Turn off speculative execution of slow tasks.
     #[arg(long)]
     pub no_backups: bool,
     /// Bytes of input for one task [default: 1 to 64 MiB, so that all slots have work].
@@ -98,7 +98,7 @@ pub struct RunOptions {
     /// Without a cluster: the number of worker processes [default: one per core].
     #[arg(long, value_parser = value_parser!(u32).range(1..=256))]
     pub workers: Option<u32>,
-    /// Without a cluster: MiB in which each worker sorts [default: 64].
+    /// Without a cluster: sort buffer of each worker in MiB [default: 64].
     #[arg(long, value_name = "MIB", value_parser = value_parser!(u32).range(1..=2048))]
     pub sort_mib: Option<u32>,
 }
@@ -115,19 +115,19 @@ pub struct BatchOptions {
 /// What can be done with jobs.
 #[derive(Debug, Subcommand)]
 pub enum BatchTask {
-    /// Run the graph of stages in a TOML file. After an interruption, the same command goes on.
+    /// Run the graph of stages in a TOML file. After an interruption, the same command resumes it.
     Run {
         /// The file.
         job: PathBuf,
         #[command(flatten)]
         run: RunOptions,
     },
-    /// Follow a job of a cluster to its end.
+    /// Follow a cluster job until it ends.
     Attach {
         /// The job's id.
         id: String,
     },
-    /// Stop a job of a cluster, unless it has begun to write its outputs.
+    /// Cancel a cluster job, unless it has begun to write its outputs.
     Cancel {
         /// The job's id.
         id: String,
@@ -139,13 +139,13 @@ pub enum BatchTask {
 /// Options of `worker`. Every user who may write to the namespace can run commands on this machine.
 #[derive(Debug, Args)]
 pub struct WorkerOptions {
-    /// Tasks at a time [default: one per core].
+    /// Number of concurrent tasks [default: one per core].
     #[arg(long, value_parser = value_parser!(u32).range(1..=256))]
     pub slots: Option<u32>,
     /// The name of this machine in MACHINE:/PATH [default: the host's name].
     #[arg(long, value_name = "NAME")]
     pub machine: Option<String>,
-    /// MiB in which each slot sorts [default: 64].
+    /// Sort buffer of each slot in MiB [default: 64].
     #[arg(long, value_name = "MIB", value_parser = value_parser!(u32).range(1..=2048))]
     pub sort_mib: Option<u32>,
     /// Local directory for commands and for lines that do not fit into memory [default: the

@@ -17,7 +17,7 @@ pub struct BucketOptions {
 /// Commands for buckets. S3's clients create and delete them.
 #[derive(Debug, Subcommand)]
 pub enum BucketTask {
-    /// Limit the bytes of a bucket's files and unfinished uploads.
+    /// Limit the total size of a bucket's objects and incomplete multipart uploads.
     Quota {
         /// The bucket.
         bucket: String,
@@ -25,7 +25,7 @@ pub enum BucketTask {
         #[arg(value_parser = parse_quota)]
         bytes: Quota,
     },
-    /// Read every file of a bucket, and name those that are damaged.
+    /// Read every object in a bucket, and list those that are corrupt.
     Check {
         /// The bucket.
         bucket: String,
@@ -49,16 +49,17 @@ pub struct AccessKeyOptions {
 /// Commands for access keys.
 #[derive(Debug, Subcommand)]
 pub enum AccessKeyTask {
-    /// Create a key with the rights of a user, and print its id and, only now, its secret.
+    /// Create an access key with a user's permissions, and print its id and secret. The secret is
+    /// shown only once.
     Add {
         /// The user.
         name: String,
     },
-    /// Show the ids of the keys and their users.
+    /// List the access key ids and their users.
     List,
-    /// Delete a key.
+    /// Delete an access key.
     Remove {
-        /// The id of the key.
+        /// The access key id.
         id: String,
     },
 }

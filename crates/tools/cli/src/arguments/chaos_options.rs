@@ -19,28 +19,28 @@ pub struct ChaosOptions {
     pub duration: Duration,
     /// Faults to inject, separated by commas: kill, power-loss, pause, partition, slow-net,
     /// slow-disk, full-disk, corrupt, rot, clock, rolling-restart; region-loss with --regions;
-    /// dependency with --load [default: all that are possible but dependency; none with
-    /// --endpoints].
+    /// dependency with --load [default: all that apply, except dependency; none with --endpoints].
     #[arg(long, value_delimiter = ',')]
     pub faults: Option<Vec<Fault>>,
-    /// Requests of the clients: mixed, reads, writes, transactions; topics, structures, slots,
-    /// available, tables, workflows or files, which is mixed with clients of that service besides.
+    /// Client workload. On etcd keys: mixed, reads, writes or transactions. These add a service's
+    /// clients to mixed: topics (Kafka), structures (Redis), slots (Redis Cluster), available
+    /// (active-active), tables (SQL), workflows or files (S3).
     #[arg(long, default_value = "mixed")]
     pub workload: Workload,
     /// Shell command of your own load, in place of a workload. It finds the nodes in
     /// CHAOS_POSTGRES, CHAOS_KAFKA and so on, prints {"service": "NAME", "ok": true, "id": "ID"}
-    /// for each operation, and ends when its input does.
+    /// for each operation, and exits when its standard input closes.
     #[arg(long, value_name = "COMMAND", requires = "check")]
     #[arg(conflicts_with_all = ["workload", "endpoints", "external", "lab"])]
     pub load: Option<String>,
-    /// Shell command that checks your data after the load. The run fails if it does, or if it
-    /// prints {"service": "NAME", "lost": "ID"} or the same with "doubled".
+    /// Shell command that checks your data after the load. The run fails if the command fails, or
+    /// if it prints {"service": "NAME", "lost": "ID"} or the same with "doubled".
     #[arg(long, value_name = "COMMAND", requires = "load")]
     pub check: Option<String>,
-    /// Spread the nodes over so many regions, with a delay between them.
+    /// Spread the nodes over this many regions, with a delay between them.
     #[arg(long, conflicts_with_all = ["endpoints", "lab"])]
     pub regions: Option<usize>,
-    /// Round trip between two regions, at most 300ms [default: 80ms].
+    /// Round-trip time between two regions, at most 300ms [default: 80ms].
     #[arg(long, value_parser = parse_delay)]
     pub region_delay: Option<Duration>,
     /// host:port of all nodes of a running cluster to test, instead of a new one. The run writes
@@ -57,7 +57,7 @@ pub struct ChaosOptions {
     /// Test a protocol of the lab instead of Quorate, such as vsr. `quorate lab list` names them.
     #[arg(long, value_name = "PROTOCOL", conflicts_with_all = ["endpoints", "external", "no_sync"])]
     pub lab: Option<String>,
-    /// Switch one of that protocol's known bugs on.
+    /// Enable one of that protocol's known bugs.
     #[arg(long, requires = "lab")]
     pub case: Option<String>,
     /// Directory for the report. It must be empty or not exist [default: chaos-report].
@@ -72,7 +72,7 @@ pub struct ChaosOptions {
     /// Certificates and login for a running cluster.
     #[command(flatten)]
     pub access: AccessOptions,
-    /// Do not sync the log. A run with power losses must then fail.
+    /// Do not fsync the log. A run with power losses must then fail.
     #[arg(long, hide = true)]
     pub no_sync: bool,
 }

@@ -9,7 +9,7 @@ use super::tls_options::switch;
 
 /// Flatten it into the options of `start`.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "As with etcd", mut_args = switch)]
+#[command(next_help_heading = "etcd compatibility", mut_args = switch)]
 pub struct EtcdOptions {
     /// etcd's configuration file (YAML). etcd's other flags and variables are ignored then.
     #[arg(long)]
@@ -17,17 +17,17 @@ pub struct EtcdOptions {
     /// Largest client request in bytes, at most 14680064 [default: 1572864].
     #[arg(long)]
     max_request_bytes: Option<u64>,
-    /// Most operations in a transaction, at most 16384 [default: 128].
+    /// Maximum operations in a transaction, at most 16384 [default: 128].
     #[arg(long)]
     max_txn_ops: Option<u64>,
-    /// Most simultaneous calls on one connection [default: 100000].
+    /// Maximum concurrent requests on one connection [default: 100000].
     #[arg(long)]
     max_concurrent_streams: Option<u32>,
-    /// Refuse membership changes after which no majority of members would be connected [default:
-    /// only if the program is called etcd].
+    /// Reject membership changes after which no majority of nodes would be connected [default: only
+    /// if the program is called etcd].
     #[arg(long)]
     strict_reconfig_check: Option<bool>,
-    /// Further listen addresses for clients. Every client port serves both gRPC and HTTP.
+    /// Additional listen addresses for clients. Every client port serves both gRPC and HTTP.
     #[arg(long)]
     listen_client_http_urls: Option<String>,
     /// Log outputs: stderr, stdout or files, separated by commas [default: stderr].
@@ -42,7 +42,7 @@ pub struct EtcdOptions {
     /// host:port of the collector [default: localhost:4317].
     #[arg(long)]
     distributed_tracing_address: Option<String>,
-    /// Traces per million calls, for calls whose clients do not decide it [default: 0].
+    /// Traces sampled per million requests, unless the client's trace context decides [default: 0].
     #[arg(long)]
     distributed_tracing_sampling_rate: Option<i64>,
 }

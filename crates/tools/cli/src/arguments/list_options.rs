@@ -30,10 +30,10 @@ pub struct GroupOptions {
 /// How lists are shown, and who is asked.
 #[derive(Debug, Args)]
 pub struct ViewOptions {
-    /// Print JSON: one line for each answer.
+    /// Print JSON: one line for each response.
     #[arg(long, global = true)]
     pub json: bool,
-    /// Ask again and again: --watch every two seconds, --watch=10 every ten.
+    /// Refresh repeatedly: --watch every two seconds, --watch=10 every ten.
     #[arg(long, global = true, value_name = "SECONDS")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2")]
     pub watch: Option<u64>,
@@ -54,16 +54,16 @@ pub enum TopicTask {
     Delete(DeleteOptions),
     /// Write records to a topic.
     Produce(ProduceOptions),
-    /// Print the values of a topic's records, one in each line.
+    /// Print the values of a topic's records, one per line.
     Consume(ConsumeOptions),
-    /// Move a partition to another group, while clients go on.
+    /// Move a partition to another Raft group without interrupting clients.
     Move {
         /// Name of the topic.
         topic: String,
         /// Number of the partition.
         partition: u32,
-        /// Number of a group with topics, as in `quorate shards` [default: the one with the fewest
-        /// partitions].
+        /// Number of a Raft group that holds topics, as in `quorate shards` [default: the one with
+        /// the fewest partitions].
         #[arg(long, value_name = "GROUP", value_parser = clap::value_parser!(u32).range(1..))]
         to_group: Option<u32>,
     },
@@ -72,9 +72,9 @@ pub enum TopicTask {
 /// How much is shown.
 #[derive(Debug, Subcommand)]
 pub enum ListTask {
-    /// One line for each.
+    /// List them, one per line.
     List,
-    /// One line for each partition.
+    /// Show details, one line per partition.
     Describe {
         /// Only these [default: all].
         names: Vec<String>,

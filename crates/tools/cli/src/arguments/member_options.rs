@@ -18,44 +18,45 @@ pub struct MemberOptions {
 /// Commands for members.
 #[derive(Debug, Subcommand)]
 pub enum MemberTask {
-    /// Show all members with their ids and addresses.
+    /// Show all nodes with their ids and addresses.
     List {
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Add a member, and print the options that start it. `quorate join` does both at once.
+    /// Add a node, and print the options that start it. `quorate join` does both at once.
     Add {
-        /// Name of the new member.
+        /// Name of the new node.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
-        /// host:port or URL at which the other members will reach it.
+        /// host:port or URL at which the other nodes will reach it.
         #[arg(long, alias = "peer-urls", value_name = "ADDRESS")]
         peer: String,
-        /// It does not vote until it is promoted.
+        /// Add it as a learner, which does not vote until it is promoted.
         #[arg(long)]
         learner: bool,
     },
-    /// Let a learner vote. It must be in sync.
+    /// Promote a learner to a voter. It must have caught up.
     Promote {
-        /// Name or id of the member.
+        /// Name or id of the node.
         member: String,
     },
-    /// Change where the others reach a member. Then start it there.
+    /// Change a node's peer address. Then start it at that address.
     Update {
-        /// Name or id of the member.
+        /// Name or id of the node.
         member: String,
         /// Its new host:port or URL; several are separated by commas.
         #[arg(long, alias = "peer-urls", value_name = "ADDRESS")]
         #[arg(required = true, value_delimiter = ',')]
         peer: Vec<String>,
     },
-    /// Remove a member for ever. It stops by itself.
+    /// Remove a node permanently. It stops by itself.
     Remove {
-        /// Name or id of the member.
+        /// Name or id of the node.
         member: String,
     },
-    /// Make a member the leader of the keys. `quorate drain` hands over all that a member leads.
+    /// Make a node the leader of the etcd keys' Raft group. `quorate drain` transfers all of a
+    /// node's leadership.
     MoveLeader {
         /// Name or id of the new leader.
         member: String,

@@ -35,7 +35,7 @@ pub enum RoleTask {
         /// The role.
         role: String,
     },
-    /// Allow the role's users to use keys, a topic, a database, a namespace and others.
+    /// Grant a permission on keys, a topic, a database, a namespace or another resource.
     Grant {
         #[command(flatten)]
         of: GrantOptions,
@@ -58,9 +58,9 @@ pub struct GrantOptions {
     /// The role, created by `quorate role add`.
     pub role: String,
     /// key:NAME, topic:NAME, database:NAME, namespace:NAME, bucket:NAME, group:NAME,
-    /// transaction:NAME or slots:*. A * at the end stands for all names that start so.
+    /// transaction:NAME or slots:*. A trailing * matches all names with that prefix.
     pub resource: String,
-    /// With key:NAME, all keys from NAME up to and without this one.
+    /// With key:NAME, the exclusive end of the key range that starts at NAME.
     #[arg(long, value_name = "KEY")]
     pub range_end: Option<String>,
 }

@@ -17,7 +17,8 @@ pub struct ServerOptions {
 /// Commands of `server`.
 #[derive(Debug, Subcommand)]
 pub enum ServerTask {
-    /// Serve workflows for tests and trials. By default, their data goes with the process.
+    /// Serve workflows for tests and trials. By default, their data is deleted when the process
+    /// exits.
     StartDev(StartDevOptions),
 }
 
@@ -36,18 +37,18 @@ pub struct StartDevOptions {
     /// A search attribute and its type. Can be repeated.
     #[arg(long = "search-attribute", value_name = "NAME=TYPE", value_parser = parse_pair)]
     pub search_attributes: Vec<(String, String)>,
-    /// Directory in which the data stays.
+    /// Directory for persistent data.
     #[arg(short = 'f', long, value_name = "DIRECTORY")]
     pub db_filename: Option<PathBuf>,
     /// Log level: debug, info, warn, error or never.
     #[arg(long, default_value = "warn")]
     pub log_level: String,
-    /// limit.historyCount.suggestContinueAsNew=EVENTS has workers continue as new from so many
-    /// events on, and limit.blobSize.error=BYTES has them refuse to send larger payloads. All
+    /// limit.historyCount.suggestContinueAsNew=EVENTS suggests continue-as-new to workers after
+    /// this many events, and limit.blobSize.error=BYTES makes them reject larger payloads. All
     /// others have no effect.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
     pub dynamic_config_value: Vec<(String, String)>,
-    /// Has no effect: there is no web page.
+    /// Has no effect: there is no web UI.
     #[arg(long)]
     pub headless: bool,
     /// Has no effect.

@@ -18,10 +18,10 @@ pub struct ShardsOptions {
 /// Options of `drain`.
 #[derive(Debug, Args)]
 pub struct DrainOptions {
-    /// Name or id of the member.
+    /// Name or id of the node.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub member: String,
-    /// Let the member take its share again.
+    /// End the drain: the node gets replicas and leadership again.
     #[arg(long)]
     pub end: bool,
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub struct DrainOptions {
 /// Options of `revive`.
 #[derive(Debug, Args)]
 pub struct ReviveOptions {
-    /// Number of the group, as `quorate shards` shows it.
+    /// Number of the Raft group, as `quorate shards` shows it.
     pub group: u32,
     #[command(flatten)]
     pub contact: Contact,

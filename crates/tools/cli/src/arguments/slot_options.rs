@@ -12,7 +12,7 @@ pub struct SlotsOptions {
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
-    /// host:port of a member for Redis Cluster's clients [default: as the members tell]
+    /// host:port of a node's Redis Cluster listener [default: discovered through --endpoints]
     #[arg(long, global = true, value_delimiter = ',', value_name = "ADDRESS")]
     pub redis_cluster: Vec<String>,
     #[command(flatten)]
@@ -22,15 +22,15 @@ pub struct SlotsOptions {
 /// What `slots` changes.
 #[derive(Debug, Subcommand)]
 pub enum SlotTask {
-    /// Move slots to another group while clients use them. They stay there until the number of
-    /// members changes.
+    /// Move slots to another Raft group while clients use them. They stay there until the number of
+    /// nodes changes.
     Move {
         /// FIRST-LAST, in whole ranges of 64 slots, such as 0-127.
         slots: String,
-        /// Number of the group, as `quorate slots` shows it.
+        /// Number of the Raft group, as `quorate slots` shows it.
         #[arg(long, value_name = "GROUP")]
         to_group: u32,
     },
-    /// No longer report the slots whose keys were lost with their group.
+    /// Stop reporting the slots whose keys were lost with their Raft group.
     ForgetLosses,
 }

@@ -7,7 +7,7 @@ use super::AccessOptions;
 /// Options of `status`.
 #[derive(Debug, Args)]
 pub struct StatusOptions {
-    /// host:port of any member. If there are several, the first that answers is used.
+    /// host:port of any node. If there are several, the first that responds is used.
     #[arg(
         long,
         value_delimiter = ',',

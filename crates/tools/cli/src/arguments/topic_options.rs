@@ -5,7 +5,7 @@ use clap::Args;
 /// Where Kafka's clients reach the cluster.
 #[derive(Debug, Args)]
 pub struct KafkaOptions {
-    /// host:port at which any member serves Kafka's clients [default: as --endpoints tell].
+    /// host:port of any node's Kafka listener [default: discovered through --endpoints].
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub kafka: Vec<String>,
 }
@@ -18,7 +18,7 @@ pub struct CreateOptions {
     /// Number of partitions [default: 1].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
-    /// Members that keep each partition [default: 3, or all if there are fewer].
+    /// Replication factor: replicas of each partition [default: 3, or all if there are fewer].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub replicas: Option<i16>,
     /// A setting as in Kafka, such as retention.ms=3600000. Can be repeated.
@@ -52,7 +52,7 @@ pub struct AlterOptions {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct TopicChanges {
-    /// New number of partitions, more than now.
+    /// New number of partitions, above the current number.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
     /// New value of a setting; `NAME=` resets it to the default. Can be repeated.
@@ -83,7 +83,7 @@ pub struct ConsumeOptions {
     /// Begin with the oldest records [default: with those written from now on].
     #[arg(long)]
     pub from_start: bool,
-    /// End after this many records [default: go on].
+    /// Exit after this many records [default: no limit].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub count: Option<u64>,
     #[command(flatten)]

@@ -14,7 +14,7 @@ pub struct UpgradeOptions {
 /// What `upgrade` does.
 #[derive(Debug, Subcommand)]
 pub enum UpgradeTask {
-    /// Turn on the formats and features of the version that all members run. The previous version
-    /// no longer starts afterwards.
+    /// Turn on the formats and features of the version that all nodes run. The previous version no
+    /// longer starts afterwards.
     Finalize(Contact),
 }

@@ -17,7 +17,7 @@ pub struct UserOptions {
 /// Commands for users.
 #[derive(Debug, Subcommand)]
 pub enum UserTask {
-    /// Create a user. The password is asked for, or is the first line of standard input.
+    /// Create a user. Prompts for the password, or reads the first line of standard input.
     Add {
         /// NAME, or NAME:PASSWORD.
         name: String,
@@ -38,19 +38,19 @@ pub enum UserTask {
         /// The user.
         name: String,
     },
-    /// Change a password. The new one is asked for, or is the first line of standard input.
+    /// Change a password. Prompts for the new one, or reads the first line of standard input.
     Passwd {
         /// The user.
         name: String,
     },
-    /// Give a role to a user.
+    /// Grant a role to a user.
     GrantRole {
         /// The user.
         name: String,
         /// The role.
         role: String,
     },
-    /// Take a role from a user.
+    /// Revoke a role from a user.
     RevokeRole {
         /// The user.
         name: String,
@@ -72,9 +72,9 @@ pub struct AuthOptions {
 /// Commands for authentication.
 #[derive(Debug, Subcommand)]
 pub enum AuthTask {
-    /// From now on, the clients of all protocols must log in. Add the user root first.
+    /// Require the clients of all protocols to log in. Add the user root first.
     Enable,
-    /// Let every client do everything again. Users and roles are kept.
+    /// Turn authentication off: every client has full access. Users and roles are kept.
     Disable,
     /// Show whether authentication is on.
     Status,

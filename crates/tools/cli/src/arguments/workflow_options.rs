@@ -7,7 +7,7 @@ use super::Contact;
 /// Where Temporal's clients reach the cluster.
 #[derive(Debug, Args)]
 pub struct TemporalContact {
-    /// host:port at which any member serves Temporal's clients [default: as --endpoints tell].
+    /// host:port of any node's Temporal listener [default: discovered through --endpoints].
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     pub temporal: Vec<String>,
     /// Namespace of the workflows.
@@ -20,7 +20,8 @@ pub struct TemporalContact {
 /// Options of `workflows`.
 #[derive(Debug, Args)]
 pub struct WorkflowOptions {
-    /// Only those that do not get on: steps that fail again and again, tasks without a worker.
+    /// Only stuck workflows: those with steps that keep failing, or with tasks that no worker
+    /// takes.
     #[arg(long)]
     pub stuck: bool,
     #[command(flatten)]
@@ -39,26 +40,27 @@ pub struct QueueOptions {
 /// What can be done with a task queue.
 #[derive(Debug, Subcommand)]
 pub enum QueueTask {
-    /// Show what waits there, and its limits.
+    /// Show the queue's backlog and limits.
     Show {
         /// Name of the queue.
         queue: String,
     },
-    /// Protect what its activities call. Each limit holds for each type of activity; those that are
-    /// not given end.
+    /// Set limits that protect the services which the queue's activities call. Each limit applies
+    /// per activity type. Limits that are not given are removed.
     Set {
         /// Name of the queue.
         queue: String,
-        /// Attempts at a time.
+        /// Maximum concurrent attempts (bulkhead).
         #[arg(long, default_value_t = 0)]
         in_flight: u32,
-        /// Attempts a second.
+        /// Maximum attempts per second.
         #[arg(long, default_value_t = 0.0)]
         rate: f64,
-        /// Stop for a minute once so many of the last attempts have failed, such as 50%.
+        /// Circuit breaker: pause for a minute once this share of recent attempts has failed, such
+        /// as 50%.
         #[arg(long, default_value = "0", value_parser = percent)]
         breaker: u32,
-        /// Retries for each hundred first attempts, such as 20%.
+        /// Retry budget: retries as a share of first attempts, such as 20%.
         #[arg(long, default_value = "0", value_parser = percent)]
         retry_budget: u32,
     },
