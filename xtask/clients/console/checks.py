@@ -17,12 +17,12 @@ from tab import FLAGS, Tab
 
 # Each page, with words that it must show to root once n3 is dead.
 PAGES = {
-    "cluster": ["start n3", "silent", "n3 is down"],
-    "time": ["n3 fell silent", "pg_sleep", "lacks n3"],
+    "cluster": ["start n3", "unreachable", "n3 is down"],
+    "time": ["n3 became unreachable", "pg_sleep", "No data from n3"],
     "space": ["needs an hour", "orders", "stock", "onerror"],
     "topics": ["billing", "falls behind", HOSTILE],
     "topics?topic=orders": ["billing", "falls behind"],
-    "sql": ["pg_sleep", "onerror", "lacks n3"],
+    "sql": ["pg_sleep", "onerror", "No data from n3"],
     "workflows": ["pay-2", FAILURE, HOSTILE],
     "slots": ["All slots are in their groups", "quorate slots move 0-63"],
     "files": ["payslips"],
@@ -144,10 +144,10 @@ class Checks:
 
     def the_slider_picks_a_moment_and_keeps_the_focus_while_the_page_polls(self) -> None:
         tab = self.roots_tab()
-        tab.open("time?span=300&zone=utc", "fell silent")
+        tab.open("time?span=300&zone=utc", "became unreachable")
         tab.page.get_by_role("slider").press("Home")
         tab.until(lambda: "before and after" in tab.text(), "the moment")
-        assert "fell silent" not in tab.text(), "the lists follow the slider"
+        assert "became unreachable" not in tab.text(), "the lists follow the slider"
         asked = len(tab.requests)
         tab.until(lambda: len(tab.requests) > asked + 1, "two polls")
         equal(tab.page.evaluate("document.activeElement.ariaLabel"), "Moment")
@@ -181,12 +181,13 @@ class Checks:
         self.scene.kill("n2")
         tab = self.roots_tab()
         tab.open("cluster", "No majority: writes wait; start n2, n3", "As n1 sees it",
-                 "runs, without a majority")
+                 "up, without a majority")
         tab.page.screenshot(path=self.pictures / "cluster-without-majority.png", full_page=True)
-        tab.open("time", "as n1 has gathered it", "lacks n2, n3", "n2 fell silent", "no leader for")
+        tab.open("time", "as collected by n1", "No data from n2, n3", "n2 became unreachable",
+                 "no leader for")
         tab.page.screenshot(path=self.pictures / "time-without-majority.png", full_page=True)
         self.scene.kill("n1")
-        tab.until(lambda: "does not answer. This page is from" in tab.text(), "the page's age")
+        tab.until(lambda: "is unreachable. This page is from" in tab.text(), "the page's age")
         tab.close()
 
     def run(self) -> bool:

@@ -108,7 +108,8 @@ async function pressed(tab, fault) {
     assert.match(election, /are a majority, and elected/);
     assert.doesNotMatch(strong, new RegExp(`${member}|all`));
   }
-  assert.match(available, fault === "kill" ? /went on at n\d and n\d/ : /went on at all 3 nodes/);
+  const serving = fault === "kill" ? /continued at n\d and n\d/ : /continued at all 3 nodes/;
+  assert.match(available, serving);
 }
 
 async function withOpenTab(tab) {

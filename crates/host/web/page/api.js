@@ -34,7 +34,7 @@ export async function request(path, options = {}) {
   const token = sessionStorage.getItem(TOKEN);
   const headers = token ? { Authorization: `Bearer ${token}` } : undefined;
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const unreached = () => Promise.reject(new Refusal(`${location.host} does not answer`, 0));
+  const unreached = () => Promise.reject(new Refusal(`${location.host} is unreachable`, 0));
   const response = await fetch(`api/${path}`, { ...options, headers, signal }).catch(unreached);
   const body = await response.json().catch(unreached);
   if (!response.ok) throw new Refusal(body.error, response.status);

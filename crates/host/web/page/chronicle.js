@@ -98,7 +98,7 @@ export function lines(events) {
   const others = events.filter(({ kind }) => kind !== "leader").map((event) => {
     const { kind, at_ms: at, witness, member = witness } = event;
     const tone = kind === "silent" ? "bad" : kind === "heard" ? "well" : "idle";
-    const words = { started: "started", silent: "fell silent", heard: "is heard again" };
+    const words = { started: "started", silent: "became unreachable", heard: "is reachable again" };
     const text = `${member} ${Object(words)[kind] ?? `was ${kind}`}`;
     return /** @type {Line} */ ({ at, tone, text, witnesses: [witness] });
   });

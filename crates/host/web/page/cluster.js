@@ -51,10 +51,10 @@ import { bytes, count, duration, percent, plural, quoted, rate, sentence } from 
 const PROBLEMS = {
   no_leader: "no leader",
   down: "down",
-  short_of_space: "short of space",
+  short_of_space: "low on space",
   parked: "parked",
   task_panic: "a task panicked",
-  damage: "damaged",
+  damage: "corruption",
   link_down: "link down",
   alarm: "alarm",
   behind: "behind",
@@ -80,7 +80,7 @@ export function open(page) {
     top,
     card("Nodes", "Rates of the last 10 seconds, worst latency of the last minute", nodes.element),
     findings,
-    el("div.columns", card("Groups", "Each is one Raft log", groups.element), connect(page)),
+    el("div.columns", card("Raft groups", "Each has its own log and leader", groups.element), connect(page)),
   );
   page.poll("cluster", {}, ({ answer, node }) => {
     const rows = rowsOf(answer);
@@ -120,7 +120,7 @@ function noteOf({ problem, cause, remedy }) {
 /** @type {(cluster: State, node: string, endpoint: string | undefined) => HTMLElement} */
 function headline({ verdict: said, feature_level, upgrade }, node, endpoint) {
   const leader = said.match(/, leader ([^\s,;]+)/)?.[1];
-  const leads = leader ? ` ${leader} leads the group of keys; each group has its own leader.` : "";
+  const leads = leader ? ` ${leader} leads the Raft group of etcd keys.` : "";
   const tone = said.startsWith("healthy") ? "well" : said.startsWith("no ") ? "bad" : "warn";
   const level = upgrade ? `Upgrade: ${upgrade.advice}.` : `Feature level ${feature_level}.`;
   return verdict(tone, sentence(said), {
@@ -151,17 +151,17 @@ function totals({ members, groups }) {
     {
       title: "Nodes",
       value: `${loads.length} of ${members.length}`,
-      note: absent.length > 0 ? `no answer from ${absent.join(", ")}` : "all answer",
+      note: absent.length > 0 ? `unreachable: ${absent.join(", ")}` : "all up",
       tone: absent.length > 0 ? "warn" : "well",
     },
     {
-      title: "Groups",
+      title: "Raft groups",
       value: count(led.length),
       note: unled > 0 ? `${unled} without a leader` : "each has a leader",
       tone: unled > 0 ? "bad" : "well",
     },
     {
-      title: "Calls",
+      title: "Requests",
       value: rate(sum(known(({ calls }) => calls))),
       note: `${rate(sum(known(({ errors }) => errors)))} fail`,
     },
@@ -181,12 +181,14 @@ function totals({ members, groups }) {
 
 /** @type {(row: Row) => [Tone, string]} */
 function condition({ contact, silent_ms, reason, findings, waits, is_voter }) {
-  if (contact === "silent") return ["bad", silent_ms ? `silent ${duration(silent_ms)}` : "silent"];
+  if (contact === "silent") {
+    return ["bad", silent_ms ? `unreachable for ${duration(silent_ms)}` : "unreachable"];
+  }
   if (contact === "joining") return ["warn", "has not joined"];
   if (contact === "unknown") return ["warn", `unknown: ${reason}`];
   if (findings.length > 0) return ["warn", PROBLEMS[findings[0].problem] ?? findings[0].problem];
-  if (waits) return ["warn", "runs, without a majority"];
-  return ["well", is_voter ? "serves" : "learns"];
+  if (waits) return ["warn", "up, without a majority"];
+  return ["well", is_voter ? "up" : "learner"];
 }
 
 /** @param {Row} row */
@@ -200,7 +202,7 @@ function nodeTable() {
   /** @type {(cell: (load: Load) => import("./components.js").Content) => (row: Row) => any} */
   const of = (cell) => ({ load }) => load && cell(load);
   const calls = of(({ calls, calls_trend }) => {
-    return [sparkline(calls_trend, "Calls of the last five minutes"), " ", rate(calls)];
+    return [sparkline(calls_trend, "Requests in the last five minutes"), " ", rate(calls)];
   });
   const disk = of(({ disk }) => {
     return disk && meter(usedShare(disk), percent(usedShare(disk)), diskTone(usedShare(disk)));
@@ -209,18 +211,18 @@ function nodeTable() {
     label: "Nodes",
     key: ({ id }) => id,
     tone: (row) => condition(row)[0],
-    empty: "No member is known.",
+    empty: "No node is known.",
     columns: [
       { title: "Node", kind: "short", cell: (row) => el("b", { title: row.id }, row.name) },
       { title: "State", cell: (row) => state(...condition(row)) },
       { title: "Leads", cell: ({ leads }) => leads.map(tag) },
       { title: "Restart now?", cell: restartCell },
-      { title: "Calls", kind: "short", cell: calls },
-      { title: "Sync p99", kind: "number", cell: of((load) => duration(load.sync_p99_ms)) },
+      { title: "Requests", kind: "short", cell: calls },
+      { title: "fsync p99", kind: "number", cell: of((load) => duration(load.sync_p99_ms)) },
       { title: "CPU", kind: "number", cell: of(({ cores }) => percent(cores)) },
       { title: "Memory", kind: "number", cell: of((load) => bytes(load.memory_bytes)) },
       { title: "Disk", kind: "short", cell: disk },
-      { title: "Up", kind: "number", cell: ({ load, up_ms }) => load && duration(up_ms) },
+      { title: "Uptime", kind: "number", cell: ({ load, up_ms }) => load && duration(up_ms) },
       { title: "Version", kind: "short", cell: of(({ version }) => version) },
     ],
   });
@@ -231,7 +233,7 @@ function copyState({ name, voter, lag, caught_up }) {
   const title = voter ? name : `${name} (learner)`;
   if (caught_up === null) return state("idle", `${title} unknown`);
   if (caught_up) return state("well", title);
-  return state("warn", `${title} ${lag ? `lacks ${plural(lag, "entry", "entries")}` : "waits"}`);
+  return state("warn", `${title} ${lag ? `lags ${plural(lag, "entry", "entries")}` : "waiting"}`);
 }
 
 /** @returns {Table<Group>} */
@@ -239,17 +241,17 @@ function groupTable() {
   /** @param {Group} group */
   const isUnled = ({ group, leader }) => group !== null && leader === null;
   /** @param {Group} group */
-  const leader = (group) => (isUnled(group) ? state("bad", "none") : group.leader ?? "needs none");
+  const leader = (group) => (isUnled(group) ? state("bad", "none") : group.leader ?? "leaderless");
   return new Table({
-    label: "Groups",
+    label: "Raft groups",
     key: ({ group }) => String(group),
     tone: (group) => (isUnled(group) ? "bad" : undefined),
-    empty: "No member has reported its groups.",
+    empty: "No node has reported its Raft groups.",
     columns: [
       { title: "Service", kind: "short", cell: ({ service }) => service },
       { title: "Group", kind: "number", cell: ({ group }) => group },
       { title: "Leader", kind: "short", cell: leader },
-      { title: "Copies", cell: ({ members }) => el("span.controls", members.map(copyState)) },
+      { title: "Replicas", cell: ({ members }) => el("span.controls", members.map(copyState)) },
     ],
   });
 }

@@ -117,7 +117,7 @@ export class Page {
       draw();
     } catch (error) {
       reportError(error);
-      this.#tell(key, [`The page cannot show this answer: ${error}`]);
+      this.#tell(key, [`The page cannot show this response: ${error}`]);
     }
   }
 
@@ -134,7 +134,7 @@ function missing(reply) {
   const reasons = [...new Set(reply.missing.map(({ reason }) => reason))];
   return reasons.map((reason) => {
     const names = reply.missing.filter((one) => one.reason === reason).map((one) => one.member);
-    return `This page lacks ${names.join(", ")}: ${reason}.`;
+    return `No data from ${names.join(", ")}: ${reason}.`;
   });
 }
 

@@ -1,4 +1,4 @@
-// Space: who uses it, and how long will it last?
+// Storage: what uses the disk, and how long will it last?
 
 import {
   Table, card, el, figures, fill, meter, notice, sparkline, tag, verdict,
@@ -28,7 +28,7 @@ import { bytes, count, duration, percent } from "./format.js";
 const DAY_MS = 86_400e3;
 /** A disk that is full sooner is a warning; one that lasts longer is not given a date. */
 const [SOON_MS, FAR_MS] = [14 * DAY_MS, 365 * DAY_MS];
-const UNSIZED = "Shares compare only the topics and tables below. Redis, etcd's keys and " +
+const UNSIZED = "Shares compare only the topics and tables below. Redis, etcd keys and " +
   "workflows are part of the state too, but are not measured one by one, and may be larger.";
 
 /** @param {import("./frame.js").Page} page */
@@ -41,7 +41,7 @@ export function open(page) {
   page.root.append(
     top,
     card("Nodes", "The state holds the data; the log holds recent changes", nodes.element),
-    card("What uses the space", "Sizes of one copy", notice("idle", UNSIZED), items.element, more),
+    card("What uses the space", "Sizes of one replica", notice("idle", UNSIZED), items.element, more),
   );
   page.poll("disk", {}, ({ answers }) => {
     const rows = answers.map(({ member, answer }) => ({ member, ...answer }));
@@ -82,7 +82,7 @@ function headline(rows) {
   const { member, forecast } = first.forecast ? first : rows.find((row) => row.forecast) ?? first;
   if (first.is_full) {
     const detail = "Delete data, or enlarge its disk or quota.";
-    return verdict("bad", `${first.member} is out of space, and writes are refused.`, { detail });
+    return verdict("bad", `${first.member} is out of space, and writes are rejected.`, { detail });
   }
   if (!forecast) {
     const detail = "A forecast needs an hour of a node's history.";
@@ -90,9 +90,9 @@ function headline(rows) {
   }
   const detail = reasoning(member, forecast);
   if (timeLeft(first) > FAR_MS) {
-    return verdict("well", "The space lasts for more than a year at this rate.", { detail });
+    return verdict("well", "The space will last for more than a year at this rate.", { detail });
   }
-  const sentence = `${first.member} is full in ${duration(timeLeft(first))} at this rate.`;
+  const sentence = `${first.member} will be full in ${duration(timeLeft(first))} at this rate.`;
   return verdict(toneOf(first), sentence, { detail });
 }
 
@@ -138,10 +138,10 @@ function nodeTable() {
   /** @param {Space} space */
   const stored = ({ state, quota }) => bytes(state) + (quota ? ` of ${bytes(quota)}` : "");
   return new Table({
-    label: "Space of the nodes",
+    label: "Storage by node",
     key: ({ member }) => member,
     tone: toneOf,
-    empty: "No node has answered.",
+    empty: "No node has responded.",
     columns: [
       { title: "Node", kind: "short", cell: ({ member }) => el("span.strong", member) },
       { title: "Disk", kind: "short", cell: used },
@@ -150,7 +150,7 @@ function nodeTable() {
       { title: "State", kind: "number", cell: stored },
       { title: "Trend", kind: "short", cell: ({ trend }) => sparkline(trend, "Size of the state") },
       { title: "Growth", kind: "number", cell: ({ forecast }) => growth(forecast?.state_growth) },
-      { title: "Lasts", kind: "number", cell: lasts },
+      { title: "Full in", kind: "number", cell: lasts },
     ],
   });
 }
@@ -166,7 +166,7 @@ function itemTable(total) {
   return new Table({
     label: "What uses the space",
     key: ({ kind, name }) => `${kind} ${name}`,
-    empty: "Nothing is stored that you may see.",
+    empty: "There is no data that you have permission to see.",
     columns: [
       { title: "Name", cell: ({ name }) => name },
       { title: "Kind", kind: "short", cell: ({ kind }) => tag(kind) },

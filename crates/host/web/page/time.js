@@ -67,7 +67,7 @@ class TimePage {
   #chart = el("div");
   #timeline = new Timeline(this.#chart, this.#slider);
   #moment = el("div.controls");
-  #release = el("button", { type: "button", hidden: true }, "Show the whole time");
+  #release = el("button", { type: "button", hidden: true }, "Show the whole range");
   #leftOut = el("p.faint", { hidden: true });
   #slowFrom = el("span");
   #values = this.#valueTable();
@@ -96,7 +96,7 @@ class TimePage {
       this.#slider.focus();
     });
     this.#protocols.onchange = () => go({ protocol: this.#protocols.value || null });
-    const note = "The bars name the leader of each group. Click or slide to look at a moment.";
+    const note = "The bars name the leader of each Raft group. Click or slide to inspect a moment.";
     const bar = el("div.controls.spread", this.#moment, this.#release);
     this.elements = [
       this.#top,
@@ -125,10 +125,10 @@ class TimePage {
     }));
     const leftOut = Math.max(...excerpts.map((one) => one.events_left_out));
     this.#leftOut.hidden = leftOut === 0;
-    fill(this.#leftOut, `${plural(leftOut, "earlier event")} not shown. Choose a shorter time.`);
+    fill(this.#leftOut, `${plural(leftOut, "earlier event")} not shown. Choose a shorter range.`);
     fill(this.#slowFrom, thresholds(excerpts));
-    const cut = excerpts.some((one) => one.is_slow_cut) ? "Earlier ones are forgotten. " : "";
-    const detail = `${cut}From ${clock(axis.from, zone)} on, as ${node} has gathered it.`;
+    const cut = excerpts.some((one) => one.is_slow_cut) ? "Earlier ones were not kept. " : "";
+    const detail = `${cut}Since ${clock(axis.from, zone)}, as collected by ${node}.`;
     fill(this.#top, headline(this.#slowRequests(), zone, detail));
     this.#pick(this.#cursor);
   }
@@ -167,11 +167,11 @@ class TimePage {
   #valueTable() {
     /** @type {[string, string, (value: number) => string][]} */
     const series = [
-      ["Calls", "calls", rate],
+      ["Requests", "calls", rate],
       ["Errors", "errors", rate],
-      ["Call p99", "p99", duration],
-      ["Key commit p99", "commit", duration],
-      ["Sync p99", "sync", duration],
+      ["Request p99", "p99", duration],
+      ["etcd commit p99", "commit", duration],
+      ["fsync p99", "sync", duration],
       ["Apply p99", "apply", duration],
       ["CPU", "cpu", percent],
       ["Memory", "memory", bytes],
@@ -194,8 +194,8 @@ class TimePage {
 /** Nodes may differ in what they call slow. @param {Excerpt[]} excerpts */
 function thresholds(excerpts) {
   const times = [...new Set(excerpts.flatMap(({ slow_from_ms }) => slow_from_ms ?? []))];
-  if (times.length === 0) return "None is noted, since slow-request-ms is 0";
-  return `Those above ${times.map(duration).join(" or ")} (slow-request-ms)`;
+  if (times.length === 0) return "Not recorded, because slow-request-ms is 0";
+  return `Slower than ${times.map(duration).join(" or ")} (slow-request-ms)`;
 }
 
 /** @type {(view: View, protocols: HTMLElement, go: (change: Partial<View>) => void) => Node} */
@@ -219,7 +219,7 @@ function controls({ span, at, zone }, protocols, go) {
   return el(
     "div.controls.spread",
     el("div.controls",
-      el("div.choices", { role: "group", "aria-label": "Length of time" }, spans),
+      el("div.choices", { role: "group", "aria-label": "Time range" }, spans),
       choice("Now", at === null, { at: null }),
       jump),
     el("div.controls",
@@ -238,7 +238,7 @@ function lastTime(text, zone) {
 }
 
 /** @param {Slow} request */
-const described = ({ what }) => what?.text ?? "A request that you have no right to read";
+const described = ({ what }) => what?.text ?? "A request that you have no permission to read";
 
 /** `replication 409 ms`, or nothing if the stages are not known. @param {Slow} request */
 function slowestStage({ stages }) {
@@ -248,11 +248,11 @@ function slowestStage({ stages }) {
 
 /** @type {(requests: Slow[], zone: View["zone"], detail: string) => HTMLElement} */
 function headline(requests, zone, detail) {
-  if (requests.length === 0) return verdict("well", "No slow request is known.", { detail });
+  if (requests.length === 0) return verdict("well", "No slow requests.", { detail });
   const worst = requests.reduce((one, other) => (other.took_ms > one.took_ms ? other : one));
   const stage = slowestStage(worst);
   const sentence = `The slowest request took ${duration(worst.took_ms)} at ` +
-    `${clock(worst.at_ms, zone)}${stage && `, of it ${stage}`}.`;
+    `${clock(worst.at_ms, zone)}${stage && `, including ${stage}`}.`;
   const what = described(worst).replace(/(?<=^.{120}).+/s, "…");
   const counted = plural(requests.length, "slow request");
   const more = `${what}, at ${worst.member}. ${counted}. ${detail}`;
@@ -264,7 +264,7 @@ function eventTable(zone) {
   return new Table({
     label: "Events",
     key: ({ at, text }) => `${Math.round(at / 1000)} ${text}`,
-    empty: "No leader or member has changed in this time.",
+    empty: "No leader or node has changed in this range.",
     columns: [
       { title: "Time", kind: "short", cell: ({ at }) => clock(at, zone) },
       { title: "Event", cell: ({ tone, text }) => [state(tone, ""), text] },
@@ -278,19 +278,19 @@ function slowTable(zone) {
   /** @param {Slow} request */
   const what = (request) => {
     const stage = slowestStage(request);
-    const notes = [stage && `of it ${stage}`, request.failure].filter(Boolean).join("; ");
+    const notes = [stage && `including ${stage}`, request.failure].filter(Boolean).join("; ");
     const group = request.group === null ? "" : ` in group ${request.group}`;
     return [described(request) + group, notes && el("div.faint", notes)];
   };
   return new Table({
     label: "Slow requests",
     key: (request) => `${request.member} ${request.took_ms} ${described(request)}`,
-    empty: "None in this time.",
+    empty: "None in this range.",
     rowsAtOnce: 12,
     columns: [
       { title: "Time", kind: "short", cell: ({ at_ms }) => clock(at_ms, zone) },
       { title: "Node", kind: "short", cell: ({ member }) => member },
-      { title: "Took", kind: "number", cell: ({ took_ms }) => duration(took_ms) },
+      { title: "Duration", kind: "number", cell: ({ took_ms }) => duration(took_ms) },
       { title: "Request", cell: what },
     ],
   });

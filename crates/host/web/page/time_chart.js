@@ -11,10 +11,10 @@ import { clock, duration, percent, rate } from "./format.js";
 
 /** The series that have a lane. `least` keeps a quiet lane from magnifying noise. */
 const LANES = [
-  { id: "p99", label: "Latency of calls, p99", format: duration, least: 0 },
-  { id: "calls", label: "Calls", format: rate, least: 2 },
-  { id: "sync", label: "Disk sync, p99", format: duration, least: 0 },
-  { id: "cpu", label: "Processor, share of one core", format: percent, least: 0.1 },
+  { id: "p99", label: "Request latency, p99", format: duration, least: 0 },
+  { id: "calls", label: "Requests", format: rate, least: 2 },
+  { id: "sync", label: "fsync, p99", format: duration, least: 0 },
+  { id: "cpu", label: "CPU, share of one core", format: percent, least: 0.1 },
 ];
 /** Seconds between two labels of the axis. */
 const TICKS = [10, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200];
@@ -60,7 +60,7 @@ export function drawingOf(excerpts, events, { axis, members, zone, pixels }) {
     });
   });
   const silent = silences(events).map(({ member, from, to }) => {
-    const [until, label] = [to === Infinity ? null : column(to), `${member} silent`];
+    const [until, label] = [to === Infinity ? null : column(to), `${member} unreachable`];
     return { lane: null, from: column(from), to: until, look: "silence", label };
   });
   const curves = LANES.flatMap(({ id }) => excerpts.map(({ member, series, from_ms, step_ms }) => {

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 pub(crate) const PAGES: &[Page] = &[
     Page { name: "cluster", title: "Cluster", tab: "", order: 10, module: "cluster.js" },
-    Page { name: "time", title: "Time", tab: "", order: 20, module: "time.js" },
-    Page { name: "space", title: "Space", tab: "", order: 30, module: "space.js" },
+    Page { name: "time", title: "Metrics", tab: "", order: 20, module: "time.js" },
+    Page { name: "space", title: "Storage", tab: "", order: 30, module: "space.js" },
 ];
 
 const CLUSTER: &str = "cluster";

@@ -21,12 +21,12 @@ import { ring } from "./ring.js";
 const POLL_MS = 250;
 /** Pause after a poll that failed. */
 const RETRY_MS = 2000;
-const GONE = "quorate dev does not answer. After a new start, open its new address.";
+const GONE = "quorate dev is unreachable. After a restart, open its new address.";
 
 /** @type {Record<Fault, (target: string) => string>} */
 const BUTTONS = {
   kill: (target) => `Kill ${target}`,
-  cut: (target) => `Cut off ${target}`,
+  cut: (target) => `Partition ${target}`,
   slow: (target) => `Slow ${target}’s disk`,
 };
 const STOPPED = {
@@ -45,7 +45,7 @@ const history = new Table({
     { title: "Fault", cell: ({ cause }) => cause },
     { title: "Leader", cell: ({ election }) => election },
     { title: "Strong writes", cell: ({ strong }) => strong ?? "–" },
-    { title: "Available writes", cell: ({ available }) => available ?? "–" },
+    { title: "Active-active writes", cell: ({ available }) => available ?? "–" },
     { title: "Result", kind: "short", cell: result },
   ],
   key: ({ began }) => String(began),
@@ -94,7 +94,7 @@ function headline({ experiments: [last], tally, leader, members, is_free }) {
   if (tally?.lost) return { tone: "bad", sentence: tallied(tally), detail: story };
   const silent = members.filter(({ roles }) => roles.at(-1)?.role === "silent");
   if (silent.length && is_free) {
-    const sentence = `No answer from ${silent.map(({ name }) => name).join(", ")}.`;
+    const sentence = `Unreachable: ${silent.map(({ name }) => name).join(", ")}.`;
     const detail = "A fault needs all nodes. quorate dev has printed how to start one.";
     return { tone: "warn", sentence, detail };
   }
@@ -104,7 +104,7 @@ function headline({ experiments: [last], tally, leader, members, is_free }) {
   return {
     tone: leader ? "well" : "idle",
     sentence: leader ? `${leader} leads ${nodes}. Break something.` : "No leader is known yet.",
-    detail: "These are real processes. Each acknowledged write is looked up again at every node.",
+    detail: "These are real processes. Each acknowledged write is read back from every node.",
   };
 }
 
@@ -128,7 +128,7 @@ function showControls(scene) {
   part("heal").toggleAttribute("disabled", experiments[0]?.ended !== null);
   fill(part("rule"), `a fault lasts ${fault_ms / 1000} s`);
   fill(part("load"), load.state === "on" ? "Stop load" : "Start load");
-  const rate = `${writes_per_second} writes a second of each kind, spread over the nodes`;
+  const rate = `${writes_per_second} writes per second of each kind, spread over the nodes`;
   fill(part("rate"), load.state === "on" ? rate : STOPPED[load.state]);
 }
 
@@ -144,7 +144,7 @@ function show(scene) {
   fill(part("ring"), ring(scene));
   drawLanes(part("lanes"), scene);
   fill(part("tally"), figures([
-    { title: "Acknowledged", value: count(scene.acknowledged), note: "writes below quorate-demo/" },
+    { title: "Acknowledged", value: count(scene.acknowledged), note: "writes under quorate-demo/" },
     { title: "Compared", value: count(tally?.compared), note: "with what every node holds" },
     { title: "Lost", value: count(tally?.lost), note: "missing at any node", tone: toneOf(tally) },
   ]));

@@ -48,10 +48,10 @@ import { command, el, fill, svg } from "../../../host/web/page/components.js";
 
 export const ROLE_WORDS = {
   unknown: "",
-  silent: "no answer",
+  silent: "unreachable",
   leaderless: "no leader",
-  follower: "follows",
-  leader: "leads",
+  follower: "follower",
+  leader: "leader",
 };
 const LETTER_PIXELS = 6.5;
 
@@ -74,10 +74,10 @@ export function drawLanes(parent, scene) {
   const seconds = [3, 2, 1].map((thirds) => `${Math.round((span * thirds) / 3000)} s ago`);
   fill(
     parent,
-    lane("Leader of the keys", "elected by a majority", null,
+    lane("Leader of etcd keys", "elected by a majority", null,
       tracks((member) => roles(member, scene.now, share, parent.clientWidth))),
     lane("Strong writes", "acknowledged once a majority has them", last?.strong, writes("strong")),
-    lane("Available writes", "acknowledged by each node alone", last?.available,
+    lane("Active-active writes", "acknowledged by each node alone", last?.available,
       scene.database === null ? [hint(scene)] : writes("available")),
     el("div.axis", [...seconds, "now"].map((text) => el("span", text))),
   );
@@ -96,8 +96,8 @@ function lane(title, note, effect, rows) {
 
 /** @type {(scene: Scene) => HTMLElement} */
 function hint({ declaration }) {
-  if (!declaration) return el("div.hint", "This lane needs a node that serves Redis' clients.");
-  const text = "This lane needs an available database. Declaring one cannot be undone:";
+  if (!declaration) return el("div.hint", "This lane needs a node that serves Redis clients.");
+  const text = "This lane needs an active-active database. Declaring one cannot be undone:";
   return el("div.hint", el("p", text), command(declaration));
 }
 

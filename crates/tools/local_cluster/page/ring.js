@@ -6,7 +6,7 @@ import { ROLE_WORDS } from "./lanes.js";
 /** @typedef {import("./lanes.js").Scene} Scene */
 
 const RADIUS = 84;
-const FAULT_WORDS = { kill: "killed", cut: "cut off", slow: "slow disk" };
+const FAULT_WORDS = { kill: "killed", cut: "partitioned", slow: "slow disk" };
 
 /** @type {(scene: Scene) => SVGElement} */
 export function ring({ members, experiments, leader }) {

@@ -15,7 +15,7 @@ export function open(page) {
   browse(page, {
     question: "keys",
     title: "Keys",
-    note: `of etcd's clients, as ${page.session.node} has them`,
+    note: `etcd keys, read from the replica on ${page.session.node}`,
     noun: "key",
     columns: () => [
       { title: "Key", cell: (row) => excerpt(row.key) },

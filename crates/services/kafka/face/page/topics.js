@@ -55,7 +55,7 @@ function showAll(page) {
   const form = searchForm(page, [{ name: "contains", label: "Topic contains" }], {});
   page.root.append(
     top,
-    card("Consumer groups", "by their commits and assignments", consumers.element),
+    card("Consumer groups", "from committed offsets and assignments", consumers.element),
     card("Topics", "", form, topics.element),
   );
   page.poll("topics", { contains: page.query.get("contains") || null }, ({ answer, answers }) => {
@@ -86,7 +86,7 @@ function showAll(page) {
         {
           title: "Stored",
           value: bytes(sum(answer.topics, (row) => row.bytes)),
-          note: "in each copy",
+          note: "per replica",
         },
         {
           title: "Consumers behind",
@@ -118,7 +118,7 @@ function showTopic(page, name) {
   page.root.append(
     top,
     card(name, links, settings, partitions.element),
-    card("Consumer groups", "by their commits and assignments", consumers.element),
+    card("Consumer groups", "from committed offsets and assignments", consumers.element),
   );
   page.poll("topics.partitions", { topic: name }, ({ answer: { topic }, answers }) => {
     /** @type {Position[]} */
@@ -126,7 +126,7 @@ function showTopic(page, name) {
     const groups = byGroup(positions);
     reading.add(answers[0].at_ms, [...positions, ...groups], keyOf);
     const [rows, sums] = [positions, groups].map((all) => all.map((row) => judged(row, reading)));
-    const unknown = notice("idle", "There is no such topic, or you may not read it.");
+    const unknown = notice("idle", "There is no such topic, or you lack permission to read it.");
     fill(
       top,
       topic ? verdictOn(page, [topic], sums) : unknown,
@@ -154,7 +154,7 @@ function judged(row, trends) {
   const is = (tone, word) => ({ ...row, inflow, read, tone, word });
   if (row.lag_ms < BEHIND_MS) return is("well", "keeps up");
   if (trends.spanMs(keyOf(row)) < JUDGED_AFTER_MS) return is("warn", UNJUDGED);
-  if (read === 0) return is("bad", "stands still");
+  if (read === 0) return is("bad", "is stalled");
   if (gain <= 0) return is("bad", "falls behind");
   return is("warn", `catches up in ${duration((1000 * row.lag) / gain)}`);
 }
@@ -192,7 +192,7 @@ function verdictOn(page, topics, consumers) {
     const command = `quorate topics create ${endpoints} orders`;
     return verdict("idle", "There is no topic to show.", { command });
   }
-  return verdict("well", worst ? "All consumers keep up." : "All partitions are served.");
+  return verdict("well", worst ? "All consumers keep up." : "All partitions are available.");
 }
 
 /** @type {(page: Page, topic: string) => Node} */
@@ -204,9 +204,9 @@ function consumerTable(trends, place) {
     label: "Consumer groups",
     key: keyOf,
     tone: (row) => row.tone,
-    empty: "No group has offsets or partitions.",
+    empty: "No consumer group has offsets or partitions.",
     columns: [
-      { title: "Group", cell: (row) => el("span.strong", row.group) },
+      { title: "Consumer group", cell: (row) => el("span.strong", row.group) },
       place,
       { title: "State", kind: "short", cell: (row) => state(row.tone, row.word) },
       {
@@ -214,11 +214,11 @@ function consumerTable(trends, place) {
         kind: "number",
         cell: (row) => (row.lag > 0 ? duration(row.lag_ms) : "–"),
       },
-      { title: "Unread", kind: "number", cell: (row) => count(row.lag) },
+      { title: "Lag", kind: "number", cell: (row) => count(row.lag) },
       {
         title: "Trend",
         kind: "short",
-        cell: (row) => sparkline(trends.values(keyOf(row), "lag"), "Unread records", row.tone),
+        cell: (row) => sparkline(trends.values(keyOf(row), "lag"), "Lag in records", row.tone),
       },
       { title: "In", kind: "number", cell: (row) => rate(row.inflow) },
       { title: "Read", kind: "number", cell: (row) => rate(row.read) },

@@ -101,7 +101,7 @@ function summary(answers, all) {
   };
   const members = answers.map(({ member }) => member).join(", ");
   return figures([
-    { title: "Open sessions", value: count(sessions()), note: `in all, counted at ${members}` },
+    { title: "Open sessions", value: count(sessions()), note: `total on ${members}` },
     {
       title: "In a transaction",
       value: count(sessions() - sessions("idle")),
@@ -128,18 +128,18 @@ function summary(answers, all) {
 function verdicts(busy, [first], seesAll) {
   const held = verdictOnSessions(busy);
   if (!first) {
-    const own = "You see your own sessions. The rest needs the right to read and write database:*.";
-    return [held ?? verdict("well", "No session holds others up.", { detail: !seesAll && own })];
+    const own = "You see your own sessions. Others need the readwrite permission on database:*.";
+    return [held ?? verdict("well", "No session blocks others.", { detail: !seesAll && own })];
   }
   const mean = first.total_ms / first.calls;
   const costs = `takes ${percent(first.share)} of all time, ${duration(mean)} a call`;
   const detail = el("code", first.text.slice(0, 200));
   if (mean >= SLOW_MS) return [held, verdict("warn", `A slow statement ${costs}.`, { detail })];
-  const sentence = `No session holds others up. The costliest statement ${costs}.`;
+  const sentence = `No session blocks others. The costliest statement ${costs}.`;
   return [held ?? verdict("well", sentence, { detail })];
 }
 
-/** Names the session that most likely holds others up. @param {Session[]} busy */
+/** Names the session that most likely blocks others. @param {Session[]} busy */
 function verdictOnSessions(busy) {
   const waiting = busy.filter((it) => it.state === "waiting" && isLate(it)).length;
   const running = busy.filter((it) => it.state !== "waiting");
@@ -147,7 +147,7 @@ function verdictOnSessions(busy) {
   if (!oldest) return undefined;
   const { user, member, address, database, pid, transaction_ms } = oldest;
   const sentence = `${user} at ${member}: ${oldest.state} for ${duration(oldest.state_ms)}.`;
-  const others = waiting > 0 ? ` Sessions that wait for a lock: ${count(waiting)}.` : "";
+  const others = waiting > 0 ? ` Sessions waiting for a lock: ${count(waiting)}.` : "";
   return verdict("warn", sentence, {
     detail: `Its transaction is open for ${duration(transaction_ms)}.${others}`,
     command: address ? psql(address, database, `select pg_terminate_backend(${pid})`) : undefined,
@@ -168,14 +168,14 @@ function sessionTable() {
       },
       { title: "Node", kind: "short", cell: (it) => it.member },
       { title: "Database", cell: (it) => it.database },
-      { title: "Process", kind: "number", cell: (it) => it.pid },
+      { title: "PID", kind: "number", cell: (it) => it.pid },
       {
         title: "State",
         kind: "short",
         cell: (it) =>
           state(
             isLate(it) ? "warn" : "well",
-            it.state === "waiting" ? "waits for a lock" : it.state,
+            it.state === "waiting" ? "waiting for a lock" : it.state,
           ),
       },
       { title: "Open for", kind: "number", cell: (it) => duration(it.transaction_ms) },
@@ -198,7 +198,7 @@ function statementTable() {
       { title: "Share", kind: "short", cell: (it) => meter(it.share, percent(it.share), tone(it)) },
       { title: "Calls", kind: "number", cell: (it) => count(it.calls) },
       { title: "Mean", kind: "number", cell: (it) => duration(it.total_ms / it.calls) },
-      { title: "Max ever", kind: "number", cell: (it) => duration(it.max_ms) },
+      { title: "Max since start", kind: "number", cell: (it) => duration(it.max_ms) },
       { title: "Errors", kind: "number", cell: (it) => (it.errors > 0 ? count(it.errors) : "–") },
       { title: "Nodes", kind: "short", cell: (it) => [...it.members].sort().join(", ") },
     ],

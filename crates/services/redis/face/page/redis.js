@@ -56,14 +56,14 @@ export async function open(page) {
     question: "redis.keys",
     defaults: { database },
     title: "Keys",
-    note: "in the order of SCAN; a pattern is like user:*",
+    note: "in the order of SCAN; patterns look like user:*",
     noun: "key",
     columns: () => [
       { title: "Key", cell: link },
       { title: "Type", kind: "short", cell: (row) => tag(row.type) },
       { title: "Value", cell: (row) => excerpt(row.value, "") },
       { title: "Size", kind: "number", cell: size },
-      { title: "Expires in", kind: "number", cell: (row) => duration(row.ttl_ms) },
+      { title: "TTL", kind: "number", cell: (row) => duration(row.ttl_ms) },
     ],
   });
 }

@@ -26,7 +26,7 @@ export function open(page) {
   const [top, table, mover] = [el("div.stack"), groupTable(), new Mover()];
   page.root.append(
     top,
-    card("Groups", "each is led by one node", table.element),
+    card("Raft groups", "each is led by one node", table.element),
     card("Move slots", "until the number of nodes changes", mover.element),
   );
   page.poll("slots.groups", {}, ({ answer }) => {
@@ -40,12 +40,12 @@ export function open(page) {
 function summary({ groups, lost, repaired }) {
   if (groups.length === 0) return verdict("well", "No slots to show");
   if (lost) {
-    const detail = `Slots ${spaced(lost)} began again without keys.`;
+    const detail = `Slots ${spaced(lost)} were reset and are empty.`;
     return verdict("warn", "Keys were lost", { detail, command: "quorate slots forget-losses" });
   }
   const silent = groups.filter((row) => row.keys === null).map((row) => row.group);
-  if (silent.length > 0) return verdict("warn", `Groups that do not answer: ${silent.join(", ")}`);
-  if (repaired) return verdict("warn", "Slots wait for all groups", { detail: spaced(repaired) });
+  if (silent.length > 0) return verdict("warn", `Unreachable Raft groups: ${silent.join(", ")}`);
+  if (repaired) return verdict("warn", "Slot recovery is waiting for all Raft groups", { detail: spaced(repaired) });
   const moves = groups.some((row) => row.moving.length > 0);
   return verdict("well", moves ? "Slots are moving" : "All slots are in their groups");
 }
@@ -54,7 +54,7 @@ function summary({ groups, lost, repaired }) {
 function totals(groups) {
   return figures([
     { title: "Keys", value: count(groups.reduce((sum, row) => sum + (row.keys ?? 0), 0)) },
-    { title: "Groups with slots", value: count(groups.filter((row) => row.ranges > 0).length) },
+    { title: "Raft groups with slots", value: count(groups.filter((row) => row.ranges > 0).length) },
   ]);
 }
 
@@ -65,10 +65,10 @@ function groupTable() {
   /** @type {(row: Group) => string} */
   const moving = (row) => row.moving.map((it) => `${spaced(it.slots)} to ${it.to}`).join("; ");
   return new Table({
-    label: "Groups with slots",
+    label: "Raft groups with slots",
     key: (row) => String(row.group),
     tone: (row) => (row.keys === null ? "warn" : undefined),
-    empty: "The first client of the port redis-cluster founds the groups. Viewers need slots:*.",
+    empty: "The first Redis Cluster client creates the Raft groups. Viewers need slots:*.",
     columns: [
       { title: "Group", kind: "short", cell: (row) => String(row.group) },
       { title: "Leader", kind: "short", cell: (row) => row.leader ?? "none" },

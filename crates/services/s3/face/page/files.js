@@ -38,9 +38,9 @@ function showBuckets(page) {
       verdictOn(buckets),
       answer.is_cut && notice("idle", "Not all are listed. Use quorate buckets."),
       figures([
-        { title: "Files", value: count(sum((it) => it.files)) },
-        { title: "Bytes", value: bytes(sum((it) => it.bytes + it.part_bytes)) },
-        { title: "Open uploads", value: count(sum((it) => it.uploads)) },
+        { title: "Objects", value: count(sum((it) => it.files)) },
+        { title: "Size", value: bytes(sum((it) => it.bytes + it.part_bytes)) },
+        { title: "Incomplete uploads", value: count(sum((it) => it.uploads)) },
       ]),
     );
     table.update(buckets);
@@ -55,7 +55,7 @@ function verdictOn(buckets) {
     return verdict("warn", `The bucket ${full.name} is near its quota.`, { command });
   }
   if (buckets.length === 0)
-    return verdict("idle", "There is no bucket to show.", { detail: "S3's clients create them." });
+    return verdict("idle", "There is no bucket to show.", { detail: "S3 clients create them." });
   return verdict("well", `${plural(buckets.length, "bucket")}, and none is near a quota.`);
 }
 
@@ -73,10 +73,10 @@ function bucketTable(page) {
     empty: "There is no bucket to show.",
     columns: [
       { title: "Bucket", cell: ({ name }) => el("a", { href: page.link({ bucket: name }) }, name) },
-      { title: "Files", kind: "number", cell: (it) => count(it.files) },
-      { title: "Bytes", kind: "number", cell: (it) => bytes(it.bytes) },
+      { title: "Objects", kind: "number", cell: (it) => count(it.files) },
+      { title: "Size", kind: "number", cell: (it) => bytes(it.bytes) },
       { title: "Quota", cell: quota },
-      { title: "Open uploads", kind: "number", cell: (it) => count(it.uploads) },
+      { title: "Incomplete uploads", kind: "number", cell: (it) => count(it.uploads) },
     ],
   });
 }
@@ -96,13 +96,13 @@ function showFolder(page, bucket) {
   const date = (it) => (it.date_ms ? new Date(it.date_ms).toLocaleString() : "");
   /** @type {Table<Entry>} */
   const table = new Table({
-    label: "Files",
+    label: "Objects",
     key: (it) => it.name,
-    empty: "There is no file here.",
+    empty: "There are no objects here.",
     columns: [
-      { title: "Name", kind: "code", cell: name },
-      { title: "Bytes", kind: "number", cell: (it) => (it.is_folder ? "" : bytes(it.bytes)) },
-      { title: "Written", kind: "short", cell: date },
+      { title: "Key", kind: "code", cell: name },
+      { title: "Size", kind: "number", cell: (it) => (it.is_folder ? "" : bytes(it.bytes)) },
+      { title: "Last modified", kind: "short", cell: date },
     ],
   });
   const buckets = el("a", { href: page.link({}) }, "All buckets");

@@ -20,7 +20,7 @@ use store::Caller;
 const NEARLY_FULL_PERCENT: u128 = 90;
 
 pub(crate) const CONSOLE: ConsolePart = ConsolePart {
-    pages: &[Page { name: "files", title: "Files", tab: "", order: 65, module: "files.js" }],
+    pages: &[Page { name: "files", title: "Objects", tab: "", order: 65, module: "files.js" }],
     files: &[PageFile { name: "files.js", text: include_str!("../page/files.js") }],
     questions: &[
         QuestionRule { name: "files", answered: Answered::Here(Duration::from_secs(2)) },
@@ -88,9 +88,9 @@ fn finding(bucket: &Bucket) -> Option<Value> {
     is_nearly_full(bucket).then(|| {
         json!({
             "tone": "warn",
-            "subject": "Files",
+            "subject": "Objects",
             "cause": format!("bucket {name} holds over {NEARLY_FULL_PERCENT} % of its quota"),
-            "remedy": "Delete files, or raise the quota with quorate buckets quota.",
+            "remedy": "Delete objects, or raise the quota with quorate buckets quota.",
         })
     })
 }

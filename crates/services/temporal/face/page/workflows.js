@@ -40,10 +40,10 @@ export function open(page) {
     top,
     card(
       "Stuck workflows",
-      "after four failures, a minute without a worker, or at an open breaker",
+      "after four failures, a minute without a worker, or at an open circuit breaker",
       stuck.element,
     ),
-    card("Task queues", "with limits, or of open workflows", queues.element),
+    card("Task queues", "those with limits or open workflows", queues.element),
     card("Namespaces", [counted, all].flat(), namespaces.element),
   );
   page.poll("workflows", only ? { namespace: only } : {}, ({ answer }) => {
@@ -103,7 +103,7 @@ function verdictOn(page, answer, { running, troubled, isCounting }) {
   }
   if (broken) {
     const [{ type }] = openBreakers(broken);
-    const sentence = `The breaker for ${type} is open in queue ${broken.name}.`;
+    const sentence = `The circuit breaker for ${type} is open in queue ${broken.name}.`;
     return verdict("warn", sentence, { command: showQueue(page, broken.namespace, broken.name) });
   }
   if (isCounting) return verdict("idle", "No stuck workflow is found so far.");
@@ -185,11 +185,11 @@ function queueTable() {
     if (queue.without_worker > 0) return state("warn", "no worker");
     return queue.polls > 0
       ? state("well", "served")
-      : state("idle", queue.tasks > 0 ? "tasks wait" : "no poll");
+      : state("idle", queue.tasks > 0 ? "backlog" : "no poller");
   };
   /** @type {(queue: any) => Content} */
   const limits = ({ limits: it }) => orNone([
-    it.in_flight > 0 && tag(`${count(it.in_flight)} at once`),
+    it.in_flight > 0 && tag(`${count(it.in_flight)} concurrent`),
     it.rate > 0 && tag(rate(it.rate)),
     it.breaker > 0 && tag(`breaker at ${it.breaker} %`),
     it.retry_budget > 0 && tag(`${it.retry_budget} % retries`),

@@ -25,8 +25,8 @@ impl Story {
         Story {
             cause: match experiment.fault {
                 Fault::Kill => format!("{name} was killed."),
-                Fault::Cut => format!("{name} was cut off."),
-                Fault::Slow => format!("Each sync of {name} was delayed by {DISK_DELAY_MS} ms."),
+                Fault::Cut => format!("{name} was partitioned."),
+                Fault::Slow => format!("Each fsync of {name} was delayed by {DISK_DELAY_MS} ms."),
             },
             election: election(experiment, names),
             sequel: sequel(experiment, name, now),
@@ -46,14 +46,14 @@ fn election(experiment: &Experiment, names: &[String]) -> String {
             let (name, took) = (&names[elected], seconds(at - experiment.began));
             match is_gone {
                 true => format!("{others} are a majority, and elected {name} after {took}."),
-                false => format!("{name} took over the lead after {took}."),
+                false => format!("{name} became the leader after {took}."),
             }
         }
         None if is_gone && leader == experiment.member => match experiment.ended {
             None => format!("{others} have not elected a leader yet."),
             Some(_) => "The fault ended before an election.".to_owned(),
         },
-        None => format!("{} kept the lead.", names[leader]),
+        None => format!("{} remained the leader.", names[leader]),
     }
 }
 
@@ -79,7 +79,7 @@ fn lane_effect(effect: &Effect, experiment: &Experiment, names: &[String]) -> Op
         _ => list(effect.served.keys().copied(), names),
     };
     let pause = pause.map(|pause| format!("{pause}, then ")).unwrap_or_default();
-    let mut text = format!("{pause}went on at {serving}");
+    let mut text = format!("{pause}continued at {serving}");
     if experiment.fault == Fault::Slow {
         let means = effect.served.iter().map(|(member, served)| {
             format!("{} ms at {}", served.total_ms / served.writes, names[*member])
@@ -135,11 +135,11 @@ mod tests {
         let Story { cause, election, sequel, strong, available } = told(&board, 7_000);
         assert_eq!(
             [cause, election, sequel].join(" "),
-            "n2 was cut off. n1 and n3 are a majority, and elected n1 after 1.1 s. \
+            "n2 was partitioned. n1 and n3 are a majority, and elected n1 after 1.1 s. \
              n2 returns in 9 s."
         );
-        assert_eq!(strong.as_deref(), Some("paused for 1.2 s, then went on at n1 and n3"));
-        assert_eq!(available.as_deref(), Some("went on at all 3 nodes"));
+        assert_eq!(strong.as_deref(), Some("paused for 1.2 s, then continued at n1 and n3"));
+        assert_eq!(available.as_deref(), Some("continued at all 3 nodes"));
     }
 
     #[test]
@@ -148,8 +148,8 @@ mod tests {
         board.on_write(Lane::Strong, 2, WRITE, 1_000, 1_004);
         board.on_write(Lane::Strong, 0, WRITE, 1_000, 1_110);
         let Story { election, strong, .. } = told(&board, 2_000);
-        assert_eq!(election, "n2 kept the lead.");
-        let expected = "went on at n1 and n3; a write took 110 ms at n1, 4 ms at n3";
+        assert_eq!(election, "n2 remained the leader.");
+        let expected = "continued at n1 and n3; a write took 110 ms at n1, 4 ms at n3";
         assert_eq!(strong.as_deref(), Some(expected));
     }
 

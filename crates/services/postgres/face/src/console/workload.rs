@@ -67,12 +67,12 @@ pub(super) fn deliveries(node: &NodeHandle, shared: &Shared) -> Result<Value, Re
     let late = lanes.iter().filter(|(_, waiting)| waiting.oldest >= LATE_DELIVERY);
     let findings = late.map(|(target, waiting)| {
         let (count, seconds) = (waiting.count, waiting.oldest.as_secs());
-        let effects = if count == 1 { "effect waits" } else { "effects wait" };
+        let messages = if count == 1 { "message waits" } else { "messages wait" };
         json!({
             "tone": "warn",
-            "subject": "Deliveries",
-            "cause": format!("{count} {effects} for {target}, the oldest for at least {seconds} s"),
-            "remedy": format!("Check that the groups of {target} have leaders and space."),
+            "subject": "Outbox",
+            "cause": format!("{count} {messages} for {target}, the oldest for {seconds} s or more"),
+            "remedy": format!("Check that the Raft groups of {target} have leaders and space."),
         })
     });
     let failed = dead_letters(node).map_err(unavailable)?.filter(|count| *count > 0).map(|count| {

@@ -47,7 +47,7 @@ pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, Repo
     };
     let (names, limit_gib) = (silent.join(", "), LOG_BYTES_MAX >> 30);
     let (tone, state, remedy) = if silent.is_empty() {
-        ("well", "all members exchange changes".to_owned(), None)
+        ("well", "all nodes exchange changes".to_owned(), None)
     } else {
         let kept = format!("{kept} kept for {names}, of at most {limit_gib} GiB");
         ("warn", kept, Some(format!("Beyond the limit, {names} will have to compare all keys.")))
@@ -56,7 +56,7 @@ pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, Repo
     let findings = with_keys.map(|(index, database)| {
         json!({
             "tone": tone,
-            "subject": "Available",
+            "subject": "Active-active",
             "cause": format!("Database {index}, w={}: {state}", database.copies),
             "remedy": remedy,
             "needs": format!("database:{index}"),

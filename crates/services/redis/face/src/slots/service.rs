@@ -18,7 +18,13 @@ use structures::RestoredClock;
 const LIVE: Answered = Answered::Here(Duration::from_secs(2));
 
 const CONSOLE: ConsolePart = ConsolePart {
-    pages: &[Page { name: "slots", title: "Slots", tab: "", order: 65, module: "slots.js" }],
+    pages: &[Page {
+        name: "slots",
+        title: "Redis Cluster",
+        tab: "",
+        order: 65,
+        module: "slots.js",
+    }],
     files: &[PageFile { name: "slots.js", text: include_str!("../../page/slots.js") }],
     questions: &[
         QuestionRule { name: "slots.findings", answered: LIVE },
