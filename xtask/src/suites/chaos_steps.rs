@@ -14,7 +14,7 @@ use super::tally::Tally;
 const OFFSET: &str = "3600";
 
 /// What the page of a run in which every promise held says.
-const GREEN: &str = "every promise held";
+const GREEN: &str = "every guarantee held";
 
 pub(super) fn run(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and every promise held", || {

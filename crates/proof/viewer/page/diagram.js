@@ -99,7 +99,7 @@ export class Diagram {
     } else if (event.kind === "timer") {
       point(event.node, "ring", `timer ${event.name}`);
     } else if (event.kind === "sync") {
-      point(event.node, "square", "sync completed");
+      point(event.node, "square", "fsync completed");
     } else if ((event.kind === "report" || event.kind === "note") && event.node !== null) {
       point(event.node, "diamond", event.text);
     }

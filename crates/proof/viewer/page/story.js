@@ -36,9 +36,9 @@ export function phrases(run, step) {
       const send = run.messages.get(event.message)?.send;
       if (send) say(send.to, `gets ${send.name} from ${send.from}`);
     } else if (event.kind === "reply") {
-      const verb = { answered: "is told", failed: "is refused:" }[event.outcome];
+      const verb = { answered: "gets the response", failed: "is rejected:" }[event.outcome];
       say(event.client, verb ? `${verb} ${event.result}` : "does not learn the outcome", "key");
-    } else if (event.kind === "call") say(event.client, `asks ${event.operation}`, "key");
+    } else if (event.kind === "call") say(event.client, `requests ${event.operation}`, "key");
     else if (event.kind === "start") say(event.node, "starts", "key");
     else if (event.kind === "crash") say(event.node, CRASHES[event.how], "fault");
     else if (event.kind === "pause") say(event.node, "pauses", "fault");
@@ -46,7 +46,7 @@ export function phrases(run, step) {
     else if (event.kind === "fault") say("", event.text, "fault");
     else if (event.kind === "fault_end") say("", `over: ${run.faults.get(event.number)}`, "key");
     else if (event.kind === "timer") say(event.node, `times out (${event.name})`);
-    else if (event.kind === "sync") say(event.node, "has synced");
+    else if (event.kind === "sync") say(event.node, "completes an fsync");
     else if (event.kind === "note") say(event.node ?? "", event.text, "key");
   }
   for (const [node, state] of step.states) all.push(...changes(node, state));

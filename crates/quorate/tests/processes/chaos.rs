@@ -45,7 +45,7 @@ fn cut_links_and_rot_break_no_promise() {
     for part in [&faults[..], &["\"green\": true", leases]].concat() {
         assert!(journal.contains(part), "{part} is missing: {said}");
     }
-    assert!(read(&scratch, "report.html").contains("every promise held"));
+    assert!(read(&scratch, "report.html").contains("every guarantee held"));
     assert!(!scratch.0.join("report/members").exists(), "data of a green run is of no use");
     assert!(ports_are_free(&[5529, 15_529, 25_529, 5532]), "something was left running");
 }
@@ -115,7 +115,7 @@ fn without_syncs_a_power_loss_makes_the_report_red() {
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("BROKEN     durability"), "{said}");
     let page = read(&scratch, "report.html");
-    assert!(page.contains("promises were broken") && page.contains("acknowledged write lost"));
+    assert!(page.contains("guarantees were violated") && page.contains("acknowledged write lost"));
     let journal = read(&scratch, "journal.json");
     assert!(!journal.contains("\"rpo_acked_lost\": 0,\n      \"availability\""), "{said}");
     assert!(!read(&scratch, "history.jsonl").is_empty(), "the operations are kept");

@@ -106,26 +106,26 @@ impl Fault {
         match self {
             Fault::Kill => "a node is killed (SIGKILL) and started again",
             Fault::PowerLoss => {
-                "power is lost: what a node had not synced to its log is gone; at all nodes at \
-                 once every other time"
+                "power is lost: log writes that were not fsynced are gone; every second time, \
+                 on all nodes at once"
             }
-            Fault::Pause => "a node is frozen (SIGSTOP) and later goes on where it was",
+            Fault::Pause => "a node is frozen (SIGSTOP) and later resumed",
             Fault::Partition => "connections between nodes are cut, both ways or one way",
             Fault::SlowNet => "connections between nodes are reset, then delay and lose data",
-            Fault::SlowDisk => "every synced write of one node's log takes long",
-            Fault::FullDisk => "one node has no disk space left: writes are refused meanwhile",
-            Fault::Corrupt => "bits flip in a node's log while it is down; it must say so",
+            Fault::SlowDisk => "every fsync of one node's log is delayed",
+            Fault::FullDisk => "one node has no disk space left: writes are rejected meanwhile",
+            Fault::Corrupt => "bits flip in a node's log while it is down; it must report it",
             Fault::Rot => {
-                "bits flip in a node's log, journal, values and tables; it must name each file and \
-                 repair itself"
+                "bits flip in a node's log, journal, values and tables; it must report each file \
+                 and repair itself"
             }
             Fault::Clock => {
-                "wall clocks step by hours; monotonic clocks run apart within the stated bound"
+                "wall clocks step by hours; monotonic clocks drift within the stated bound"
             }
-            Fault::RollingRestart => "every node is stopped in order and started again, in turn",
+            Fault::RollingRestart => "every node is stopped gracefully and restarted, in turn",
             Fault::RegionLoss => {
-                "all nodes of a region fall silent; they return once the others have taken over \
-                 and have shown what they lack"
+                "all nodes of a region become unreachable; they return once the others have taken \
+                 over and any missing writes are counted"
             }
             Fault::Dependency => "the application's load makes one of its dependencies fail",
         }

@@ -15,8 +15,8 @@ const STYLE: &str = include_str!("chaos_report.css");
 
 pub(crate) fn page(journal: &Journal) -> String {
     let title = match journal.green {
-        true => "Chaos report: every promise held",
-        false => "Chaos report: promises were broken",
+        true => "Chaos report: every guarantee held",
+        false => "Chaos report: guarantees were violated",
     };
     let sections = [
         headline(journal, title),
@@ -58,12 +58,12 @@ fn headline(journal: &Journal, title: &str) -> String {
         ),
         0 => format!(
             "{} faults were injected under load; afterwards every acknowledged write was there, \
-             every answer could be explained, and every member {}.",
+             every response was consistent, and every node {}.",
             journal.faults.len(),
-            if journal.target == "lab" { "served again" } else { "told the same story" }
+            if journal.target == "lab" { "was up again" } else { "had the same history" }
         ),
         broken => format!(
-            "{broken} of {} checks did not pass. What they found is below, in red.",
+            "{broken} of {} checks did not pass. Their findings are below, in red.",
             journal.verdicts.len()
         ),
     };
@@ -83,7 +83,7 @@ fn numbers(journal: &Journal) -> String {
     let totals = &journal.totals;
     let longest = journal.faults.iter().filter_map(|fault| fault.rto_ms).max();
     let tiles = [
-        (totals.completed.to_string(), "operations answered"),
+        (totals.completed.to_string(), "operations completed"),
         (totals.acknowledged_writes.to_string(), "writes acknowledged"),
         (totals.rpo_acked_lost.to_string(), "of them lost (RPO)"),
         (journal.faults.len().to_string(), "faults injected"),
@@ -93,7 +93,7 @@ fn numbers(journal: &Journal) -> String {
     let tile = |(number, words): &(String, &str)| {
         format!("<div><b>{number}</b><span>{words}</span></div>\n")
     };
-    let heading = if journal.services.is_empty() { "" } else { "<h2>The cluster's keys</h2>\n" };
+    let heading = if journal.services.is_empty() { "" } else { "<h2>etcd keys</h2>\n" };
     let tiles: String = tiles.iter().map(tile).collect();
     format!("{heading}<div class=\"tiles\">\n{tiles}</div>\n")
 }
@@ -121,19 +121,19 @@ fn verdicts(verdicts: &[Verdict]) -> String {
         );
     }
     format!(
-        "<h2>What was promised, and whether it held</h2>\n<p>Each checker looks only at what \
-         clients were told and what members tell afterwards. One that cannot decide counts as a \
-         failure.</p>\n<table><tr><th>Checker</th><th>Promise</th><th>Looked at</th><th>Verdict\
+        "<h2>Guarantees</h2>\n<p>Each checker uses only the responses that clients received and \
+         the data that nodes return afterwards. A checker that cannot decide counts as a \
+         failure.</p>\n<table><tr><th>Checker</th><th>Guarantee</th><th>Checked</th><th>Verdict\
          </th></tr>\n{rows}</table>\n"
     )
 }
 
 fn timeline(journal: &Journal) -> String {
     format!(
-        "<h2>What happened when</h2>\n<p>Shaded: a fault, from when it began until every member \
-         served again. Above: the share of the requests at all members that were served in \
-         time. In the middle: how long writes took, <i class=\"key line50\"></i> half of them \
-         and <i class=\"key line99\"></i> 99 of 100. Below: what each member said it was. The \
+        "<h2>Timeline</h2>\n<p>Shaded: a fault, from its start until every node was up again. \
+         Top: the share of requests, across all nodes, that were served in time. Middle: write \
+         latency, <i class=\"key line50\"></i> p50 and <i class=\"key line99\"></i> p99. \
+         Bottom: the role that each node reported. The \
          slider steps through the changes.</p>\n<figure>{}</figure>\n",
         timeline_chart::draw(journal)
     )
@@ -148,19 +148,19 @@ fn faults(journal: &Journal) -> String {
     kinds.sort_unstable();
     kinds.dedup();
     let of_topics = match journal.totals.topics {
-        Some(_) => "<th>No record for, in the slowest partition</th>",
+        Some(_) => "<th>Produce outage, worst partition</th>",
         None => "",
     };
     let of_available = match journal.faults[0].available_rto_ms {
-        Some(_) => "<th>No available write for, at the slowest of the others</th>",
+        Some(_) => "<th>Active-active outage, worst unaffected node</th>",
         None => "",
     };
     let kind = |fault: &Fault| format!("<li><b>{fault}</b>: {}</li>\n", fault.explanation());
     format!(
         "<h2>Faults</h2>\n<table><tr><th>At</th><th>Fault</th><th>What was done</th>\
-         <th>Noticed after</th><th>No write for (RTO)</th><th>Lost (RPO)</th>\
-         <th>Served by the others</th><th>Served by all</th><th>Well again after</th>{of_topics}\
-         {of_available}</tr>\n{rows}\
+         <th>Detection time</th><th>Write outage (RTO)</th><th>Lost (RPO)</th>\
+         <th>Availability, unaffected nodes</th><th>Availability, all nodes</th>\
+         <th>Recovery time</th>{of_topics}{of_available}</tr>\n{rows}\
          </table>\n<ul>\n{}</ul>\n",
         kinds.iter().map(kind).collect::<String>()
     )
@@ -208,36 +208,35 @@ fn latencies(journal: &Journal) -> String {
         return String::new();
     }
     format!(
-        "<h2>How long requests took</h2>\n<p>Per level of consistency: \
+        "<h2>Latency</h2>\n<p>By consistency level: \
          <i class=\"key before\"></i> before, <i class=\"key during\"></i> during and \
-         <i class=\"key after\"></i> after each fault, at all members together. Dark: half of the \
-         requests; light: 99 of 100; the scale is logarithmic. Counted from when a request was \
-         due, and only if it was served within a second. Where a fault came more than once, \
-         its slowest time is shown.</p>\n{charts}"
+         <i class=\"key after\"></i> after each fault, across all nodes. Dark: p50; light: p99. \
+         The scale is logarithmic. Latency counts from a request's scheduled start, and only \
+         for requests served within a second. If a fault occurred more than once, its worst \
+         latency is shown.</p>\n{charts}"
     )
 }
 
 fn reading(journal: &Journal) -> String {
     format!(
-        "<h2>What the words mean</h2>\n<dl>\n\
-         <dt>RPO</dt><dd>Acknowledged writes that some member does not have in the end. It must be \
+        "<h2>Glossary</h2>\n<dl>\n\
+         <dt>RPO</dt><dd>Acknowledged writes that are missing on any node at the end. It must be \
          0.</dd>\n\
-         <dt>RTO</dt><dd>The longest time between two successful writes, by any client at any \
-         member, that overlaps with the fault: from the last good one to the first good one. In \
-         calm times it is some milliseconds. A full disk refuses writes for as long as it is full, \
-         which is meant to be so.</dd>\n\
-         <dt>Noticed after</dt><dd>From the fault's begin until a member that it did not hit named \
-         another leader or another term. Members were asked every 20 ms; a dash means that none \
-         changed its mind, as when a follower fails.</dd>\n\
-         <dt>Served</dt><dd>The share of requests that got the right kind of answer within a \
-         second of when they were due, from the fault's begin until every member served \
-         again: by all members, and by the others, which the fault did not hit.</dd>\n\
+         <dt>RTO</dt><dd>The longest gap between two successful writes, by any client at any \
+         node, that overlaps with the fault. Without a fault it is a few milliseconds. A full \
+         disk rejects writes for as long as it is full, by design.</dd>\n\
+         <dt>Detection time</dt><dd>From the start of the fault until an unaffected node \
+         reported another leader or term. Nodes are polled every 20 ms. A dash means that none \
+         reported a change, as when a follower fails.</dd>\n\
+         <dt>Availability</dt><dd>The share of requests that got a valid response within a \
+         second of their scheduled start, from the start of the fault until every node was up \
+         again.</dd>\n\
          <dt>Linearizable, serializable</dt><dd>A linearizable read sees every write that was \
-         acknowledged before it began. A serializable one shows what the member asked has, which \
-         may be late.</dd>\n</dl>\n\
-         <h2>Doing it again</h2>\n<p>Real processes never do the same thing twice; the seed \
-         repeats the order of faults, the choice of whom they hit beside leaders, and the \
-         load's mix. All numbers of this page are in <code>journal.json</code> beside \
+         acknowledged before it began. A serializable read returns one node's local data, which \
+         may be stale.</dd>\n</dl>\n\
+         <h2>Repeating the run</h2>\n<p>Real processes are not deterministic. The seed repeats \
+         the order of faults, their targets (except leaders) and the mix of requests. \
+         All numbers on this page are in <code>journal.json</code> beside \
          it.</p>\n<pre>{}</pre>\n",
         escape(&journal.command)
     )
@@ -259,7 +258,7 @@ mod tests {
     #[test]
     fn a_red_report_names_what_was_broken_as_text() {
         let page = page(&journal::tests::example());
-        assert!(page.contains("<title>Chaos report: promises were broken</title>"));
+        assert!(page.contains("<title>Chaos report: guarantees were violated</title>"));
         assert!(page.contains("2 of 3 checks did not pass"));
         assert!(page.contains("<pre>&lt;lost&gt; &amp; gone</pre>"), "what was found is escaped");
         assert!(page.contains("undecided"));
@@ -280,7 +279,7 @@ mod tests {
         journal.verdicts.truncate(1);
         journal.green = true;
         let page = page(&journal);
-        assert!(page.contains("every promise held") && !page.contains("BROKEN"));
+        assert!(page.contains("every guarantee held") && !page.contains("BROKEN"));
     }
 
     #[test]
@@ -295,11 +294,11 @@ mod tests {
     #[test]
     fn a_run_with_topics_shows_their_outages() {
         let mut journal = journal::tests::example();
-        assert!(!page(&journal).contains("No record for"));
+        assert!(!page(&journal).contains("Produce outage"));
         journal.totals.topics = Some(journal::TopicTotals::default());
         journal.faults[0].records_rto_ms = Some(Some(1234));
         let page = page(&journal);
-        assert!(page.contains("<th>No record for") && page.contains(">1234 ms</td></tr>"));
+        assert!(page.contains("<th>Produce outage") && page.contains(">1234 ms</td></tr>"));
     }
 
     #[test]

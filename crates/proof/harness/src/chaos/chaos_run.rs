@@ -508,13 +508,13 @@ impl ChaosRun<'_> {
         }
         verdicts.push(Verdict::new(
             "evidence",
-            "every member and every watcher told all that it knows",
+            "every node and every watcher returned its complete history",
             evidence.members.len() + evidence.watchers.len(),
             missing,
         ));
         verdicts.push(Verdict::new(
             "recovery",
-            "no member ended by itself, all served again after every fault, and damage was named",
+            "no node crashed, all recovered from every fault, and corruption was reported",
             self.stage.names.len(),
             std::mem::take(&mut self.complaints),
         ));
@@ -530,7 +530,7 @@ impl ChaosRun<'_> {
         let mut verdicts = register_verdict::judge(evidence);
         verdicts.push(Verdict::new(
             "recovery",
-            "no node ended by itself, and all served again after every fault",
+            "no node crashed, and all recovered from every fault",
             self.stage.names.len(),
             std::mem::take(&mut self.complaints),
         ));

@@ -112,7 +112,7 @@ impl FaultInjector {
                 let faults = PretendedFaults { disk_delay_ms, ..PretendedFaults::default() };
                 injection.hit = Vec::new();
                 self.pretend(victim, &faults).await?;
-                format!("every synced write of {name} took {disk_delay_ms} ms more")
+                format!("every fsync of {name} was delayed by {disk_delay_ms} ms")
             }
             Fault::FullDisk => {
                 let faults = PretendedFaults { free_bytes: Some(0), ..PretendedFaults::default() };
@@ -153,7 +153,7 @@ impl FaultInjector {
                 let mut complaints: Vec<String> = ready.err().into_iter().collect();
                 if self.said_of_rot(victim)? == before {
                     let name = &self.names[victim];
-                    complaints.push(format!("{name} said nothing of the rot in its log"));
+                    complaints.push(format!("{name} did not log the corruption"));
                 }
                 return Ok(complaints);
             }
@@ -304,12 +304,12 @@ impl FaultInjector {
         let to = |others: &[usize]| others.iter().map(|other| (*other, victim)).collect::<Vec<_>>();
         let both = |others: &[usize]| [from(others), to(others)].concat();
         let (cut, description): (Vec<(usize, usize)>, String) = match shape {
-            0 => (both(&others), format!("{name} was cut off from all others")),
+            0 => (both(&others), format!("{name} was partitioned from all others")),
             1 => (from(&others), format!("nothing that {name} sent arrived")),
             2 => (to(&others), format!("nothing arrived at {name}")),
             _ => {
                 let other = &self.names[one];
-                (both(&[one]), format!("{name} and {other} were cut off from each other"))
+                (both(&[one]), format!("{name} and {other} were partitioned from each other"))
             }
         };
         match &self.subject {

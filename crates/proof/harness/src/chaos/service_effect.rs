@@ -98,7 +98,7 @@ pub(crate) fn judge_regions(faults: &[FaultRecord]) -> Option<Verdict> {
             complaints.push(format!("at {} s, {data} {complaint}", fault.began_ms / 1000));
         }
     }
-    let promise = "without a region, writes go on within 30 s; strong data loses nothing, and \
+    let promise = "after a region is lost, writes resume in 30 s; strong data loses nothing, and \
                    available data less than 5 s";
     let checked = losses.count();
     (checked > 0).then(|| Verdict::new("regions", promise, checked, shortened(complaints)))

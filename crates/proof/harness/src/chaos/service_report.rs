@@ -16,13 +16,16 @@ pub(crate) fn section(journal: &Journal) -> String {
     let names = journal.services.keys().map(|name| format!("<th>{}</th>", escape(name)));
     let rows: String = journal.faults.iter().map(|fault| row(journal, fault)).collect();
     let total = |of: &ServiceTotals| {
-        format!("<td>{} done<br>{} lost, {} doubled</td>", of.acknowledged, of.lost, of.doubled)
+        format!(
+            "<td>{} acknowledged<br>{} lost, {} duplicated</td>",
+            of.acknowledged, of.lost, of.doubled
+        )
     };
     let said = journal.application.iter().flat_map(|application| &application.check_said);
     let said = said.map(|line| escape(line)).collect::<Vec<_>>().join("\n");
     format!(
         "<h2>Services under faults</h2>\n<p>Operations that <i class=\"key good\"></i> succeeded \
-         and that <i class=\"key bad\"></i> failed. Blank: none ended. Shaded: a fault.</p>\n\
+         and that <i class=\"key bad\"></i> failed. Blank: none completed. Shaded: a fault.</p>\n\
          <figure>{}</figure>\n\
          <table class=\"services\"><tr><th>Fault</th>{}</tr>\n{rows}<tr><td>Whole run</td>{}</tr>\n\
          </table>\n<p class=\"small\">RTO: the longest time between two successful operations. \
@@ -30,7 +33,11 @@ pub(crate) fn section(journal: &Journal) -> String {
         service_chart::draw(journal),
         names.collect::<String>(),
         journal.services.values().map(total).collect::<String>(),
-        if said.is_empty() { said } else { format!("<h3>The check said</h3><pre>{said}</pre>\n") }
+        if said.is_empty() {
+            said
+        } else {
+            format!("<h3>Output of the check</h3><pre>{said}</pre>\n")
+        }
     )
 }
 

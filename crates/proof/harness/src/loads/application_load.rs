@@ -135,7 +135,7 @@ impl ApplicationLoad {
             ),
             Verdict::new(
                 "own check",
-                "the application's check passed, and found nothing lost or doubled",
+                "the application's check passed, and found nothing lost or duplicated",
                 load.operations,
                 complaints("check", checked, &check, directory),
             ),

@@ -105,14 +105,14 @@ impl AvailableLoad {
         let verdicts = vec![
             Verdict::new(
                 "merging",
-                "all members of an available database end with the same state, with each \
+                "all replicas of an active-active database end with the same state, with each \
                  acknowledged change, and without what was removed",
                 told.acknowledged,
                 shortened(wrong),
             ),
             Verdict::new(
                 "own writes",
-                "an available database shows its clients at least what they have written there",
+                "clients of an active-active database read their own writes at the same node",
                 told.own_reads,
                 shortened(told.wrong_reads),
             ),
@@ -135,10 +135,10 @@ pub(crate) fn served_alone(samples: &[Sample], cuts: &[(&[usize], Window)]) -> O
         };
         let seconds = window.began / 1_000_000_000;
         silent.extend(hit.iter().filter(|member| !served(**member)).map(|member| {
-            format!("member {} took no change while it was cut off at {seconds} s", member + 1)
+            format!("node {} accepted no write while partitioned at {seconds} s", member + 1)
         }));
     }
-    let promise = "members that are cut off take changes of an available database";
+    let promise = "partitioned nodes accept writes to an active-active database";
     (!cuts.is_empty()).then(|| Verdict::new("alone", promise, cuts.len(), shortened(silent)))
 }
 

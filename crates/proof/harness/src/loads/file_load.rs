@@ -97,7 +97,7 @@ impl FileLoad {
         vec![
             Verdict::new(
                 "files",
-                "every acknowledged file is there in the end",
+                "every acknowledged object exists at the end",
                 added.len(),
                 shortened(lost),
             ),

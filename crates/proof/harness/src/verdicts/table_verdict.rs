@@ -90,13 +90,13 @@ impl Told {
         vec![
             Verdict::new(
                 "transfers once",
-                "each committed transaction is there once at every member, and no refused one",
+                "each committed transaction is on every node once, and no aborted one is",
                 self.committed.len(),
                 shortened([missing, self.wrong_ledger].concat()),
             ),
             Verdict::new(
                 "transfers whole",
-                "a transaction over two groups counts in both: the balances agree with the ledger",
+                "a transaction across two Raft groups is atomic: the balances match the ledger",
                 self.committed.len(),
                 shortened(self.wrong_balances),
             ),

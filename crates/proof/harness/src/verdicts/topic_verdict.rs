@@ -80,13 +80,13 @@ pub(crate) fn judge(evidence: &TopicEvidence) -> Vec<Verdict> {
     }
     verdicts.push(Verdict::new(
         "topic agreement",
-        "every member has the same records, and the same transactions are committed",
+        "every node has the same records, and the same transactions are committed",
         evidence.members.len(),
         diverging_members(evidence),
     ));
     verdicts.push(Verdict::new(
         "topic clients",
-        "producers and consumers could go on after every fault",
+        "producers and consumers could continue after every fault",
         evidence.told.len(),
         shortened(evidence.complaints.clone()),
     ));

@@ -71,7 +71,7 @@ pub(crate) fn judge(evidence: &Evidence) -> Vec<Verdict> {
     let mut verdicts = vec![
         Verdict::new(
             "durability",
-            "every acknowledged write is in the history of every member, at the revision that was \
+            "every acknowledged write is in the history of every node, at the revision that was \
              acknowledged",
             if evidence.members.is_empty() { 0 } else { acknowledged },
             lost_writes(evidence),
@@ -84,7 +84,7 @@ pub(crate) fn judge(evidence: &Evidence) -> Vec<Verdict> {
         ),
         Verdict::new(
             "agreement",
-            "all members tell the same history and hold what it leads to",
+            "all nodes have the same history, and the state that results from it",
             evidence.members.len(),
             diverging_members(evidence),
         ),
@@ -99,7 +99,7 @@ pub(crate) fn judge(evidence: &Evidence) -> Vec<Verdict> {
     if !evidence.local_reads.is_empty() {
         verdicts.push(Verdict::new(
             "serializable reads",
-            "what a member shows by itself was the state at the revision that it names",
+            "a serializable read returns the state at the revision that it reports",
             evidence.local_reads.len(),
             false_local_reads(evidence),
         ));
@@ -229,7 +229,7 @@ fn order(evidence: &Evidence) -> [Verdict; 2] {
     let violations = shortened(violations.iter().map(ToString::to_string).collect());
     let revisions = Verdict::new(
         "revision order",
-        "revisions follow real time and explain every reply, across keys",
+        "revisions follow real time and explain every response, across keys",
         answered,
         violations,
     );
@@ -244,7 +244,7 @@ pub(crate) fn linearizable(history: &History) -> Verdict {
     };
     let mut linearizable = Verdict::new(
         "linearizability",
-        "every operation took effect at one moment between its call and its reply",
+        "every operation took effect at one moment between its request and response",
         history.acknowledged(),
         complaints,
     );

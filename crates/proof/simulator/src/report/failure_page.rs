@@ -28,9 +28,9 @@ pub fn page(
     ];
     if let Some(failure) = &shrunk.report.violation {
         trace.violation = Some(Violation {
-            promise: "a promise is".to_owned(),
+            promise: "a guarantee is".to_owned(),
             sentence: failure.detail.clone(),
-            source: format!("Not true: {}.", failure.invariant),
+            source: format!("Violated invariant: {}.", failure.invariant),
             replay: command.to_owned(),
             witnesses: named_nodes(&failure.detail, shrunk.report.nodes),
         });
@@ -42,8 +42,8 @@ pub fn page(
         trace.contradiction = bars.collect();
     }
     trace.sections = vec![
-        Section { heading: "The shortest way found".to_owned(), text: shortest_way(shrunk) },
-        Section { heading: "The whole run".to_owned(), text: first.to_string() },
+        Section { heading: "The minimized run".to_owned(), text: shortest_way(shrunk) },
+        Section { heading: "The original run".to_owned(), text: first.to_string() },
     ];
     viewer::page(&trace)
 }
@@ -57,9 +57,10 @@ fn named_nodes(sentence: &str, nodes: usize) -> Vec<String> {
 }
 
 fn shortest_way(Shrunk { report, options, tries, .. }: &Shrunk) -> String {
-    let clients = options.clients.map_or("as drawn".to_owned(), |count| count.to_string());
+    let clients =
+        options.clients.map_or("chosen by the seed".to_owned(), |count| count.to_string());
     let mut lines = vec![format!(
-        "Found in {tries} runs: {} s of faults; clients of each member: {clients}; features: {:?}",
+        "Found in {tries} runs: {} s of faults; clients per node: {clients}; features: {:?}",
         options.plan.safety / SECOND,
         report.features
     )];
