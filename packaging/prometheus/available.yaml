@@ -9,7 +9,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} and {{ $labels.peer }} have not merged their writes for {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} and {{ $labels.peer }} have not replicated active-active writes for {{ $value | humanizeDuration }}"
+          runbook: docs/operate/troubleshooting.md
 
       # The log keeps changes for members that are away. Beyond its limit, such a member has to compare all keys when it
       # returns.
@@ -19,4 +20,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its log for absent members: start or remove them"
+          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its active-active log for unreachable nodes: start or remove them"
+          runbook: docs/operate/troubleshooting.md

@@ -9,7 +9,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "no member hears from {{ $labels.peer }}: start it, and restart no other one"
+          summary: "no node can reach {{ $labels.peer }}: start it, and restart no other one"
+          runbook: docs/operate/troubleshooting.md
 
       # The member runs, but one link is down. Groups go on, and survive no further failure of the wrong member.
       - alert: QuorateLinkDown
@@ -18,7 +19,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not hear from {{ $labels.peer }}, but others do: check the network"
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}, but others can: check the network"
+          runbook: docs/operate/troubleshooting.md
 
       # If all members are down, or the only one, no other rule has data.
       - alert: QuorateScrapeFails
@@ -27,7 +29,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus"
+          summary: "{{ $labels.instance }} cannot be scraped by Prometheus"
+          runbook: docs/operate/troubleshooting.md
 
       # An election takes about a second. Without a leader, the group's data can be neither written nor read.
       - alert: QuorateGroupWithoutLeader
@@ -36,7 +39,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "group {{ $labels.group }} ({{ $labels.holds }}) has no leader: quorate status names the members to start"
+          summary: "Raft group {{ $labels.group }} ({{ $labels.holds }}) has no leader: quorate status names the nodes to start"
+          runbook: docs/operate/troubleshooting.md
 
       # In a rolling restart of a group's three members, each may hand over the lead and get it back: six terms. More
       # point to a slow disk or a network that loses packets.
@@ -45,7 +49,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "group {{ $labels.group }} ({{ $labels.holds }}) has had {{ $value }} elections in half an hour"
+          summary: "Raft group {{ $labels.group }} ({{ $labels.holds }}) has had {{ $value }} elections in half an hour"
+          runbook: docs/operate/troubleshooting.md
 
       # A follower that keeps up lacks only what is on its way. One that lags for minutes does not help to commit.
       # Members that are down have their own alert.
@@ -55,7 +60,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}: check its disk"
+          summary: "{{ $labels.peer }} lags {{ $value }} entries behind in Raft group {{ $labels.group }}: check its disk"
+          runbook: docs/operate/troubleshooting.md
 
       # Each write waits for a sync, which takes a few milliseconds on an SSD. A tenth of a second is as long as the
       # time between two heartbeats.
@@ -65,7 +71,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of the syncs of {{ $labels.instance }} take more than 100 ms: check its disk"
+          summary: "the fsync p99 of {{ $labels.instance }} is above 100 ms: check its disk"
+          runbook: docs/operate/troubleshooting.md
 
       # Clients repeat a request that a full queue has refused, so one burst does no harm. It counts for five minutes.
       - alert: QuorateOverloaded
@@ -74,7 +81,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} keeps refusing requests because its queues are full"
+          summary: "{{ $labels.instance }} keeps rejecting requests because its queues are full"
+          runbook: docs/operate/troubleshooting.md
 
       # Near the limit, new connections are refused.
       - alert: QuorateOpenFiles
@@ -83,7 +91,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open: raise LimitNOFILE"
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open: raise LimitNOFILE"
+          runbook: docs/operate/troubleshooting.md
 
       # At the limit, queries and large answers are refused. One large query comes close for a moment only.
       - alert: QuorateClientsMemory
@@ -92,7 +101,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the clients of {{ $labels.instance }} take {{ $value | humanizePercentage }} of clients-mib"
+          summary: "the clients of {{ $labels.instance }} use {{ $value | humanizePercentage }} of clients-mib"
+          runbook: docs/operate/troubleshooting.md
 
       # At the limit, the kernel kills the node.
       - alert: QuorateMemoryNearLimit
@@ -101,7 +111,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory: give it more, or lower cache-mib"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory: give it more, or lower cache-mib"
+          runbook: docs/operate/troubleshooting.md
 
       # Tools that renew certificates of 90 days do so 30 days before the end. With 14 days left, that has failed, or
       # the node cannot use the new files.
@@ -110,7 +121,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the certificate that {{ $labels.instance }} shows to {{ $labels.port }} expires in less than 14 days"
+          summary: "the certificate that {{ $labels.instance }} presents to {{ $labels.port }} expires in less than 14 days"
+          runbook: docs/operate/troubleshooting.md
 
       # A daily backup gets two hours to spare. A member forgets the time of its last one when it restarts, so the rule
       # looks back. It is quiet for the first 26 hours of a cluster.
@@ -121,7 +133,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "no member has sent a backup for a day: run quorate snapshot save"
+          summary: "no backup has been taken for a day: run quorate snapshot save"
+          runbook: docs/operate/troubleshooting.md
 
       # The member applies nothing in these groups until it restarts, and its log grows meanwhile.
       - alert: QuorateGroupsParked
@@ -129,7 +142,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has parked groups after a panic: run quorate status"
+          summary: "{{ $labels.instance }} has parked Raft groups after a panic: run quorate status"
+          runbook: docs/operate/troubleshooting.md
 
       # The task is restarted, but its work may not get done.
       - alert: QuorateTaskPanics
@@ -138,3 +152,4 @@ groups:
           severity: warning
         annotations:
           summary: "a background task of {{ $labels.service }} panics at {{ $labels.instance }}: read its log"
+          runbook: docs/operate/troubleshooting.md

@@ -11,7 +11,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has found damage in a file of kind {{ $labels.kind }}: check its disk"
+          summary: "{{ $labels.instance }} has found corruption in a file of kind {{ $labels.kind }}: check its disk"
+          runbook: docs/operate/troubleshooting.md
 
       # A value is repaired at once, and a new copy of some gigabytes takes minutes. After half an hour, the other
       # members cannot help, or there are none.
@@ -21,7 +22,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has damage that is not repaired: its log says why"
+          summary: "{{ $labels.instance }} has corruption that is not repaired: its log says why"
+          runbook: docs/operate/troubleshooting.md
 
       # A scrub begins after 30 days, and reads a terabyte in a day and a half. A restart makes it begin anew.
       - alert: QuorateScrubOverdue
@@ -30,7 +32,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has not checked its files for 40 days"
+          summary: "{{ $labels.instance }} has not scrubbed its files for 40 days"
+          runbook: docs/operate/troubleshooting.md
 
       # Six hours are enough to delete data or to enlarge the disk. Merges of tables take space and give it back, so the
       # trend must last. Topics are the first whose writes are refused.
@@ -40,7 +43,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "at this rate, {{ $labels.instance }} refuses writes within six hours: make room on its disk"
+          summary: "at this rate, {{ $labels.instance }} will reject writes within six hours: free space on its disk"
+          runbook: docs/operate/troubleshooting.md
 
       # Space that was freed is back within a minute. Beyond that, an operator has to act.
       - alert: QuorateWritesRefused
@@ -50,3 +54,4 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has no space for writes to {{ $labels.kind }}: delete data, or enlarge disk or quota"
+          runbook: docs/operate/troubleshooting.md

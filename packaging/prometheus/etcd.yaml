@@ -12,7 +12,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "more than 5 % of the calls of etcd's clients fail"
+          summary: "more than 5 % of etcd requests fail"
+          runbook: docs/operate/troubleshooting.md
 
       # A put or a range takes milliseconds. Locks, campaigns and compactions wait on purpose.
       - alert: QuorateEtcdSlow
@@ -24,7 +25,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of the reads and writes of keys take more than half a second"
+          summary: "the p99 latency of etcd reads and writes is above 500 ms"
+          runbook: docs/operate/troubleshooting.md
 
       # At quota-backend-bytes, writes are refused. Without that setting, the quota is what the disk has room for.
       - alert: QuorateQuotaNearlyUsed
@@ -33,4 +35,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota: compact or delete"
+          summary: "the state of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota: compact or delete"
+          runbook: docs/operate/troubleshooting.md

@@ -9,4 +9,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the bucket {{ $labels.bucket }} holds over 90 % of its quota: delete files, or raise it"
+          summary: "the bucket {{ $labels.bucket }} holds over 90 % of its quota: delete objects, or raise it"
+          runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "more than 5 % of Redis' commands fail"
+          summary: "more than 5 % of Redis commands fail"
+          runbook: docs/operate/troubleshooting.md
 
       # A write waits for one commit, which takes milliseconds. Blocking commands wait on purpose.
       - alert: QuorateRedisSlow
@@ -25,4 +26,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of Redis' commands take more than half a second"
+          summary: "the p99 latency of Redis commands is above 500 ms"
+          runbook: docs/operate/troubleshooting.md

@@ -8,7 +8,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} ranges of slots have lost their keys: see quorate slots"
+          summary: "{{ $value }} Redis Cluster slot ranges have lost their keys: see quorate slots"
+          runbook: docs/operate/troubleshooting.md
 
       # A range moves in seconds, unless it holds gigabytes. A target without a majority or without space stops the moves.
       - alert: QuorateSlotsStuck
@@ -17,4 +18,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has seen no range of slots arrive for half an hour: see quorate slots"
+          summary: "{{ $labels.instance }} has seen no slot migration finish for half an hour: see quorate slots"
+          runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "more than 10 % of the SQL statements fail"
+          summary: "more than 10 % of SQL statements fail"
+          runbook: docs/operate/troubleshooting.md
 
       # A write waits for one commit, or for a lock. A query may take long for a good reason.
       - alert: QuorateSqlSlow
@@ -25,7 +26,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of the writes to tables take more than half a second"
+          summary: "the p99 latency of SQL writes is above 500 ms"
+          runbook: docs/operate/troubleshooting.md
 
       # An open transaction keeps its locks, and keeps old versions of rows on the disk. After five minutes, its client
       # has probably forgotten it.
@@ -35,6 +37,7 @@ groups:
           severity: warning
         annotations:
           summary: "a transaction at {{ $labels.instance }} is open for {{ $value | humanizeDuration }}: see pg_stat_activity"
+          runbook: docs/operate/troubleshooting.md
 
       # The outbox delivers within a second, and after an election within a few. An effect that waits for minutes has a
       # receiver without a leader or without space.
@@ -43,7 +46,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "effects of committed transactions have waited {{ $value | humanizeDuration }} for {{ $labels.target }}"
+          summary: "outbox messages have waited {{ $value | humanizeDuration }} for {{ $labels.target }}"
+          runbook: docs/operate/troubleshooting.md
 
       # A dead letter belongs to a committed transaction, and stays until it is retried or discarded. The delay gives an
       # application time to do that by itself.
@@ -54,6 +58,7 @@ groups:
           severity: warning
         annotations:
           summary: "outbox messages could not be delivered: {{ $value }} dead letters wait for a retry"
+          runbook: docs/operate/troubleshooting.md
 
       # Until an upgrade to feature level 6 is finalized, such messages are lost. The node's log has the reasons.
       - alert: QuorateEffectsDropped
@@ -62,3 +67,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has dropped outbox messages for {{ $labels.target }}: see its log"
+          runbook: docs/operate/troubleshooting.md

@@ -10,7 +10,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} partitions have a replica that does not keep up"
+          summary: "{{ $value }} partitions have an out-of-sync replica"
+          runbook: docs/operate/troubleshooting.md
 
       # An election takes about a second. Without a leader, nothing can be written or read.
       - alert: QuorateLeaderlessPartitions
@@ -20,6 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions have no leader"
+          runbook: docs/operate/troubleshooting.md
 
       # A rebalance or a deployment stops consumers for up to a few minutes. The lag is a time and not a number of
       # records, so the same threshold fits busy and quiet topics.
@@ -30,6 +32,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+          runbook: docs/operate/troubleshooting.md
 
       # Topics keep records for 7 days unless they are told otherwise. A consumer that is 5 days behind has 2 days left
       # before it loses records.
@@ -39,6 +42,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.group }} will miss records of {{ $labels.topic }} that are about to be deleted"
+          runbook: docs/operate/troubleshooting.md
 
       # Clients get a few errors whenever a leader moves, and repeat the call. The first line keeps a quiet cluster from
       # alerting on one client.
@@ -51,7 +55,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "more than 5 % of the calls of Kafka's clients fail"
+          summary: "more than 5 % of Kafka requests fail"
+          runbook: docs/operate/troubleshooting.md
 
       # These calls wait for one commit, which takes milliseconds. Fetch and JoinGroup wait on purpose.
       - alert: QuorateKafkaSlow
@@ -63,4 +68,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of Kafka's writes take more than half a second"
+          summary: "the p99 latency of Kafka writes is above 500 ms"
+          runbook: docs/operate/troubleshooting.md

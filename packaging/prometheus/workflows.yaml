@@ -11,6 +11,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} workflows of {{ $labels.namespace }} are stuck: quorate workflows --stuck says why"
+          runbook: docs/operate/troubleshooting.md
 
       # A deployment of workers takes a few minutes.
       - alert: QuorateTasksWithoutWorker
@@ -20,6 +21,7 @@ groups:
           severity: warning
         annotations:
           summary: "no worker takes the tasks of {{ $labels.queue }} in {{ $labels.namespace }}: start one"
+          runbook: docs/operate/troubleshooting.md
 
       # A circuit breaker tries again by itself. One that stays open has a service behind it that stays down.
       - alert: QuorateBreakerOpen
@@ -29,6 +31,7 @@ groups:
           severity: warning
         annotations:
           summary: "a circuit breaker of {{ $labels.queue }} in {{ $labels.namespace }} is open: quorate queue show names it"
+          runbook: docs/operate/troubleshooting.md
 
       # Answers such as "already started" count too, and applications expect some. The first line keeps a quiet cluster
       # from alerting on one client.
@@ -41,7 +44,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "more than 10 % of the calls of Temporal's clients fail"
+          summary: "more than 10 % of Temporal requests fail"
+          runbook: docs/operate/troubleshooting.md
 
       # These calls wait for one commit, which takes milliseconds. Polls and updates wait on purpose.
       - alert: QuorateTemporalSlow
@@ -53,4 +57,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "1 % of the writes of workflows take more than half a second"
+          summary: "the p99 latency of workflow writes is above 500 ms"
+          runbook: docs/operate/troubleshooting.md

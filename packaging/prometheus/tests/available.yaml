@@ -11,7 +11,9 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, peer: n3}
-            exp_annotations: {summary: "n1 and n3 have not merged their writes for 4m 0s"}
+            exp_annotations:
+              summary: "n1 and n3 have not replicated active-active writes for 4m 0s"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -25,4 +27,6 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 has used 90% of its log for absent members: start or remove them"}
+            exp_annotations:
+              summary: "n1 has used 90% of its active-active log for unreachable nodes: start or remove them"
+              runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,9 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, peer: n3}
-            exp_annotations: {summary: "no member hears from n3: start it, and restart no other one"}
+            exp_annotations:
+              summary: "no node can reach n3: start it, and restart no other one"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -27,7 +29,9 @@ tests:
         eval_time: 17m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, peer: n3}
-            exp_annotations: {summary: "n1 does not hear from n3, but others do: check the network"}
+            exp_annotations:
+              summary: "n1 cannot reach n3, but others can: check the network"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -41,7 +45,9 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: n1}
-            exp_annotations: {summary: "n1 does not answer Prometheus"}
+            exp_annotations:
+              summary: "n1 cannot be scraped by Prometheus"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -55,7 +61,9 @@ tests:
         eval_time: 13m
         exp_alerts:
           - exp_labels: {severity: critical, group: "16", holds: tables}
-            exp_annotations: {summary: "group 16 (tables) has no leader: quorate status names the members to start"}
+            exp_annotations:
+              summary: "Raft group 16 (tables) has no leader: quorate status names the nodes to start"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -67,7 +75,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, group: "1", holds: keys}
-            exp_annotations: {summary: "group 1 (keys) has had 7 elections in half an hour"}
+            exp_annotations:
+              summary: "Raft group 1 (keys) has had 7 elections in half an hour"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -81,7 +91,9 @@ tests:
         eval_time: 17m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, group: "1", To: c3, peer: n3}
-            exp_annotations: {summary: "n3 lacks 50000 entries of group 1: check its disk"}
+            exp_annotations:
+              summary: "n3 lags 50000 entries behind in Raft group 1: check its disk"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -97,7 +109,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "1 % of the syncs of n1 take more than 100 ms: check its disk"}
+            exp_annotations:
+              summary: "the fsync p99 of n1 is above 100 ms: check its disk"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -109,7 +123,9 @@ tests:
         eval_time: 35m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 keeps refusing requests because its queues are full"}
+            exp_annotations:
+              summary: "n1 keeps rejecting requests because its queues are full"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -123,7 +139,9 @@ tests:
         eval_time: 35m
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: n1}
-            exp_annotations: {summary: "n1 has 90% of its files open: raise LimitNOFILE"}
+            exp_annotations:
+              summary: "n1 has 90% of its file descriptors open: raise LimitNOFILE"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -137,7 +155,9 @@ tests:
         eval_time: 28m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "the clients of n1 take 90% of clients-mib"}
+            exp_annotations:
+              summary: "the clients of n1 use 90% of clients-mib"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -151,7 +171,9 @@ tests:
         eval_time: 28m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 takes 95% of its memory: give it more, or lower cache-mib"}
+            exp_annotations:
+              summary: "n1 uses 95% of its memory: give it more, or lower cache-mib"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -163,7 +185,9 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, port: members}
-            exp_annotations: {summary: "the certificate that n1 shows to members expires in less than 14 days"}
+            exp_annotations:
+              summary: "the certificate that n1 presents to members expires in less than 14 days"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1h
     input_series:
@@ -175,7 +199,9 @@ tests:
         eval_time: 37h
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "no member has sent a backup for a day: run quorate snapshot save"}
+            exp_annotations:
+              summary: "no backup has been taken for a day: run quorate snapshot save"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -190,9 +216,13 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "n1 has parked groups after a panic: run quorate status"}
+            exp_annotations:
+              summary: "n1 has parked Raft groups after a panic: run quorate status"
+              runbook: docs/operate/troubleshooting.md
       - alertname: QuorateTaskPanics
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, service: tables}
-            exp_annotations: {summary: "a background task of tables panics at n1: read its log"}
+            exp_annotations:
+              summary: "a background task of tables panics at n1: read its log"
+              runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, kind: table}
-            exp_annotations: {summary: "n1 has found damage in a file of kind table: check its disk"}
+            exp_annotations:
+              summary: "n1 has found corruption in a file of kind table: check its disk"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -25,7 +27,9 @@ tests:
         eval_time: 55m
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "n1 has damage that is not repaired: its log says why"}
+            exp_annotations:
+              summary: "n1 has corruption that is not repaired: its log says why"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -37,7 +41,9 @@ tests:
         eval_time: 4h
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 has not checked its files for 40 days"}
+            exp_annotations:
+              summary: "n1 has not scrubbed its files for 40 days"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -49,7 +55,9 @@ tests:
         eval_time: 4h
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, kind: topics}
-            exp_annotations: {summary: "at this rate, n1 refuses writes within six hours: make room on its disk"}
+            exp_annotations:
+              summary: "at this rate, n1 will reject writes within six hours: free space on its disk"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -61,4 +69,6 @@ tests:
         eval_time: 14m
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1, kind: topics}
-            exp_annotations: {summary: "n1 has no space for writes to topics: delete data, or enlarge disk or quota"}
+            exp_annotations:
+              summary: "n1 has no space for writes to topics: delete data, or enlarge disk or quota"
+              runbook: docs/operate/troubleshooting.md

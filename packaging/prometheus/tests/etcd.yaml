@@ -13,7 +13,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "more than 5 % of the calls of etcd's clients fail"}
+            exp_annotations:
+              summary: "more than 5 % of etcd requests fail"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -29,7 +31,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "1 % of the reads and writes of keys take more than half a second"}
+            exp_annotations:
+              summary: "the p99 latency of etcd reads and writes is above 500 ms"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -43,4 +47,6 @@ tests:
         eval_time: 35m
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: n1}
-            exp_annotations: {summary: "the state of n1 takes 85% of its quota: compact or delete"}
+            exp_annotations:
+              summary: "the state of n1 uses 85% of its quota: compact or delete"
+              runbook: docs/operate/troubleshooting.md

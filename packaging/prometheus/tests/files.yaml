@@ -13,4 +13,6 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning, bucket: lake}
-            exp_annotations: {summary: "the bucket lake holds over 90 % of its quota: delete files, or raise it"}
+            exp_annotations:
+              summary: "the bucket lake holds over 90 % of its quota: delete objects, or raise it"
+              runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "more than 5 % of Redis' commands fail"}
+            exp_annotations:
+              summary: "more than 5 % of Redis commands fail"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -35,4 +37,6 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "1 % of Redis' commands take more than half a second"}
+            exp_annotations:
+              summary: "the p99 latency of Redis commands is above 500 ms"
+              runbook: docs/operate/troubleshooting.md

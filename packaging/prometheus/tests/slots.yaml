@@ -11,7 +11,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
-            exp_annotations: {summary: "64 ranges of slots have lost their keys: see quorate slots"}
+            exp_annotations:
+              summary: "64 Redis Cluster slot ranges have lost their keys: see quorate slots"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -23,4 +25,6 @@ tests:
         eval_time: 80m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 has seen no range of slots arrive for half an hour: see quorate slots"}
+            exp_annotations:
+              summary: "n1 has seen no slot migration finish for half an hour: see quorate slots"
+              runbook: docs/operate/troubleshooting.md

@@ -13,7 +13,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "more than 10 % of the SQL statements fail"}
+            exp_annotations:
+              summary: "more than 10 % of SQL statements fail"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -35,7 +37,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "1 % of the writes to tables take more than half a second"}
+            exp_annotations:
+              summary: "the p99 latency of SQL writes is above 500 ms"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -47,7 +51,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "a transaction at n1 is open for 7m 0s: see pg_stat_activity"}
+            exp_annotations:
+              summary: "a transaction at n1 is open for 7m 0s: see pg_stat_activity"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -59,7 +65,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, target: topics}
-            exp_annotations: {summary: "effects of committed transactions have waited 7m 0s for topics"}
+            exp_annotations:
+              summary: "outbox messages have waited 7m 0s for topics"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -73,7 +81,9 @@ tests:
         eval_time: 17m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "outbox messages could not be delivered: 2 dead letters wait for a retry"}
+            exp_annotations:
+              summary: "outbox messages could not be delivered: 2 dead letters wait for a retry"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -87,4 +97,6 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, target: workflows}
-            exp_annotations: {summary: "n1 has dropped outbox messages for workflows: see its log"}
+            exp_annotations:
+              summary: "n1 has dropped outbox messages for workflows: see its log"
+              runbook: docs/operate/troubleshooting.md

@@ -11,7 +11,9 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "4 partitions have a replica that does not keep up"}
+            exp_annotations:
+              summary: "4 partitions have an out-of-sync replica"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -25,7 +27,9 @@ tests:
         eval_time: 13m
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "2 partitions have no leader"}
+            exp_annotations:
+              summary: "2 partitions have no leader"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -37,7 +41,9 @@ tests:
         eval_time: 17m
         exp_alerts:
           - exp_labels: {severity: warning, group: billing, topic: orders}
-            exp_annotations: {summary: "billing is 15m 0s behind in orders"}
+            exp_annotations:
+              summary: "billing is 15m 0s behind in orders"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -49,7 +55,9 @@ tests:
         eval_time: 11m
         exp_alerts:
           - exp_labels: {severity: critical, group: billing, topic: orders}
-            exp_annotations: {summary: "billing will miss records of orders that are about to be deleted"}
+            exp_annotations:
+              summary: "billing will miss records of orders that are about to be deleted"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -63,7 +71,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "more than 5 % of the calls of Kafka's clients fail"}
+            exp_annotations:
+              summary: "more than 5 % of Kafka requests fail"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -85,4 +95,6 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "1 % of Kafka's writes take more than half a second"}
+            exp_annotations:
+              summary: "the p99 latency of Kafka writes is above 500 ms"
+              runbook: docs/operate/troubleshooting.md

@@ -11,7 +11,9 @@ tests:
         eval_time: 35m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: default}
-            exp_annotations: {summary: "3 workflows of default are stuck: quorate workflows --stuck says why"}
+            exp_annotations:
+              summary: "3 workflows of default are stuck: quorate workflows --stuck says why"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -23,7 +25,9 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: default, queue: payments}
-            exp_annotations: {summary: "no worker takes the tasks of payments in default: start one"}
+            exp_annotations:
+              summary: "no worker takes the tasks of payments in default: start one"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -35,7 +39,9 @@ tests:
         eval_time: 18m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: default, queue: payments}
-            exp_annotations: {summary: "a circuit breaker of payments in default is open: quorate queue show names it"}
+            exp_annotations:
+              summary: "a circuit breaker of payments in default is open: quorate queue show names it"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -49,7 +55,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "more than 10 % of the calls of Temporal's clients fail"}
+            exp_annotations:
+              summary: "more than 10 % of Temporal requests fail"
+              runbook: docs/operate/troubleshooting.md
 
   - interval: 1m
     input_series:
@@ -71,4 +79,6 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "1 % of the writes of workflows take more than half a second"}
+            exp_annotations:
+              summary: "the p99 latency of workflow writes is above 500 ms"
+              runbook: docs/operate/troubleshooting.md

@@ -138,6 +138,10 @@ fn every_alert_has_a_reason_and_cases_that_fire_and_stay_quiet() {
         let alerts =
             lines.windows(2).filter_map(|it| Some((it[0], it[1].strip_prefix("- alert: ")?)));
         assert!(alerts.clone().next().is_some(), "{file} has no alert");
+        let runbooks = lines.iter().filter_map(|line| line.strip_prefix("runbook: "));
+        let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+        let pages = runbooks.filter(|page| root.join(page).is_file());
+        assert_eq!(pages.count(), alerts.clone().count(), "an alert of {file} has no runbook");
         for (before, name) in alerts {
             assert!(before.starts_with("# "), "{name} has no reason");
             let quiet = format!("{{alertname: {name}, ");
