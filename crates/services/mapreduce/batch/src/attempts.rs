@@ -3,10 +3,7 @@
 //! Not here: the attempt's heartbeats and its answer (`worker`).
 
 pub(crate) mod cancellation;
-mod copy_text;
-mod decompression;
 pub(crate) mod delivery;
-mod line_filter;
 mod process;
 mod products;
 mod split_reader;
@@ -26,6 +23,7 @@ use jobs::location::{Location, Place, RawPath};
 use jobs::payload;
 use jobs::plan::{Source, Task};
 use jobs::splits::{InputFile, Records, Split};
+use sorting::line_filter::Warning;
 use sorting::{Run, RunSet, WholeLines};
 use temporal_api::common::v1::Payloads;
 use tokio::runtime::Handle;
@@ -39,7 +37,6 @@ use crate::named_file::{Spills, at};
 use crate::stored_job::StoredJob;
 use cancellation::Cancellation;
 use delivery::Delivery;
-use line_filter::Warning;
 use process::Shell;
 use products::Products;
 

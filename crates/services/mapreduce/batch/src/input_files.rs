@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 
 use jobs::location::RawPath;
 use jobs::splits::{FileVersion, InputFile};
+use sorting::file_format::{HEAD_BYTES, compression};
 
 use crate::error::permanent;
-use crate::file_format::{HEAD_BYTES, compression};
 use crate::named_file::at;
 use crate::submission::local::is_job_state;
 

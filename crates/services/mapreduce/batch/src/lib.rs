@@ -19,7 +19,6 @@ mod attempts;
 mod buckets;
 pub mod cluster;
 mod error;
-mod file_format;
 mod input_files;
 mod job_store;
 pub mod limits;

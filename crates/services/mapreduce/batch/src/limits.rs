@@ -31,9 +31,6 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// Bytes that are read or written at once.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 
-/// Largest dictionary of xz, and largest block of Hadoop's Snappy. `xz -9` needs 65 MiB.
-pub(crate) const DECODER_BYTES_MAX: usize = 256 << 20;
-
 /// How long one request to a bucket may take.
 pub(crate) const S3_TIMEOUT: Duration = Duration::from_secs(45);
 

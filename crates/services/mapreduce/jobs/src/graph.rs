@@ -5,6 +5,7 @@
 use crate::limits::{NAME_BYTES_MAX, PARTITIONS_MAX, STAGES_MAX, TASKS_MAX};
 use crate::location::{Location, Place, is_name};
 use serde::{Deserialize, Serialize};
+pub use sorting::line_filter::TextOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -25,23 +26,6 @@ pub struct Stage<Need = usize> {
     pub output: Option<Location>,
     #[serde(default, skip_serializing_if = "TextOptions::is_plain")]
     pub text: TextOptions,
-}
-
-/// How a stage reads the files among its inputs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TextOptions {
-    /// CRLF and CR become LF, and a byte order mark of UTF-8 is dropped.
-    pub normalizes: bool,
-    /// The first line of each file is dropped.
-    pub skips_header: bool,
-}
-
-impl TextOptions {
-    /// Whether lines pass unchanged.
-    pub fn is_plain(&self) -> bool {
-        *self == TextOptions::default()
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

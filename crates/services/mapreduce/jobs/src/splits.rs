@@ -7,6 +7,7 @@ use crate::limits::{SPLIT_BYTES_MAX, SPLIT_BYTES_MIN};
 use crate::location::RawPath;
 use crate::plan::Source;
 use serde::{Deserialize, Serialize};
+pub use sorting::file_format::Compression;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -46,19 +47,6 @@ pub struct ObjectVersion {
     pub etag: String,
     /// The members that have its first bytes.
     pub copies: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Compression {
-    Gzip,
-    Zstd,
-    Bzip2,
-    Xz,
-    /// The frame formats of these two.
-    Lz4,
-    Snappy,
-    /// The blocks of Hadoop's `SnappyCodec`.
-    HadoopSnappy,
 }
 
 impl InputFile {

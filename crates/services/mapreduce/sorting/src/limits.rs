@@ -9,6 +9,11 @@ pub const BUFFER_BYTES_MAX: usize = 2 << 30;
 /// Most runs that are merged at once.
 pub const MERGE_WIDTH: usize = 64;
 
+/// Bytes that are read or written at once.
+pub(crate) const CHUNK_BYTES: usize = 64 << 10;
+/// Largest dictionary of xz, and largest block of Hadoop's Snappy. `xz -9` needs 65 MiB.
+pub(crate) const DECODER_BYTES_MAX: usize = 256 << 20;
+
 /// A block of a run ends with the line that takes it beyond this size.
 pub(crate) const BLOCK_BYTES: usize = 64 << 10;
 /// Largest block: one that was almost full, and the longest line with its count and length.

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use jobs::commit::Piece;
 use jobs::location::{DEFAULT_DATABASE, Location};
+use sorting::copy_text::read_record;
 use tokio::runtime::Handle;
 
-use super::copy_text::read_record;
 use crate::cluster::sql_connection::{SqlConnection, SqlError, quoted};
 use crate::cluster::{Cluster, patiently};
 use crate::error::permanent;

@@ -7,11 +7,11 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use jobs::graph::TextOptions;
 use jobs::splits::Split;
+use sorting::decompression;
+use sorting::file_format::{self, HEAD_BYTES};
+use sorting::line_filter::{LineFilter, Start, Warning};
 
-use super::decompression;
-use super::line_filter::{LineFilter, Start, Warning};
 use crate::error::permanent;
-use crate::file_format::{self, HEAD_BYTES};
 use crate::limits::CHUNK_BYTES;
 use crate::storage::Opened;
 

@@ -7,9 +7,10 @@ use std::io::{self, BufWriter, Write};
 use admin::topic_reader::Position;
 use jobs::attempt::Part;
 use jobs::splits::Records;
+use sorting::copy_text;
 use tokio::time::{Instant, sleep};
 
-use super::{Attempt, copy_text};
+use super::Attempt;
 use crate::error::{disconnected, of_cluster};
 use crate::job_store::copy_part;
 use crate::limits::{CHUNK_BYTES, CLUSTER_PATIENCE, PAUSE};

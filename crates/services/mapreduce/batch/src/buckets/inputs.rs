@@ -7,10 +7,10 @@ use std::io;
 use clients::s3_connection::S3Response;
 use jobs::location::RawPath;
 use jobs::splits::{InputFile, ObjectVersion, Split};
+use sorting::file_format::{self, HEAD_BYTES};
 
 use super::{Buckets, COPIES, Listed, Object, for_good};
 use crate::error::{about, permanent};
-use crate::file_format::{self, HEAD_BYTES};
 use crate::input_files::{matches, path_of};
 
 impl Buckets {

@@ -1,16 +1,16 @@
 //! Tells from a file's first bytes how it is compressed, and refuses formats that have no lines.
 //!
 //! Invariant: no signature matches plain text. A name counts only for formats without a signature,
-//! and only if the bytes are no text. Not here: decoding (`attempts::decompression`).
+//! and only if the bytes are no text. Not here: decoding (`decompression`).
 
 use std::io;
 
-use jobs::splits::Compression;
+use serde::{Deserialize, Serialize};
 
-use crate::error::permanent;
+use crate::permanent;
 
 /// So many first bytes decide.
-pub(crate) const HEAD_BYTES: usize = 64;
+pub const HEAD_BYTES: usize = 64;
 
 const SIGNATURES: [(&[u8], Compression); 5] = [
     (b"\x1f\x8b\x08", Compression::Gzip),
@@ -49,8 +49,21 @@ const REFUSED_EXTENSIONS: [(&str, &str); 8] = [
     (".orc", "ORC"),
 ];
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compression {
+    Gzip,
+    Zstd,
+    Bzip2,
+    Xz,
+    /// The frame formats of these two.
+    Lz4,
+    Snappy,
+    /// The blocks of Hadoop's `SnappyCodec`.
+    HadoopSnappy,
+}
+
 /// `head` has the first [`HEAD_BYTES`] of the file, or all of a shorter one.
-pub(crate) fn compression(name: &[u8], head: &[u8]) -> io::Result<Option<Compression>> {
+pub fn compression(name: &[u8], head: &[u8]) -> io::Result<Option<Compression>> {
     let signed = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
     match (signed, head) {
         (Some((_, compression)), _) => return Ok(Some(*compression)),

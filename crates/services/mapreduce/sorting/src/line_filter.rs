@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-use jobs::graph::TextOptions;
+use serde::{Deserialize, Serialize};
 
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 /// A tar archive has one of these signatures at this offset.
@@ -13,9 +13,26 @@ const TAR_OFFSET: usize = 257;
 /// So many first bytes of a file are looked at together.
 const HEAD_BYTES: usize = TAR_OFFSET + 8;
 
+/// How a stage reads the files among its inputs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TextOptions {
+    /// CRLF and CR become LF, and a byte order mark of UTF-8 is dropped.
+    pub normalizes: bool,
+    /// The first line of each file is dropped.
+    pub skips_header: bool,
+}
+
+impl TextOptions {
+    /// Whether lines pass unchanged.
+    pub fn is_plain(&self) -> bool {
+        *self == TextOptions::default()
+    }
+}
+
 /// What a command gets although its user probably does not expect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Warning {
+pub enum Warning {
     CrLf,
     CrAlone,
     Bom,
@@ -25,7 +42,7 @@ pub(super) enum Warning {
 
 impl Warning {
     /// Follows the name of the file.
-    pub(super) fn text(self) -> String {
+    pub fn text(self) -> String {
         let remedy = "--normalize-text strips it (in a graph's stage: normalize_text = true)";
         match self {
             Warning::CrLf => format!("CRLF line ends leave a CR in each last field; {remedy}"),
@@ -41,12 +58,12 @@ impl Warning {
 
 /// Where in its file a split begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Start {
+pub enum Start {
     OfFile,
     Later,
 }
 
-pub(super) struct LineFilter<'a> {
+pub struct LineFilter<'a> {
     out: &'a mut dyn Write,
     warnings: &'a mut BTreeSet<Warning>,
     normalizes: bool,
@@ -60,7 +77,7 @@ pub(super) struct LineFilter<'a> {
 }
 
 impl<'a> LineFilter<'a> {
-    pub(super) fn new(
+    pub fn new(
         options: TextOptions,
         start: Start,
         out: &'a mut dyn Write,
@@ -79,7 +96,7 @@ impl<'a> LineFilter<'a> {
         }
     }
 
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    pub fn finish(mut self) -> io::Result<()> {
         self.pass_head()?;
         self.warnings.extend((self.has_only_cr == Some(true)).then_some(Warning::CrAlone));
         if self.last_written == b'\n' { Ok(()) } else { self.out.write_all(b"\n") }

@@ -7,15 +7,15 @@ use std::io::{self, BufRead, ErrorKind, Read, Write};
 
 use bzip2::bufread::MultiBzDecoder;
 use flate2::bufread::MultiGzDecoder;
-use jobs::splits::Compression;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 use xz4rust::XzDecoder;
 
-use crate::error::permanent;
+use crate::file_format::Compression;
 use crate::limits::{CHUNK_BYTES, DECODER_BYTES_MAX};
+use crate::permanent;
 
-pub(super) fn copy(
+pub fn copy(
     compression: Option<Compression>,
     from: &mut dyn BufRead,
     out: &mut dyn Write,

@@ -5,12 +5,12 @@ use std::io::{self, Write};
 const NULL: &[u8] = b"\\N";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) key: Option<Vec<u8>>,
-    pub(super) value: Option<Vec<u8>>,
+pub struct Record {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
 }
 
-pub(super) fn write_record(
+pub fn write_record(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
     out: &mut impl Write,
@@ -35,7 +35,7 @@ pub(super) fn write_record(
 }
 
 /// A line without a tab is a value without a key. Further tabs belong to the value.
-pub(super) fn read_record(line: &[u8]) -> Record {
+pub fn read_record(line: &[u8]) -> Record {
     match line.iter().position(|byte| *byte == b'\t') {
         Some(tab) => Record { key: unescape(&line[..tab]), value: unescape(&line[tab + 1..]) },
         None => Record { key: None, value: unescape(line) },
