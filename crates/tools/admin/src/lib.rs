@@ -10,7 +10,6 @@ pub mod backups;
 pub mod buckets;
 pub mod cluster_admission;
 pub mod command_error;
-pub mod committed_records;
 pub mod grants;
 pub mod key_history;
 pub mod keys;

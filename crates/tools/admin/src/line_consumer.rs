@@ -3,12 +3,12 @@
 //! Only records of committed transactions are shown. Not here: consumer groups; the consumers of a
 //! chaos run (`partition_reader`).
 
+use clients::committed_records::committed;
 use clients::kafka_connection::{Failure, succeeded};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::time::Instant;
 
-use crate::committed_records::committed;
 use crate::topic_changes::refusal;
 use crate::topic_contact::Whereabouts;
 use crate::topic_leaders::TopicLeaders;

@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use clients::committed_records::{Committed, committed};
 use clients::kafka_connection::{Failure, succeeded};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -14,7 +15,6 @@ use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use tokio::time::Instant;
 
 use crate::command_error::CommandError;
-use crate::committed_records::{Committed, committed};
 use crate::topic_changes::refusal;
 use crate::topic_contact::Whereabouts;
 use crate::topic_leaders::TopicLeaders;

@@ -6,6 +6,7 @@
 
 pub mod client_access;
 pub mod client_protocols;
+pub mod committed_records;
 pub mod first_answering;
 pub mod kafka_connection;
 pub mod local_certificates;

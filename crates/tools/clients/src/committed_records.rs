@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read};
 
 use bytes::Bytes;
-use clients::kafka_connection::Failure;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::records::{Compression, Record, RecordBatchDecoder};
+
+use crate::kafka_connection::Failure;
 
 /// Bytes of a batch before its attributes and the distance of its last offset from the first.
 const LAST_OFFSET_DELTA_AT: usize = 23;
@@ -27,7 +28,7 @@ pub struct Committed {
 
 /// The committed records from an offset on. An aborted transaction ends at its producer's next
 /// marker.
-pub(crate) fn committed(answered: PartitionData, from: i64) -> Result<Committed, Failure> {
+pub fn committed(answered: PartitionData, from: i64) -> Result<Committed, Failure> {
     let damaged = |why: String| Failure::Damaged(format!("a member sent damaged records: {why}"));
     let mut batches = answered.records.unwrap_or_default();
     let mut aborted = answered.aborted_transactions.unwrap_or_default();
@@ -108,7 +109,7 @@ fn too_large() -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clients::record_batch::{ProducerId, encode_batch};
+    use crate::record_batch::{ProducerId, encode_batch};
     use kafka_protocol::messages::fetch_response::AbortedTransaction;
     use std::io::Write;
 
