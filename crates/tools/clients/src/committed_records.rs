@@ -26,6 +26,17 @@ pub struct Committed {
     pub has_gaps: bool,
 }
 
+/// Takes the key and the value of a record.
+pub type RecordSink<'a> = &'a mut dyn FnMut(Option<&[u8]>, Option<&[u8]>) -> io::Result<()>;
+
+impl Committed {
+    /// Passes on the records below an offset. Unlike its callers, this loop is optimised.
+    pub fn pass_below(self, end: i64, sink: RecordSink<'_>) -> io::Result<()> {
+        let mut records = self.records.into_iter().filter(|record| record.offset < end);
+        records.try_for_each(|record| sink(record.key.as_deref(), record.value.as_deref()))
+    }
+}
+
 /// The committed records from an offset on. An aborted transaction ends at its producer's next
 /// marker.
 pub fn committed(answered: PartitionData, from: i64) -> Result<Committed, Failure> {

@@ -12,7 +12,8 @@
 //! the winners: a directory by one rename, rows and records by transactions with markers.
 //!
 //! Without a cluster, the command runs a private node and its own workers (`submission::local`).
-//! Not here: what to run when, and in which steps an output appears (`jobs`).
+//! Not here: what to run when, and in which steps an output appears (`jobs`); loops over bytes,
+//! lines or records (`sorting`, `clients`), since this crate is compiled without optimisation.
 #![forbid(unsafe_code)]
 
 mod attempts;
@@ -34,6 +35,7 @@ use std::fmt::Display;
 use std::io::Write;
 
 use ring::rand::{SecureRandom, SystemRandom};
+use sorting::standard_error::without_controls;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Prints a line to standard error. If the reader has gone, that is no failure.
@@ -47,10 +49,6 @@ fn printable(text: &str) -> String {
     let lines =
         text.split('\n').map(|line| without_controls(line.strip_prefix("  ").unwrap_or(line)));
     lines.collect::<Vec<_>>().join("\n  ")
-}
-
-fn without_controls(line: &str) -> String {
-    line.replace(|it: char| it.is_control() && it != '\t', "\u{fffd}")
 }
 
 fn hex(bytes: &[u8]) -> String {

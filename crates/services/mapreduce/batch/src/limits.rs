@@ -10,17 +10,6 @@ pub(crate) const SHIPPED_BYTES_MAX: u64 = 64 << 20;
 /// Largest file with the graph of a job.
 pub(crate) const JOB_FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// What a failed job shows of a command's standard error.
-pub(crate) const LAST_LINES: usize = 20;
-pub(crate) const LAST_LINE_BYTES: usize = 500;
-/// What a task that succeeds shows of it. The reports of all tasks must fit into a job's history.
-pub(crate) const REPORTED_ERROR_BYTES: usize = 2 << 10;
-
-/// A transaction of an output ends with the line that reaches one of these sizes. Markers name
-/// pieces by their offsets, so all workers of a job must cut alike: these numbers never change.
-pub(crate) const PIECE_BYTES: usize = 1 << 20;
-pub(crate) const PIECE_LINES: usize = 10_000;
-
 /// Largest message from a member.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// How long a request is repeated while no member answers it.

@@ -1,6 +1,6 @@
 //! All limits of this crate.
 
-pub use sorting::limits::PARTITIONS_MAX;
+pub use sorting::limits::{COUNTER_NAME_BYTES_MAX, COUNTERS_MAX, PARTITIONS_MAX};
 
 /// Most stages of a graph.
 pub const STAGES_MAX: usize = 100;
@@ -23,10 +23,6 @@ pub const PATIENCE_MS: u64 = 10_000;
 pub(crate) const DOUBLINGS_MAX: u32 = 6;
 /// The longest pause between two looks for new workers, in units of the patience.
 pub(crate) const LOOK_PAUSE_MAX: u64 = 30;
-
-/// Most counters of a job, and the longest name of one with its group.
-pub const COUNTERS_MAX: usize = 120;
-pub const COUNTER_NAME_BYTES_MAX: usize = 200;
 
 /// A job fails at these sizes of its history, while there is room left to clear its store. The
 /// server ends it at 51,200 events or 50 MiB.

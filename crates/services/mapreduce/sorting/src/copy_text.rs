@@ -1,20 +1,50 @@
 //! Records of topics as lines: key, tab, value, escaped as in the text format of COPY.
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
+
+use data_encoding::HEXLOWER;
+
+use crate::limits::CHUNK_BYTES;
 
 const NULL: &[u8] = b"\\N";
 
-#[derive(Debug, PartialEq, Eq)]
-pub struct Record {
-    pub key: Option<Vec<u8>>,
-    pub value: Option<Vec<u8>>,
+/// Writes records as lines, through a buffer.
+pub struct RecordWriter<'a>(BufWriter<&'a mut dyn Write>);
+
+impl<'a> RecordWriter<'a> {
+    pub fn new(out: &'a mut dyn Write) -> RecordWriter<'a> {
+        RecordWriter(BufWriter::with_capacity(CHUNK_BYTES, out))
+    }
+
+    pub fn write(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) -> io::Result<()> {
+        write_record(key, value, &mut self.0)
+    }
+
+    pub fn finish(mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
-pub fn write_record(
-    key: Option<&[u8]>,
-    value: Option<&[u8]>,
-    out: &mut impl Write,
-) -> io::Result<()> {
+/// The keys and the values of lines, as two literals of SQL's `bytea[]` without their quotes.
+/// `lines` ends with a newline.
+pub fn bytea_arrays(lines: &[u8]) -> (String, String) {
+    let element = |field: Option<Vec<u8>>| match field {
+        Some(bytes) => format!("\"\\\\x{}\"", HEXLOWER.encode(&bytes)),
+        None => "NULL".to_owned(),
+    };
+    let records = lines[..lines.len() - 1].split(|byte| *byte == b'\n').map(read_record);
+    let (keys, values): (Vec<String>, Vec<String>) =
+        records.map(|record| (element(record.key), element(record.value))).unzip();
+    (format!("{{{}}}", keys.join(",")), format!("{{{}}}", values.join(",")))
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Record {
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+}
+
+fn write_record(key: Option<&[u8]>, value: Option<&[u8]>, out: &mut impl Write) -> io::Result<()> {
     for (field, end) in [(key, b"\t"), (value, b"\n")] {
         let mut rest = field.unwrap_or_default();
         while let Some(at) = rest.iter().position(|byte| b"\\\t\n\r".contains(byte)) {
@@ -35,7 +65,7 @@ pub fn write_record(
 }
 
 /// A line without a tab is a value without a key. Further tabs belong to the value.
-pub fn read_record(line: &[u8]) -> Record {
+fn read_record(line: &[u8]) -> Record {
     match line.iter().position(|byte| *byte == b'\t') {
         Some(tab) => Record { key: unescape(&line[..tab]), value: unescape(&line[tab + 1..]) },
         None => Record { key: None, value: unescape(line) },
@@ -65,6 +95,12 @@ fn unescape(mut field: &[u8]) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_become_arrays_of_keys_and_values() {
+        let (keys, values) = bytea_arrays(b"k\tv\nw\n");
+        assert_eq!((&*keys, &*values), (r#"{"\\x6b",NULL}"#, r#"{"\\x76","\\x77"}"#));
+    }
 
     #[test]
     fn any_record_survives_as_one_line() {

@@ -24,9 +24,11 @@ mod line_counts;
 pub mod line_filter;
 mod merge;
 pub mod order;
+pub mod pieces;
 mod run_file;
 mod run_set;
 mod sorter;
+pub mod standard_error;
 mod whole_lines;
 
 pub use buffer::Buffer;

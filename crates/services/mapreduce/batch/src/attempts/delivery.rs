@@ -5,20 +5,19 @@
 //! through the transactional outbox (`quorate.send`).
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::path::Path;
 
 use jobs::commit::Piece;
 use jobs::location::{DEFAULT_DATABASE, Location};
-use sorting::copy_text::read_record;
+use sorting::copy_text::bytea_arrays;
+use sorting::pieces::read_piece;
 use tokio::runtime::Handle;
 
 use crate::cluster::sql_connection::{SqlConnection, SqlError, quoted};
 use crate::cluster::{Cluster, patiently};
 use crate::error::permanent;
-use crate::hex;
 use crate::job_store::copy_part;
-use crate::limits::{PIECE_BYTES, PIECE_LINES};
 
 const MARKERS: &str = "public.quorate_batch_pieces";
 /// A worker that stands still in a transaction would keep its marker locked against the next one.
@@ -86,19 +85,13 @@ impl<'a> Delivery<'a> {
         }
         let mut file = self.cluster.storage().open(&store.join(part.attempt.lines_file()))?;
         file.go_to(offset)?;
-        let (mut file, mut lines, mut count) = (BufReader::new(file), Vec::new(), 0);
-        while count < PIECE_LINES && lines.len() < PIECE_BYTES {
-            if file.read_until(b'\n', &mut lines)? == 0 {
-                break;
-            }
-            count += 1;
-        }
+        let (lines, count) = read_piece(&mut file)?;
         if !lines.ends_with(b"\n") {
             return Err(permanent("a file of the store is shorter than it was"));
         }
         let key = format!("'{job}', '{}', {offset}", part.attempt);
         let marker = format!("insert into {MARKERS} values ({key}) on conflict do nothing");
-        let transaction = Transaction { marker, output, lines: &lines, count: count as u64 };
+        let transaction = Transaction { marker, output, lines: &lines, count };
         let runtime = self.runtime;
         let mut commit = || runtime.block_on(patiently(async || self.commit(&transaction).await));
         match commit() {
@@ -155,17 +148,9 @@ fn database(output: &Location) -> &str {
 
 /// The statement that sends lines as records. Two arrays keep it at a few words.
 fn send(topic: &str, lines: &[u8]) -> String {
-    let element = |field: Option<Vec<u8>>| match field {
-        Some(bytes) => format!("\"\\\\x{}\"", hex(&bytes)),
-        None => "NULL".to_owned(),
-    };
-    let records = lines[..lines.len() - 1].split(|byte| *byte == b'\n').map(read_record);
-    let (keys, values): (Vec<String>, Vec<String>) =
-        records.map(|record| (element(record.key), element(record.value))).unzip();
+    let (keys, values) = bytea_arrays(lines);
     format!(
         "select quorate.send('{topic}', k, v) \
-         from unnest('{{{}}}'::bytea[], '{{{}}}'::bytea[]) as record(k, v)",
-        keys.join(","),
-        values.join(",")
+         from unnest('{keys}'::bytea[], '{values}'::bytea[]) as record(k, v)"
     )
 }

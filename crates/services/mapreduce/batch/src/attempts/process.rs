@@ -11,8 +11,10 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use sorting::standard_error::Heard;
+
 use super::cancellation::Cancellation;
-use super::standard_error::{Heard, Listener};
+use super::standard_error::Listener;
 use crate::limits::CHUNK_BYTES;
 
 /// For a worker that has no `PATH`.
@@ -130,7 +132,7 @@ impl<'a> Shell<'a> {
 }
 
 /// Passes each write that has bytes to a function.
-struct WriteWith<F>(F);
+pub(super) struct WriteWith<F>(pub(super) F);
 
 impl<F: FnMut(&[u8]) -> io::Result<()>> Write for WriteWith<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

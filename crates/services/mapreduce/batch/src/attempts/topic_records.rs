@@ -2,18 +2,19 @@
 //!
 //! Not here: sending them (`delivery`).
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 
 use admin::topic_reader::Position;
 use jobs::attempt::Part;
 use jobs::splits::Records;
-use sorting::copy_text;
+use sorting::copy_text::RecordWriter;
+use sorting::pieces::LineCount;
 use tokio::time::{Instant, sleep};
 
 use super::Attempt;
 use crate::error::{disconnected, of_cluster};
 use crate::job_store::copy_part;
-use crate::limits::{CHUNK_BYTES, CLUSTER_PATIENCE, PAUSE};
+use crate::limits::{CLUSTER_PATIENCE, PAUSE};
 use crate::stored_job::StoredJob;
 
 impl Attempt<'_> {
@@ -27,7 +28,7 @@ impl Attempt<'_> {
         let (mut topic, _) = stored.topic(self.cluster, &records.topic).await?;
         let (mut offset, mut end) = (records.offsets.start as i64, records.offsets.end as i64);
         let partition = records.partition as usize;
-        let mut out = BufWriter::with_capacity(CHUNK_BYTES, out);
+        let mut out = RecordWriter::new(out);
         while offset < end {
             self.cancellation.check()?;
             let read = topic.read(Position { partition, offset }).await.map_err(of_cluster)?;
@@ -35,14 +36,12 @@ impl Attempt<'_> {
                 // A missing record may have been replaced by one that came after the job's start.
                 end = end.max(topic.end(partition).await.map_err(of_cluster)?);
             }
-            for record in read.records.iter().filter(|record| record.offset < end) {
-                copy_text::write_record(record.key.as_deref(), record.value.as_deref(), &mut out)?;
-            }
             offset = read.next_offset;
+            read.pass_below(end, &mut |key, value| out.write(key, value))?;
         }
         // Fetches name the topic, so they would not notice another one in its place.
         stored.topic(self.cluster, &records.topic).await?;
-        out.flush()
+        out.finish()
     }
 
     /// The outbox sends records after their commit. Waits until the topic has grown by the lines of
@@ -71,18 +70,5 @@ impl Attempt<'_> {
             }
             sleep(PAUSE).await;
         }
-    }
-}
-
-struct LineCount(u64);
-
-impl Write for LineCount {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.iter().map(|byte| u64::from(*byte == b'\n')).sum::<u64>();
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
