@@ -2,10 +2,9 @@
 //! every promise still holds.
 //!
 //! It uses only the clients' protocol, so that a stock etcd can replace Quorate and validate the
-//! harness itself. Not here: anything that runs inside a server, and the processes themselves
-//! (`local_cluster`).
+//! harness itself. Not here: anything that runs inside a server, the processes themselves
+//! (`local_cluster`), and the clients whose latency is measured (`load`).
 
-pub mod bench;
 pub mod chaos;
 pub mod failover;
 

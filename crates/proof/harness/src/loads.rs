@@ -3,10 +3,8 @@
 pub(crate) mod application_lines;
 pub(crate) mod application_load;
 pub(crate) mod available_load;
-pub(crate) mod client_load;
 pub(crate) mod cluster_observer;
 pub(crate) mod lease_holders;
-pub(crate) mod open_loop;
 pub(crate) mod partition_reader;
 pub(crate) mod postgres_connection;
 pub(crate) mod region_probe;
@@ -25,3 +23,5 @@ mod kafka_routes;
 mod record_producer;
 mod temporal_connection;
 mod transaction_producer;
+
+pub(crate) use load::{client_load, open_loop};

@@ -3,10 +3,12 @@
 //! Only the founders `n1`, `n2`, … have a region and a proxy. Not here: which member lies where
 //! (`regions`).
 
+use load::link_proxy::LinkProxies;
+
 use crate::LocalCluster;
-use crate::link_proxy::LinkProxies;
 use crate::member_process::MemberSpec;
 use crate::port_plan;
+use crate::proxy_ports::start_proxies;
 use crate::regions::Regions;
 
 /// The proxies end when this is dropped.
@@ -27,8 +29,8 @@ impl DevRegions {
         let proxies = port_plan::links(regions.members(), offset)?;
         let planned = port_plan::plan(regions.members(), offset)?;
         let peers: Vec<String> = planned.into_iter().map(|member| member.peer).collect();
-        let links = LinkProxies::start(&proxies, &peers)?;
-        links.set_regions(regions);
+        let links = start_proxies(&proxies, &peers)?;
+        links.set_distances(regions.distances());
         links.admit_strangers();
         for member in 0..cluster.len() {
             for (_, address) in &mut cluster.spec_mut(member).initial_cluster {

@@ -8,12 +8,11 @@ pub mod cluster_users;
 pub mod dev_cluster;
 pub mod dev_directory;
 pub mod fault_endpoint;
-pub mod link_proxy;
 pub mod local_member;
 pub mod member_process;
 pub mod port_plan;
+pub mod proxy_ports;
 pub mod regions;
-pub mod seeded_choice;
 
 mod address_table;
 mod break_it;
@@ -22,7 +21,6 @@ mod dev_regions;
 mod directory_owner;
 mod local_cluster;
 mod running_process;
-mod socket_owner;
 
 pub use crate::break_it::ForeignPageCheck;
 pub use crate::dev_guide::shell_word;

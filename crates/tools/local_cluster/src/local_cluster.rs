@@ -11,11 +11,12 @@ use clients::client_access::ClientAccess;
 use clients::local_certificates::LocalCertificates;
 use clients::member_client::{CallError, MemberClient};
 use clients::redis_connection::{Answer, RedisConnection};
+use load::link_proxy::{LinkProxies, LinkRule};
 use rustix::process::Signal;
 
-use crate::link_proxy::{LinkProxies, LinkRule};
 use crate::member_process::{MemberProcess, MemberSpec, Orphan, Output, Server};
 use crate::port_plan::{self, MemberAddresses};
+use crate::proxy_ports::start_proxies;
 
 /// How often a member that is not ready is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -90,7 +91,7 @@ impl LocalCluster {
         let proxies = port_plan::links(self.len(), offset)?;
         let members: Vec<String> =
             self.specs.iter().map(|spec| spec.addresses.peer.clone()).collect();
-        self.links = Some(LinkProxies::start(&proxies, &members)?);
+        self.links = Some(start_proxies(&proxies, &members)?);
         Ok(self.reached_at(&proxies))
     }
 

@@ -3,13 +3,15 @@
 //!
 //! The members of a cluster with regions know each other by the addresses of proxies, so `dev`
 //! records its regions in the file `regions` and starts the proxies every time. Not here: delaying
-//! the messages (`link_proxy`).
+//! the messages (`load::link_proxy`).
 
 use std::fmt;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use load::link_proxy::Distances;
 
 use crate::member_process::Server;
 
@@ -166,10 +168,10 @@ impl Regions {
         2 * self.beside(0).len() < self.members
     }
 
-    /// How long a message takes. A member that joined later is far from all others.
-    pub(crate) fn one_way(&self, from: usize, to: usize) -> Duration {
-        let is_near = from.max(to) < self.members && from % self.count == to % self.count;
-        if is_near { Duration::ZERO } else { self.round_trip / 2 }
+    /// How long messages take between the members.
+    pub fn distances(&self) -> Distances {
+        let regions = (0..self.members).map(|member| member % self.count).collect();
+        Distances { regions, one_way: self.round_trip / 2 }
     }
 
     /// The program of a member, told its region. The region is also its rack, so that the replicas
@@ -242,7 +244,8 @@ mod tests {
     fn only_messages_between_regions_take_time() {
         let five = regions(5, 3);
         assert_eq!((five.beside(3), five.name_of(3)), (vec![0, 3], "r1".to_owned()));
-        let times = [(0, 3), (0, 1), (6, 0)].map(|(from, to)| five.one_way(from, to).as_millis());
+        let times = [(0, 3), (0, 1), (6, 0)]
+            .map(|(from, to)| five.distances().between(from, to).as_millis());
         assert_eq!(times, [0, 40, 40]);
     }
 

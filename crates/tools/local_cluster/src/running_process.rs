@@ -7,8 +7,9 @@ use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use load::socket_owner;
+
 use crate::member_process::STOP_WITH_STDIN;
-use crate::socket_owner;
 
 /// The state of a listening socket in proc(5), `net/tcp`.
 const LISTENING: &str = "0A";

@@ -14,7 +14,7 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use crate::chaos::chaos_plan::{ChaosPlan, Target};
 use crate::loads::available_load::AvailableLoad;
-use crate::loads::client_load::{ClientPlan, Load, run_client};
+use crate::loads::client_load::{ClientPlan, Load, spawn_client};
 use crate::loads::cluster_observer::{Sighting, Sightings, observe};
 use crate::loads::lease_holders::{self, HolderPlan, LeaseEvidence};
 use crate::loads::open_loop::{self, AskPlan, Level, OpenLoop, SERVED_WITHIN, Sample};
@@ -186,7 +186,7 @@ impl ChaosLoad {
                 pace: PACE,
                 seed: plan.seed,
             };
-            self.tasks.push(spawn_local(run_client(Rc::clone(&self.load), plan)));
+            self.tasks.push(spawn_client(Rc::clone(&self.load), plan));
         }
         for nth in 0..holders {
             let plan = HolderPlan {
@@ -211,7 +211,7 @@ impl ChaosLoad {
                 keys: KEYS,
             };
             let (open, load) = (Rc::clone(&self.open), Rc::clone(&self.load));
-            self.tasks.push(spawn_local(open_loop::ask(open, load, plan, client.clone())));
+            self.tasks.push(open_loop::spawn(open, load, plan, client.clone()));
         }
         let (sightings, load) = (Rc::clone(&self.sightings), Rc::clone(&self.load));
         self.tasks.push(spawn_local(observe(sightings, load, member, client.clone())));

@@ -9,10 +9,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clients::client_access::ClientAccess;
+use load::seeded_choice::SeededChoice;
 use local_cluster::fault_endpoint::LAPSE_AFTER;
 use local_cluster::port_plan;
 use local_cluster::regions::Regions;
-use local_cluster::seeded_choice::SeededChoice;
 use serde::Serialize;
 
 use crate::loads::client_load::Mix;

@@ -13,12 +13,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use checkers::history::{History, Operation, Outcome as Fate};
 use clients::client_access::ClientAccess;
 use clients::member_client::MemberClient;
+use load::link_proxy::LinkProxies;
 use local_cluster::LocalCluster;
 use local_cluster::dev_cluster::refuse_taken_ports;
 use local_cluster::fault_endpoint;
-use local_cluster::link_proxy::LinkProxies;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan::{self, MemberAddresses};
+use local_cluster::proxy_ports::start_proxies;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::chaos::chaos_load::ChaosLoad;
@@ -280,9 +281,9 @@ fn own_cluster(plan: &ChaosPlan) -> Result<(LocalCluster, LinkProxies), String> 
         }
     }
     refuse_taken_ports(cluster.specs().iter())?;
-    let links = LinkProxies::start(&proxies, &members)?;
+    let links = start_proxies(&proxies, &members)?;
     if let Some(regions) = plan.regions {
-        links.set_regions(regions);
+        links.set_distances(regions.distances());
         for member in 0..nodes {
             cluster.run_as(member, regions.place(member, cluster.server(member)));
         }

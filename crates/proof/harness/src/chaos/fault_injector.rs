@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use load::link_proxy::{LinkProxies, LinkRule};
+use load::seeded_choice::SeededChoice;
 use local_cluster::LocalCluster;
 use local_cluster::fault_endpoint::{self, PretendedFaults};
-use local_cluster::link_proxy::{LinkProxies, LinkRule};
 use local_cluster::regions::Regions;
-use local_cluster::seeded_choice::SeededChoice;
 use rustix::process::Signal;
 
 use crate::chaos::chaos_plan::{Fault, Slot};

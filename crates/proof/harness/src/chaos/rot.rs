@@ -10,9 +10,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use load::link_proxy::LinkProxies;
 use local_cluster::LocalCluster;
 use local_cluster::fault_endpoint;
-use local_cluster::link_proxy::LinkProxies;
 
 use crate::chaos::log_corruption::{self, FlippedBit};
 use crate::chaos::rot_ballast::{self, MARK, insist};

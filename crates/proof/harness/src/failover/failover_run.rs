@@ -22,7 +22,7 @@ use rustix::process::Signal;
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::failover::rolling_upgrade;
-use crate::loads::client_load::{ClientPlan, Load, Mix, run_client};
+use crate::loads::client_load::{ClientPlan, Load, Mix, spawn_client};
 use crate::loads::watch_recorder::{WatchRecord, WatchScope, record};
 use crate::verdicts::evidence::{self, Evidence};
 use crate::verdicts::verdict::{self, judge};
@@ -311,7 +311,7 @@ impl<'a> FailoverRun<'a> {
                 pace: self.plan.pace,
                 seed: self.plan.seed,
             };
-            self.clients.push(spawn_local(run_client(Rc::clone(&self.load), plan)));
+            self.clients.push(spawn_client(Rc::clone(&self.load), plan));
             let access = self.cluster.access().clone();
             let scope = WatchScope::everything();
             let watcher = record(access, endpoint.clone(), scope, Rc::clone(&self.last_revision));

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clients::client_access::ClientAccess;
 use clients::member_client::{CallError, MemberClient};
-use local_cluster::seeded_choice::SeededChoice;
+use load::seeded_choice::SeededChoice;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::loads::client_load::Load;

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
     InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
-use local_cluster::seeded_choice::SeededChoice;
+use load::seeded_choice::SeededChoice;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 

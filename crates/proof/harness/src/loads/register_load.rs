@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use checkers::history::{Input, Operation, Outcome, Output};
 use clients::redis_connection::{Answer, RedisConnection};
-use local_cluster::seeded_choice::SeededChoice;
+use load::seeded_choice::SeededChoice;
 use tokio::task::{JoinHandle, JoinSet, spawn_local};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use local_cluster::seeded_choice::SeededChoice;
+use load::seeded_choice::SeededChoice;
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::loads::client_load::Load;

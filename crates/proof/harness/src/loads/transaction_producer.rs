@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
     ProduceResponse, TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
-use local_cluster::seeded_choice::SeededChoice;
+use load::seeded_choice::SeededChoice;
 use tokio::time::Instant;
 
 use crate::loads::kafka_routes::{KafkaRoutes, Role};

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use checkers::history::Operation;
 use clients::client_access::ClientAccess;
 use clients::member_client::{MemberClient, Versioned};
+pub(crate) use load::open_loop::LocalRead;
 use tokio::task::JoinHandle;
 
 use crate::loads::lease_holders::LeaseEvidence;
@@ -32,17 +33,6 @@ pub(crate) struct MemberEvidence {
     pub(crate) log: Vec<WatchedChange>,
     /// All keys in the member's state.
     pub(crate) keys: Vec<Versioned>,
-}
-
-/// A serializable read: the member answered from its own state.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LocalRead {
-    pub(crate) member: String,
-    pub(crate) key: Vec<u8>,
-    /// The revision of the member's state.
-    pub(crate) at: u64,
-    /// The value, and the revision that wrote it.
-    pub(crate) found: Option<(Vec<u8>, u64)>,
 }
 
 /// All evidence of a run.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::builder::RangedI64ValueParser;
 use clap::{Args, ValueEnum};
-use harness::bench::{BenchPlan, Distribution, Filling, Workload};
+use load::bench::{BenchPlan, Distribution, Filling, Workload};
 
 use super::AccessOptions;
 use crate::UsageError;

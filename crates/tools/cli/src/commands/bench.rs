@@ -1,19 +1,22 @@
 //! `quorate bench`: measures a Quorate or etcd cluster under load.
 
+use load::bench::Progress;
+
 use super::Failure;
 use crate::arguments::BenchOptions;
 
 /// Runs the benchmark and prints the result. If no request succeeded, that is a failure.
 pub(super) fn run(options: &BenchOptions) -> Result<(), Failure> {
     let plan = options.plan()?;
-    let report = super::on_one_thread(harness::bench::run(&plan, |progress| {
+    let tell = |progress: Progress| {
         eprintln!(
             "{:>4.0} s  {} answered, {} failed",
             progress.elapsed.as_secs_f64(),
             progress.completed,
             progress.failed
         );
-    }))?;
+    };
+    let report = load::bench::run(&plan, Box::new(tell)).map_err(Failure::Failed)?;
     if options.json {
         super::say(report.to_json());
     } else {

@@ -40,11 +40,12 @@ use clients::client_access::{ClientAccess, Transport};
 use clients::member_client::MemberClient;
 use hdrhistogram::Histogram;
 use key_choice::KeyChoice;
-use local_cluster::seeded_choice::SeededChoice;
 use operations::Operations;
 use phases::Phases;
 use session::Session;
 use tokio::task::{LocalSet, spawn_local};
+
+use crate::seeded_choice::SeededChoice;
 
 /// Timeout of a request. After it, the request counts as failed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -285,11 +286,10 @@ impl Meter {
 ///
 /// # Errors
 /// One sentence if nothing could be measured. Failed requests are part of the report.
-pub async fn run(
-    plan: &BenchPlan,
-    each: impl FnMut(Progress) + 'static,
-) -> Result<BenchReport, String> {
-    LocalSet::new().run_until(run_here(plan, each)).await
+pub fn run(plan: &BenchPlan, each: Box<dyn FnMut(Progress)>) -> Result<BenchReport, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    runtime.block_on(async { LocalSet::new().run_until(run_here(plan, each)).await })
 }
 
 async fn run_here(

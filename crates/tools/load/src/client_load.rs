@@ -13,61 +13,63 @@ use std::time::{Duration, Instant};
 use checkers::history::{Input, Operation, Outcome, Output};
 use clients::client_access::ClientAccess;
 use clients::member_client::{CallError, MemberClient};
-use local_cluster::seeded_choice::SeededChoice;
+use tokio::task::{JoinHandle, spawn_local};
+
+use crate::seeded_choice::SeededChoice;
 
 /// Pause between attempts to connect to a member that is down.
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Percentages of the kinds of requests. Compare-and-set gets the rest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Mix {
+pub struct Mix {
     /// Writes without a condition.
-    pub(crate) put_percent: u64,
+    pub put_percent: u64,
     /// Linearizable reads.
-    pub(crate) get_percent: u64,
+    pub get_percent: u64,
 }
 
 impl Mix {
     /// Half writes, a third reads.
-    pub(crate) const BALANCED: Mix = Mix { put_percent: 50, get_percent: 30 };
+    pub const BALANCED: Mix = Mix { put_percent: 50, get_percent: 30 };
 }
 
 /// The state that all clients of a run share. They run on one thread.
 #[derive(Debug)]
-pub(crate) struct Load {
+pub struct Load {
     started: Instant,
     /// Part of all keys. Each kill increases it, so that the next operations use new keys.
-    pub(crate) round: Cell<u32>,
+    pub round: Cell<u32>,
     /// Set at the end of the run; clients then finish their current request.
-    pub(crate) finished: Cell<bool>,
+    pub finished: Cell<bool>,
     operations: RefCell<Vec<Operation>>,
     refusals: RefCell<BTreeMap<String, u64>>,
 }
 
 /// The settings of one client.
 #[derive(Debug, Clone)]
-pub(crate) struct ClientPlan {
+pub struct ClientPlan {
     /// Number of the client, from 0.
-    pub(crate) client: u64,
+    pub client: u64,
     /// The member to use.
-    pub(crate) endpoint: String,
+    pub endpoint: String,
     /// How to connect and log in.
-    pub(crate) access: ClientAccess,
+    pub access: ClientAccess,
     /// Prefix of all keys.
-    pub(crate) prefix: String,
+    pub prefix: String,
     /// Number of keys in use at a time; all clients share them.
-    pub(crate) keys: u64,
+    pub keys: u64,
     /// The mix of its requests.
-    pub(crate) mix: Mix,
-    pub(crate) request_timeout: Duration,
+    pub mix: Mix,
+    pub request_timeout: Duration,
     /// Shortest time between two requests.
-    pub(crate) pace: Duration,
+    pub pace: Duration,
     /// The seed of the run.
-    pub(crate) seed: u64,
+    pub seed: u64,
 }
 
 impl Load {
-    pub(crate) fn new() -> Rc<Load> {
+    pub fn new() -> Rc<Load> {
         Rc::new(Load {
             started: Instant::now(),
             round: Cell::new(0),
@@ -78,50 +80,55 @@ impl Load {
     }
 
     /// One of the keys that are in use now.
-    pub(crate) fn key(&self, prefix: &str, number: u64) -> Vec<u8> {
+    pub fn key(&self, prefix: &str, number: u64) -> Vec<u8> {
         format!("{prefix}k/{:04}/{number}", self.round.get()).into_bytes()
     }
 
     /// Changes to new keys, so that unknown outcomes stay with the old ones.
-    pub(crate) fn next_round(&self) {
+    pub fn next_round(&self) {
         self.round.set(self.round.get() + 1);
     }
 
-    pub(crate) fn now(&self) -> u64 {
+    pub fn now(&self) -> u64 {
         self.time_of(Instant::now())
     }
 
     /// The given time in nanoseconds since the start of the run.
-    pub(crate) fn time_of(&self, moment: Instant) -> u64 {
+    pub fn time_of(&self, moment: Instant) -> u64 {
         let since = moment.saturating_duration_since(self.started);
         u64::try_from(since.as_nanos()).expect("a run ends within centuries")
     }
 
-    pub(crate) fn record(&self, operation: Operation) {
+    pub fn record(&self, operation: Operation) {
         self.operations.borrow_mut().push(operation);
     }
 
     /// Number of operations that were answered.
-    pub(crate) fn completed(&self) -> usize {
+    pub fn completed(&self) -> usize {
         self.operations.borrow().iter().filter(|op| op.returned().is_some()).count()
     }
 
     /// Takes all recorded operations. The clients must have ended.
-    pub(crate) fn take_operations(&self) -> Vec<Operation> {
+    pub fn take_operations(&self) -> Vec<Operation> {
         self.operations.take()
     }
 
     /// Number of occurrences of each refusal.
-    pub(crate) fn refusals(&self) -> BTreeMap<String, u64> {
+    pub fn refusals(&self) -> BTreeMap<String, u64> {
         self.refusals.borrow().clone()
     }
 
-    pub(crate) fn note_refusal(&self, why: &str) {
+    pub fn note_refusal(&self, why: &str) {
         *self.refusals.borrow_mut().entry(why.to_owned()).or_default() += 1;
     }
 }
 
-pub(crate) async fn run_client(load: Rc<Load>, plan: ClientPlan) {
+/// Starts a client as a local task. It ends when the load is finished.
+pub fn spawn_client(load: Rc<Load>, plan: ClientPlan) -> JoinHandle<()> {
+    spawn_local(run_client(load, plan))
+}
+
+async fn run_client(load: Rc<Load>, plan: ClientPlan) {
     let mut client = Client {
         choice: SeededChoice::new(plan.seed, plan.client),
         seen: BTreeMap::new(),

@@ -1,6 +1,6 @@
 //! Chooses the keys of a client's requests.
 
-use local_cluster::seeded_choice::SeededChoice;
+use crate::seeded_choice::SeededChoice;
 
 /// The distribution of the chosen keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

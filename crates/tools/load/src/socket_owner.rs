@@ -7,11 +7,7 @@ use std::net::{SocketAddr, SocketAddrV4};
 
 /// The process among `processes` that owns the socket `caller` of a connection to `called`. `None`
 /// if it was closed meanwhile.
-pub(crate) fn owner(
-    caller: SocketAddr,
-    called: SocketAddr,
-    processes: &[Option<u32>],
-) -> Option<usize> {
+pub fn owner(caller: SocketAddr, called: SocketAddr, processes: &[Option<u32>]) -> Option<usize> {
     let (SocketAddr::V4(caller), SocketAddr::V4(called)) = (caller, called) else { return None };
     let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
     let socket = format!("socket:[{}]", inode(&table, caller, called)?);
@@ -34,7 +30,7 @@ fn hexadecimal(address: SocketAddrV4) -> String {
 }
 
 /// Whether a process has this socket open. `socket` is the name of its file in `/proc`.
-pub(crate) fn holds(process: u32, socket: &str) -> bool {
+pub fn holds(process: u32, socket: &str) -> bool {
     let Ok(files) = std::fs::read_dir(format!("/proc/{process}/fd")) else { return false };
     let names = files.flatten().filter_map(|file| std::fs::read_link(file.path()).ok());
     { names }.any(|name| name.as_os_str() == socket)

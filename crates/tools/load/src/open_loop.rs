@@ -13,14 +13,13 @@ use checkers::history::{Input, Operation, Outcome, Output};
 use clients::client_access::ClientAccess;
 use clients::member_client::{CallError, MemberClient};
 use serde::Serialize;
-use tokio::task::spawn_local;
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::Instant;
 
-use crate::loads::client_load::Load;
-use crate::verdicts::evidence::LocalRead;
+use crate::client_load::Load;
 
 /// A request that takes longer counts as not served.
-pub(crate) const SERVED_WITHIN: Duration = Duration::from_secs(1);
+pub const SERVED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Samples are ordered by their end. Their begins may be out of order by this many nanoseconds.
 const SLACK: u64 = 2_000_000_000;
@@ -31,7 +30,7 @@ const FIRST_CLIENT: u64 = 1_000;
 /// The kinds of requests, with their consistency levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Level {
+pub enum Level {
     /// A write.
     Put,
     /// A comparison and a write in one transaction.
@@ -50,7 +49,7 @@ pub(crate) enum Level {
 
 impl Level {
     /// The levels that the loop requests, with the interval between requests to each member.
-    pub(crate) const ASKED: [(Level, Duration); 4] = [
+    pub const ASKED: [(Level, Duration); 4] = [
         (Level::Put, Duration::from_millis(20)),
         (Level::Txn, Duration::from_millis(50)),
         (Level::LinearizableGet, Duration::from_millis(50)),
@@ -58,7 +57,7 @@ impl Level {
     ];
 
     /// Its name in the report.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Level::Put => "put",
             Level::Txn => "transaction",
@@ -73,20 +72,31 @@ impl Level {
 
 /// The result of one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Sample {
-    pub(crate) level: Level,
-    pub(crate) member: usize,
+pub struct Sample {
+    pub level: Level,
+    pub member: usize,
     /// When it was due, in nanoseconds since the start of the run.
-    pub(crate) due: u64,
+    pub due: u64,
     /// Latency in nanoseconds; `None` if it was not served.
-    pub(crate) took: Option<u64>,
+    pub took: Option<u64>,
     /// For a write: its revision.
-    pub(crate) revision: Option<u64>,
+    pub revision: Option<u64>,
+}
+
+/// A serializable read: the member answered from its own state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalRead {
+    pub member: String,
+    pub key: Vec<u8>,
+    /// The revision of the member's state.
+    pub at: u64,
+    /// The value, and the revision that wrote it.
+    pub found: Option<(Vec<u8>, u64)>,
 }
 
 /// All results of one run.
 #[derive(Debug, Default)]
-pub(crate) struct OpenLoop {
+pub struct OpenLoop {
     samples: RefCell<Vec<Sample>>,
     local_reads: RefCell<Vec<LocalRead>>,
     asked: Cell<u64>,
@@ -94,34 +104,34 @@ pub(crate) struct OpenLoop {
 
 /// The settings of one loop.
 #[derive(Debug, Clone)]
-pub(crate) struct AskPlan {
-    pub(crate) level: Level,
-    pub(crate) interval: Duration,
-    pub(crate) member: usize,
-    pub(crate) name: String,
-    pub(crate) endpoint: String,
-    pub(crate) access: ClientAccess,
+pub struct AskPlan {
+    pub level: Level,
+    pub interval: Duration,
+    pub member: usize,
+    pub name: String,
+    pub endpoint: String,
+    pub access: ClientAccess,
     /// Prefix of all keys.
-    pub(crate) prefix: String,
+    pub prefix: String,
     /// Number of keys of the other clients, which reads use.
-    pub(crate) keys: u64,
+    pub keys: u64,
 }
 
 impl OpenLoop {
-    pub(crate) fn note(&self, sample: Sample) {
+    pub fn note(&self, sample: Sample) {
         self.samples.borrow_mut().push(sample);
     }
 
-    pub(crate) fn take_samples(&self) -> Vec<Sample> {
+    pub fn take_samples(&self) -> Vec<Sample> {
         self.samples.take()
     }
 
-    pub(crate) fn take_local_reads(&self) -> Vec<LocalRead> {
+    pub fn take_local_reads(&self) -> Vec<LocalRead> {
         self.local_reads.take()
     }
 
     /// Whether this member served a write that was due since `since`.
-    pub(crate) fn wrote_since(&self, member: usize, since: u64) -> bool {
+    pub fn wrote_since(&self, member: usize, since: u64) -> bool {
         let samples = self.samples.borrow();
         let is_write = |sample: &Sample| sample.member == member && sample.level == Level::Put;
         let latest = samples.iter().rev().take_while(|sample| sample.due + SLACK >= since);
@@ -129,15 +139,25 @@ impl OpenLoop {
     }
 
     /// Whether any request that was due since `since` was served.
-    pub(crate) fn served_since(&self, since: u64) -> bool {
+    pub fn served_since(&self, since: u64) -> bool {
         let samples = self.samples.borrow();
         let latest = samples.iter().rev().take_while(|sample| sample.due + SLACK >= since);
         { latest }.any(|sample| sample.due >= since && sample.took.is_some())
     }
 }
 
-/// Sends requests until the load is finished. `client` reconnects by itself.
-pub(crate) async fn ask(open: Rc<OpenLoop>, load: Rc<Load>, plan: AskPlan, client: MemberClient) {
+/// Starts a local task that sends requests until the load is finished. `client` reconnects by
+/// itself.
+pub fn spawn(
+    open: Rc<OpenLoop>,
+    load: Rc<Load>,
+    plan: AskPlan,
+    client: MemberClient,
+) -> JoinHandle<()> {
+    spawn_local(ask(open, load, plan, client))
+}
+
+async fn ask(open: Rc<OpenLoop>, load: Rc<Load>, plan: AskPlan, client: MemberClient) {
     let client = Rc::new(RefCell::new(client));
     let mut due = Instant::now();
     while !load.finished.get() {

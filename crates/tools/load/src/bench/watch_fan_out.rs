@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use clients::client_access::Transport;
 use etcd_api::etcdserverpb::PutRequest;
 use etcd_api::etcdserverpb::kv_client::KvClient;
-use local_cluster::seeded_choice::SeededChoice;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 
 use super::key_choice::KeyChoice;
 use super::operations::{key, said};
 use super::{BenchPlan, BenchReport, Meter, REQUEST_TIMEOUT, ServerUsage, watchers};
+use crate::seeded_choice::SeededChoice;
 
 /// A write whose events have not all arrived.
 struct Delivery {

@@ -21,8 +21,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::regions::Regions;
-use crate::running_process::port_is_taken;
 use crate::seeded_choice::SeededChoice;
 use crate::socket_owner;
 
@@ -59,6 +57,24 @@ impl LinkRule {
     };
 }
 
+/// How long messages take between regions; by default no time.
+#[derive(Debug, Clone, Default)]
+pub struct Distances {
+    /// The region of each founding member.
+    pub regions: Vec<usize>,
+    pub one_way: Duration,
+}
+
+impl Distances {
+    /// A member that joined later is far from all others.
+    pub fn between(&self, from: usize, to: usize) -> Duration {
+        match (self.regions.get(from), self.regions.get(to)) {
+            (Some(from), Some(to)) if from == to => Duration::ZERO,
+            _ => self.one_way,
+        }
+    }
+}
+
 /// Sender and receiver.
 type Direction = (usize, usize);
 
@@ -71,7 +87,7 @@ struct Rules {
     /// The process of each member, while it runs.
     processes: Vec<Option<u32>>,
     /// Their delay is added to that of every rule.
-    regions: Option<Regions>,
+    distances: Distances,
     /// Whether other processes than the members' may connect.
     admits_strangers: bool,
 }
@@ -79,8 +95,8 @@ struct Rules {
 impl Rules {
     fn of(&self, direction: Direction) -> LinkRule {
         let rule = self.links.get(&direction).copied().unwrap_or_default();
-        let distance = self.regions.map(|regions| regions.one_way(direction.0, direction.1));
-        LinkRule { delay: rule.delay + distance.unwrap_or_default(), ..rule }
+        let distance = self.distances.between(direction.0, direction.1);
+        LinkRule { delay: rule.delay + distance, ..rule }
     }
 }
 
@@ -93,25 +109,12 @@ pub struct LinkProxies {
 }
 
 impl LinkProxies {
-    /// Starts a proxy at `proxies[i]` for each member `members[i]`.
+    /// Starts a proxy for each member, at a listener that does not block and with the member's
+    /// address.
     ///
     /// # Errors
-    /// One sentence about an address that cannot be used.
-    pub fn start(proxies: &[String], members: &[String]) -> Result<LinkProxies, String> {
-        assert_eq!(proxies.len(), members.len(), "one proxy per member");
-        let bind = |address: &String| {
-            let listener = StdListener::bind(address)?;
-            listener.set_nonblocking(true)?;
-            Ok(listener)
-        };
-        let mut doors = Vec::new();
-        for (proxy, member) in proxies.iter().zip(members) {
-            let listener = bind(proxy).map_err(|error: io::Error| match error.kind() {
-                io::ErrorKind::AddrInUse => port_is_taken(proxy, None, None),
-                _ => format!("cannot listen on {proxy}: {error}"),
-            })?;
-            doors.push((listener, member.clone()));
-        }
+    /// One sentence.
+    pub fn start(doors: Vec<(StdListener, String)>) -> Result<LinkProxies, String> {
         let rules = watch::Sender::new(Rules::default());
         let (stop, stopped) = oneshot::channel();
         let seen = rules.subscribe();
@@ -128,12 +131,12 @@ impl LinkProxies {
     }
 
     /// Delays all data between regions from now on, whatever the rules are.
-    pub fn set_regions(&self, regions: Regions) {
-        self.rules.send_modify(|rules| rules.regions = Some(regions));
+    pub fn set_distances(&self, distances: Distances) {
+        self.rules.send_modify(|rules| rules.distances = distances);
     }
 
     /// Lets unknown processes connect, such as a node that joins. They count as one more member.
-    pub(crate) fn admit_strangers(&self) {
+    pub fn admit_strangers(&self) {
         self.rules.send_modify(|rules| rules.admits_strangers = true);
     }
 
@@ -300,9 +303,8 @@ mod tests {
         });
         let free = StdListener::bind("127.0.0.1:0").expect("a free port");
         let address = free.local_addr().expect("its address").to_string();
-        drop(free);
-        let proxies = LinkProxies::start(std::slice::from_ref(&address), &[target]);
-        let proxies = proxies.expect("the port is free");
+        free.set_nonblocking(true).expect("it is a socket");
+        let proxies = LinkProxies::start(vec![(free, target)]).expect("a thread");
         // This process is member 1 and connects to member 0.
         proxies.set_processes(vec![None, Some(std::process::id())]);
         Pair { proxies, address }
@@ -385,14 +387,14 @@ mod tests {
     #[tokio::test]
     async fn regions_stay_apart_when_links_are_healed_and_for_strangers() {
         let pair = pair().await;
-        let regions = Regions::new(2, 2, Duration::from_millis(80)).expect("possible");
-        pair.proxies.set_regions(regions);
+        let one_way = Duration::from_millis(40);
+        pair.proxies.set_distances(Distances { regions: vec![0, 1], one_way });
         pair.proxies.heal();
         for process in [std::process::id(), 1] {
             pair.proxies.set_processes(vec![None, Some(process)]);
             let (mut stream, began) = (pair.connect().await, Instant::now());
             echo(&mut stream, b"x").await.expect("echo");
-            assert!(began.elapsed() >= regions.round_trip(), "{:?}", began.elapsed());
+            assert!(began.elapsed() >= 2 * one_way, "{:?}", began.elapsed());
             pair.proxies.admit_strangers();
         }
     }
@@ -415,14 +417,5 @@ mod tests {
         let mut stream = pair.connect().await;
         let ended = tokio::time::timeout(SOON, stream.read(&mut [0])).await.expect("soon");
         assert!(matches!(ended, Ok(0) | Err(_)), "{ended:?}");
-    }
-
-    #[test]
-    fn a_port_that_is_taken_is_refused() {
-        let taken = StdListener::bind("127.0.0.1:0").expect("a free port");
-        let address = taken.local_addr().expect("its address").to_string();
-        let refusal = LinkProxies::start(std::slice::from_ref(&address), &["x".to_owned()]);
-        let refusal = refusal.expect_err("the port is taken");
-        assert!(refusal.starts_with(&format!("{address} is in use")), "{refusal}");
     }
 }
