@@ -6,7 +6,6 @@ pub(crate) mod available_load;
 pub(crate) mod cluster_observer;
 pub(crate) mod lease_holders;
 pub(crate) mod partition_reader;
-pub(crate) mod postgres_connection;
 pub(crate) mod region_probe;
 pub(crate) mod register_load;
 pub(crate) mod service_log;

@@ -14,4 +14,6 @@ pub mod member_client;
 pub mod record_batch;
 pub mod redis_connection;
 pub mod s3_connection;
+mod scram;
+pub mod sql_connection;
 pub mod utc_time;

@@ -8,11 +8,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use clients::client_access::ClientAccess;
+use clients::sql_connection::{Row, SqlConnection, SqlError, SqlSettings};
 use load::seeded_choice::SeededChoice;
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::loads::client_load::Load;
-use crate::loads::postgres_connection::{PostgresConnection, QueryError, Row};
 use crate::loads::service_log::ServiceLog;
 use crate::verdicts::table_verdict::{ACCOUNTS, Bank, OPENING_BALANCE, SERVICE, Told, Transfer};
 use crate::verdicts::verdict::Verdict;
@@ -47,7 +48,7 @@ impl TableLoad {
         log: &Rc<ServiceLog>,
         members: Vec<String>,
         seed: u64,
-    ) -> Result<TableLoad, QueryError> {
+    ) -> Result<TableLoad, SqlError> {
         create(&members).await?;
         let clients = 0..members.len() * CLIENTS_PER_MEMBER;
         let (load, log) = (Rc::clone(load), Rc::clone(log));
@@ -77,8 +78,19 @@ impl TableLoad {
     }
 }
 
-async fn create(members: &[String]) -> Result<(), QueryError> {
-    let mut connection = PostgresConnection::open(&members[0], PATIENCE).await?;
+/// `patience` is the time limit of the login, and of each query.
+async fn connect(address: &str, patience: Duration) -> Result<SqlConnection, SqlError> {
+    let settings = SqlSettings {
+        database: "postgres",
+        application: "chaos",
+        login_within: patience,
+        patience,
+    };
+    SqlConnection::open(&ClientAccess::default(), address, settings).await
+}
+
+async fn create(members: &[String]) -> Result<(), SqlError> {
+    let mut connection = connect(&members[0], PATIENCE).await?;
     // The ledger has no key, so that nothing but the server keeps a transfer from doubling.
     let tables = format!(
         "create table accounts (id int primary key, balance bigint not null); \
@@ -95,12 +107,11 @@ async fn create(members: &[String]) -> Result<(), QueryError> {
 }
 
 /// Both tables at one moment, as a member shows them.
-async fn look(address: &str) -> Result<Bank, QueryError> {
+async fn look(address: &str) -> Result<Bank, SqlError> {
     let both = "select null::text, id, 0, balance from accounts union all select * from ledger";
     let begun = Instant::now();
     loop {
-        let reading =
-            async { PostgresConnection::open(address, PATIENCE).await?.query(both).await };
+        let reading = async { connect(address, PATIENCE).await?.query(both).await };
         match reading.await {
             Ok(rows) => return Ok(bank(&rows)),
             Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(PACE * 10).await,
@@ -138,7 +149,7 @@ impl Client {
         let shared = Rc::clone(&self.shared);
         let mut turn = 0_u64;
         for address in shared.members.iter().cycle().skip(self.number) {
-            if let Ok(mut connection) = PostgresConnection::open(address, REQUEST_TIMEOUT).await {
+            if let Ok(mut connection) = connect(address, REQUEST_TIMEOUT).await {
                 while !shared.load.finished.get() {
                     turn += 1;
                     let done = match turn.is_multiple_of(4) {
@@ -162,9 +173,9 @@ impl Client {
     /// Moves money between the lower and the upper half of the accounts, and so between groups.
     async fn transfer(
         &mut self,
-        connection: &mut PostgresConnection,
+        connection: &mut SqlConnection,
         turn: u64,
-    ) -> Result<(), QueryError> {
+    ) -> Result<(), SqlError> {
         let half = ACCOUNTS / 2;
         let (payer, payee) = (self.choice.below(half), half + self.choice.below(half));
         let (id, amount) = (format!("{}.{turn}", self.number), self.choice.below(99) + 1);
@@ -187,7 +198,7 @@ impl Client {
         }
     }
 
-    async fn audit(&self, connection: &mut PostgresConnection) -> Result<(), QueryError> {
+    async fn audit(&self, connection: &mut SqlConnection) -> Result<(), SqlError> {
         let committed_before = self.shared.told.borrow().committed.len();
         let sums = "select (select sum(balance) from accounts), (select count(*) from ledger)";
         let row = connection.query(sums).await?.pop().unwrap_or_default();

@@ -3,8 +3,6 @@
 //! Invariant: topics and tables are those of the cluster that runs the job's workflow, unless the
 //! user names their addresses.
 
-mod scram;
-pub(crate) mod sql_connection;
 pub(crate) mod temporal_client;
 
 use std::io;
@@ -17,6 +15,7 @@ use admin::topic_reader::TopicReader;
 use clients::client_access::{ClientAccess, ConnectError};
 use clients::client_protocols::CLIENT_PROTOCOLS;
 use clients::first_answering::Answering;
+use clients::sql_connection::{SqlConnection, SqlError, SqlSettings};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
@@ -25,11 +24,12 @@ use crate::buckets::Buckets;
 use crate::error::{disconnected, permanent};
 use crate::limits::{CLUSTER_PATIENCE, PAUSE};
 use crate::storage::Storage;
-use sql_connection::{SqlConnection, SqlError};
 use temporal_client::TemporalClient;
 
 /// Time limit of a request for addresses.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit of a login for SQL.
+const LOGIN_TIME: Duration = Duration::from_secs(15);
 
 /// A cluster as the user names it. Addresses that are missing are asked for.
 #[derive(Debug, Clone, Default)]
@@ -97,8 +97,14 @@ impl Cluster {
     pub(crate) async fn database(&self, name: &str) -> Result<SqlConnection, SqlError> {
         let find = || self.addresses("postgres", &self.given.postgres);
         let mut last = SqlError::Broken(disconnected("no member serves tables"));
+        let settings = SqlSettings {
+            database: name,
+            application: "batch",
+            login_within: LOGIN_TIME,
+            patience: CLUSTER_PATIENCE,
+        };
         for address in self.postgres.get_or_try_init(find).await? {
-            match SqlConnection::open(&self.access, address, name).await {
+            match SqlConnection::open(&self.access, address, settings).await {
                 Err(error) if error.is_transient() => last = error,
                 result => return result,
             }

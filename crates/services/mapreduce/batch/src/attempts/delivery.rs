@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use clients::sql_connection::{SqlConnection, SqlError, quoted};
 use jobs::commit::Piece;
 use jobs::location::{DEFAULT_DATABASE, Location};
 use sorting::copy_text::bytea_arrays;
 use sorting::pieces::read_piece;
 use tokio::runtime::Handle;
 
-use crate::cluster::sql_connection::{SqlConnection, SqlError, quoted};
 use crate::cluster::{Cluster, patiently};
 use crate::error::permanent;
 use crate::job_store::copy_part;

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
+use clients::sql_connection::quoted;
 use jobs::driver::start_request;
 use jobs::job_state::Ending;
 use jobs::location::{Location, Place, RawPath, Table};
@@ -22,12 +23,11 @@ use super::progress::Progress;
 use crate::attempts::{SURVEY, delivery};
 use crate::buckets::Object;
 use crate::cluster::Cluster;
-use crate::cluster::sql_connection::quoted;
 use crate::cluster::temporal_client::TemporalClient;
 use crate::error::{about, of_cluster};
 use crate::input_files::path_of;
 use crate::job_store::{create_durably, refuse_occupant};
-use crate::limits::{CHUNK_BYTES, INPUT_FILES_MAX};
+use crate::limits::INPUT_FILES_MAX;
 use crate::named_file::{NamedFile, at, sync, write_synced};
 use crate::stored_job::{PLAN, PlannedTopic, ShippedFile, StoredJob};
 use crate::{BatchError, digest, note, random_token};
@@ -227,10 +227,9 @@ impl Planner<'_> {
     async fn copy_table(&self, directory: &Path, table: &Table) -> io::Result<InputFile> {
         let name = format!("table-{}", random_token());
         let path = directory.join(&name);
-        let mut file = BufWriter::with_capacity(CHUNK_BYTES, NamedFile::create(&path)?);
+        let mut file = NamedFile::create(&path)?;
         let copy = format!("copy (select * from {}) to stdout", quoted(&table.name));
         self.cluster.database(&table.database).await?.copy(&copy, &[], &mut file).await?;
-        file.flush()?;
         sync(&path)?;
         Ok(InputFile {
             path: RawPath(name.into_bytes()),
