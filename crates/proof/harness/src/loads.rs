@@ -20,7 +20,6 @@ pub(crate) mod workflow_load;
 pub(crate) mod file_load;
 mod kafka_routes;
 mod record_producer;
-mod temporal_connection;
 mod transaction_producer;
 
 pub(crate) use load::{client_load, open_loop};

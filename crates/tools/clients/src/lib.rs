@@ -16,4 +16,5 @@ pub mod redis_connection;
 pub mod s3_connection;
 mod scram;
 pub mod sql_connection;
+pub mod temporal_connection;
 pub mod utc_time;

@@ -10,7 +10,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use clients::client_access::ConnectError;
+use clients::client_access::{ClientAccess, ConnectError};
+use clients::temporal_connection::TemporalConnection;
 use temporal_api::command::v1::command::Attributes as Step;
 use temporal_api::command::v1::{
     Command, CompleteWorkflowExecutionCommandAttributes, ScheduleActivityTaskCommandAttributes,
@@ -25,7 +26,6 @@ use tonic::{Code, Status};
 
 use crate::loads::client_load::Load;
 use crate::loads::service_log::ServiceLog;
-use crate::loads::temporal_connection::TemporalConnection;
 use crate::verdicts::verdict::Verdict;
 use crate::verdicts::workflow_verdict::{ENDS, Progress, STARTS, TIMER, Told};
 
@@ -35,6 +35,8 @@ const WORKERS_PER_MEMBER: usize = 3;
 const PACE: Duration = Duration::from_millis(200);
 /// Pause after a call that failed.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// Time limit of a call. The server ends a long poll shortly before.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time, a task goes to another worker.
 const TASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the workflows may take to end once the load is off.
@@ -69,7 +71,9 @@ impl WorkflowLoad {
     ) -> Result<WorkflowLoad, ConnectError> {
         let mut members = Vec::new();
         for address in addresses {
-            members.push(TemporalConnection::open(address).await?);
+            members.push(
+                TemporalConnection::open(&ClientAccess::default(), address, CALL_TIMEOUT).await?,
+            );
         }
         let (load, log) = (Rc::clone(load), Rc::clone(log));
         let shared = Rc::new(Shared { load, log, members, told: RefCell::default() });
@@ -136,7 +140,7 @@ impl Shared {
                 ..Default::default()
             };
             let connection = &self.members[member % self.members.len()];
-            match connection.call("StartWorkflowExecution", request).await {
+            match connection.call(request, CALL_TIMEOUT).await {
                 Ok(calls::StartWorkflowExecutionResponse { run_id, .. }) => {
                     self.log.acknowledged(STARTS, Some(&id), self.load.now());
                     self.told.borrow_mut().note_start(&id, run_id);
@@ -169,8 +173,7 @@ impl Shared {
             task_queue: queue(),
             ..Default::default()
         };
-        let task: calls::PollWorkflowTaskQueueResponse =
-            member.call("PollWorkflowTaskQueue", poll).await?;
+        let task = member.call(poll, CALL_TIMEOUT).await?;
         let (Some(execution), Some(history)) = (task.workflow_execution, task.history) else {
             return Ok(());
         };
@@ -185,8 +188,7 @@ impl Shared {
             commands: steps.into_iter().map(command).collect(),
             ..Default::default()
         };
-        let _: calls::RespondWorkflowTaskCompletedResponse =
-            member.call("RespondWorkflowTaskCompleted", answer).await?;
+        member.call(answer, CALL_TIMEOUT).await?;
         if ends {
             self.log.acknowledged(ENDS, Some(&execution.workflow_id), self.load.now());
         }
@@ -199,8 +201,7 @@ impl Shared {
             task_queue: queue(),
             ..Default::default()
         };
-        let task: calls::PollActivityTaskQueueResponse =
-            member.call("PollActivityTaskQueue", poll).await?;
+        let task = member.call(poll, CALL_TIMEOUT).await?;
         let Some(execution) = task.workflow_execution else { return Ok(()) };
         let result = format!("attempt {} at {}", task.attempt, self.load.now());
         let answer = calls::RespondActivityTaskCompletedRequest {
@@ -209,8 +210,7 @@ impl Shared {
             result: payloads(&result),
             ..Default::default()
         };
-        let _: calls::RespondActivityTaskCompletedResponse =
-            member.call("RespondActivityTaskCompleted", answer).await?;
+        member.call(answer, CALL_TIMEOUT).await?;
         self.told.borrow_mut().note_result(&execution.workflow_id, result);
         Ok(())
     }
@@ -231,8 +231,7 @@ impl Shared {
         };
         let member = &self.members[member % self.members.len()];
         loop {
-            let answer: Result<calls::GetWorkflowExecutionHistoryResponse, Status> =
-                member.call("GetWorkflowExecutionHistory", request.clone()).await;
+            let answer = member.call(request.clone(), CALL_TIMEOUT).await;
             let events = answer.map(|answer| answer.history.unwrap_or_default().events);
             match &events {
                 Err(status) if status.code() == Code::NotFound => return Ok(Vec::new()),

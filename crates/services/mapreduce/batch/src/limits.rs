@@ -10,8 +10,6 @@ pub(crate) const SHIPPED_BYTES_MAX: u64 = 64 << 20;
 /// Largest file with the graph of a job.
 pub(crate) const JOB_FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Largest message from a member.
-pub(crate) const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// How long a request is repeated while no member answers it.
 pub(crate) const CLUSTER_PATIENCE: Duration = Duration::from_secs(60);
 /// The pause between two tries.

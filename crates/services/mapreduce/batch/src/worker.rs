@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use clients::temporal_connection::Call;
 use jobs::assignment::{self, PRESENCE_QUEUE};
 use jobs::driver::{self, Driver, JOB_TYPE};
 use jobs::location::is_name;
@@ -24,7 +25,7 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::cluster::temporal_client::{Call, TemporalClient, is_transient};
+use crate::cluster::temporal_client::{TemporalClient, is_transient};
 use crate::limits::PAUSE;
 use crate::submission::local::PrivateNode;
 use crate::{BatchError, interruption, note, random_token};

@@ -1,25 +1,21 @@
-//! Temporal's calls without an SDK. A call that gets no answer moves the client to the next member.
+//! The workflows of jobs. A call that gets no answer moves the client to the next member.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use clients::client_access::{ClientAccess, ConnectError, Transport};
+use clients::client_access::{ClientAccess, ConnectError};
+use clients::temporal_connection::{Call, TemporalConnection};
 use jobs::assignment::{PRESENCE_QUEUE, Worker};
 use jobs::driver::queue;
 use jobs::payload;
-use prost::Message;
 use temporal_api::common::v1::WorkflowExecution;
 use temporal_api::enums::v1::TaskQueueType;
 use temporal_api::workflowservice::v1 as service;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::metadata::MetadataValue;
-use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
+use tonic::{Code, Status};
 
 use crate::BatchError;
-use crate::limits::{CLUSTER_PATIENCE, MESSAGE_BYTES_MAX, PAUSE};
+use crate::limits::{CLUSTER_PATIENCE, PAUSE};
 
 /// Time limit of a call. A heartbeat must be able to try a second member before it is missed.
 const CALL_TIME: Duration = Duration::from_secs(4);
@@ -27,51 +23,6 @@ const CALL_TIME: Duration = Duration::from_secs(4);
 const POLL_TIME: Duration = Duration::from_secs(20);
 /// How long closed jobs are kept in a namespace that is created here: a week.
 const RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-
-/// A request of `WorkflowService`.
-pub(crate) trait Call: Message + Clone + 'static {
-    const PATH: &'static str;
-    const TIME: Duration;
-    type Answer: Message + Default + 'static;
-}
-
-macro_rules! calls {
-    ($($name:literal, $request:ident, $answer:ident, $time:ident;)*) => {
-        $(impl Call for service::$request {
-            const PATH: &'static str =
-                concat!("/temporal.api.workflowservice.v1.WorkflowService/", $name);
-            const TIME: Duration = $time;
-            type Answer = service::$answer;
-        })*
-    };
-}
-
-calls! {
-    "DescribeNamespace", DescribeNamespaceRequest, DescribeNamespaceResponse, CALL_TIME;
-    "DescribeTaskQueue", DescribeTaskQueueRequest, DescribeTaskQueueResponse, CALL_TIME;
-    "GetClusterInfo", GetClusterInfoRequest, GetClusterInfoResponse, CALL_TIME;
-    "GetWorkflowExecutionHistory",
-        GetWorkflowExecutionHistoryRequest, GetWorkflowExecutionHistoryResponse, POLL_TIME;
-    "PollActivityTaskQueue", PollActivityTaskQueueRequest, PollActivityTaskQueueResponse, POLL_TIME;
-    "PollWorkflowTaskQueue", PollWorkflowTaskQueueRequest, PollWorkflowTaskQueueResponse, POLL_TIME;
-    "RecordActivityTaskHeartbeat",
-        RecordActivityTaskHeartbeatRequest, RecordActivityTaskHeartbeatResponse, CALL_TIME;
-    "RegisterNamespace", RegisterNamespaceRequest, RegisterNamespaceResponse, CALL_TIME;
-    "RequestCancelWorkflowExecution",
-        RequestCancelWorkflowExecutionRequest, RequestCancelWorkflowExecutionResponse, CALL_TIME;
-    "RespondActivityTaskCanceled",
-        RespondActivityTaskCanceledRequest, RespondActivityTaskCanceledResponse, CALL_TIME;
-    "RespondActivityTaskCompleted",
-        RespondActivityTaskCompletedRequest, RespondActivityTaskCompletedResponse, CALL_TIME;
-    "RespondActivityTaskFailed",
-        RespondActivityTaskFailedRequest, RespondActivityTaskFailedResponse, CALL_TIME;
-    "RespondWorkflowTaskCompleted",
-        RespondWorkflowTaskCompletedRequest, RespondWorkflowTaskCompletedResponse, CALL_TIME;
-    "SignalWorkflowExecution",
-        SignalWorkflowExecutionRequest, SignalWorkflowExecutionResponse, CALL_TIME;
-    "StartWorkflowExecution",
-        StartWorkflowExecutionRequest, StartWorkflowExecutionResponse, CALL_TIME;
-}
 
 pub(crate) struct TemporalClient {
     access: ClientAccess,
@@ -86,7 +37,7 @@ pub(crate) struct TemporalClient {
 struct Member {
     /// Counts the changes of the member.
     turn: usize,
-    channel: Option<Transport>,
+    connection: Option<TemporalConnection>,
 }
 
 impl TemporalClient {
@@ -114,29 +65,21 @@ impl TemporalClient {
 
     /// One try. After a [transient](is_transient) error, the call may have taken effect.
     pub(crate) async fn call<C: Call>(&self, call: C) -> Result<C::Answer, Status> {
-        let Member { turn, channel } = self.member().clone();
+        let Member { turn, connection } = self.member().clone();
         let address = &self.addresses[turn % self.addresses.len()];
+        let time = if C::IS_POLL { POLL_TIME } else { CALL_TIME };
         let ask = async {
-            let channel = match channel {
-                Some(channel) => channel,
+            let connection = match connection {
+                Some(connection) => connection,
                 None => self.connect(address, turn).await?,
             };
-            let mut client = Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-            client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-            let mut request = Request::new(call);
-            request.set_timeout(C::TIME);
-            if self.is_anonymous {
-                // Without any key, a certificate would count as the login.
-                request.metadata_mut().insert("authorization", MetadataValue::from_static("none"));
-            }
-            let path = PathAndQuery::from_static(C::PATH);
-            Ok(client.unary(request, path, ProstCodec::default()).await?.into_inner())
+            connection.call(call, time).await
         };
         let silent = |_| Err(Status::unavailable(format!("{address} does not answer")));
-        let result = timeout(C::TIME, ask).await.unwrap_or_else(silent);
+        let result = timeout(time, ask).await.unwrap_or_else(silent);
         let mut current = self.member();
         if result.as_ref().is_err_and(is_transient) && current.turn == turn {
-            *current = Member { turn: turn + 1, channel: None };
+            *current = Member { turn: turn + 1, connection: None };
         }
         result
     }
@@ -227,17 +170,18 @@ impl TemporalClient {
         }
     }
 
-    async fn connect(&self, address: &str, turn: usize) -> Result<Transport, Status> {
-        let channel = match self.access.temporal_channel(address, POLL_TIME).await {
-            Ok(channel) => channel,
+    async fn connect(&self, address: &str, turn: usize) -> Result<TemporalConnection, Status> {
+        let connection = match TemporalConnection::open(&self.access, address, POLL_TIME).await {
+            Ok(connection) if self.is_anonymous => connection.anonymous(),
+            Ok(connection) => connection,
             Err(ConnectError::Unreachable(why)) => return Err(Status::unavailable(why)),
             Err(ConnectError::Refused(why)) => return Err(Status::failed_precondition(why)),
         };
         let mut current = self.member();
         Ok(if current.turn == turn {
-            current.channel.get_or_insert(channel).clone()
+            current.connection.get_or_insert(connection).clone()
         } else {
-            channel
+            connection
         })
     }
 
