@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use clients::client_access::{ClientAccess, ConnectError};
 use clients::first_answering::first_answering;
+use clients::http_connection::{HttpConnection, HttpRequest};
 use clients::member_client::MemberClient;
 use diagnosis::{
     Answer, Contact, Diagnosis, Finding, GroupState, PendingUpgrade, Problem, Report, Restart,
 };
 use etcd_api::etcdserverpb::Member;
 use serde::Serialize;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
 use crate::status_diagnosis;
@@ -31,7 +31,7 @@ const REFUSED: &str = "refused";
 const JOINING: &str = "joining";
 
 /// Most bytes of metrics that are read from a member.
-const METRICS_BYTES_MAX: u64 = 16 << 20;
+const METRICS_BYTES_MAX: usize = 16 << 20;
 
 /// The status of one member.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -130,10 +130,7 @@ pub async fn diagnose(access: &ClientAccess, endpoints: &[String]) -> Result<Sta
 
 /// Older versions and etcd have no report.
 async fn ask_report(access: &ClientAccess, url: &str) -> Option<Report> {
-    match http_get(access, url, "/report", REPORT_TIMEOUT).await {
-        Ok((200, body)) => serde_json::from_str(&body).ok(),
-        _ => None,
-    }
+    serde_json::from_str(&http_get(access, url, "/report", REPORT_TIMEOUT).await?).ok()
 }
 
 /// The part of a URL that is shown.
@@ -163,7 +160,7 @@ async fn ask(access: &ClientAccess, listed: Member) -> MemberStatus {
     }
     member.url.clone_from(&url);
     // Without metrics, the rest of the status is still useful.
-    if let Ok((200, metrics)) = http_get(access, &url, "/metrics", TIMEOUT).await {
+    if let Some(metrics) = http_get(access, &url, "/metrics", TIMEOUT).await {
         let sync = "etcd_disk_wal_fsync_duration_seconds";
         member.sync_p50_microseconds = percentile_microseconds(&metrics, sync, 0.5);
         member.sync_p99_microseconds = percentile_microseconds(&metrics, sync, 0.99);
@@ -194,30 +191,19 @@ async fn ask_status(
     Ok(())
 }
 
-/// Returns status and body of the answer. Uses HTTP/1.0, so that the answer has no chunks.
+/// The body of the answer, if one comes in time and has the status 200.
 async fn http_get(
     access: &ClientAccess,
     url: &str,
     path: &str,
     within: Duration,
-) -> Result<(u16, String), String> {
-    let address = host_and_port(url);
+) -> Option<String> {
     let exchange = async {
-        let mut stream = access.stream(url).await?;
-        let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-        let failed = |error: std::io::Error| format!("{address}{path}: {error}");
-        stream.write_all(request.as_bytes()).await.map_err(failed)?;
-        let mut reply = Vec::new();
-        stream.take(METRICS_BYTES_MAX).read_to_end(&mut reply).await.map_err(failed)?;
-        Ok::<Vec<u8>, String>(reply)
+        let connection = HttpConnection::open(access, url).await?;
+        connection.with_body_limit(METRICS_BYTES_MAX).send(HttpRequest::new("GET", path)).await
     };
-    let reply = tokio::time::timeout(within, exchange).await;
-    let reply = reply.map_err(|_| format!("{address}{path}: no answer within {within:?}"))??;
-    let reply = String::from_utf8_lossy(&reply);
-    let (head, body) = reply.split_once("\r\n\r\n").unwrap_or((&reply, ""));
-    let first = head.lines().next().unwrap_or("");
-    let status = first.split(' ').nth(1).and_then(|status| status.parse().ok());
-    Ok((status.ok_or_else(|| format!("{address}{path}: {first}"))?, body.to_owned()))
+    let response = tokio::time::timeout(within, exchange).await.ok()?.ok()?;
+    (response.status == 200).then(|| String::from_utf8_lossy(&response.body).into_owned())
 }
 
 /// The upper bound of the bucket in a Prometheus histogram that contains this percentile.

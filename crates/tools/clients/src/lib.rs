@@ -8,6 +8,7 @@ pub mod client_access;
 pub mod client_protocols;
 pub mod committed_records;
 pub mod first_answering;
+pub mod http_connection;
 pub mod kafka_connection;
 pub mod local_certificates;
 pub mod member_client;

@@ -4,18 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, ErrorKind};
+use std::io;
 
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use crate::client_access::{ClientAccess, Stream};
-
-/// Limits of a response.
-const HEAD_BYTES_MAX: u64 = 64 << 10;
-const BODY_BYTES_MAX: usize = 256 << 20;
+use crate::client_access::ClientAccess;
+use crate::http_connection::{HttpConnection, HttpRequest, HttpResponse};
 
 #[derive(Clone)]
 pub struct AccessKey {
@@ -60,8 +56,8 @@ impl S3Request {
         S3Request { body: body.into(), ..self }
     }
 
-    /// The line and the headers, with a signature of version 4.
-    fn head(&self, host: &str, key: &AccessKey) -> String {
+    /// With a signature of version 4.
+    fn signed(&self, host: &str, key: &AccessKey) -> HttpRequest {
         let (date, payload) = (now(), sha256(&self.body));
         let mut headers = self.headers.clone();
         let own = [("host", host), ("x-amz-date", &date), ("x-amz-content-sha256", &payload)];
@@ -71,45 +67,29 @@ impl S3Request {
         let query =
             pairs.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&");
         let names = headers.keys().map(String::as_str).collect::<Vec<_>>().join(";");
-        let lines = |end| {
-            headers.iter().map(|(name, value)| [name, ":", value, end].concat()).collect::<String>()
-        };
+        let lines: String =
+            headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
         let (method, path) = (self.method, escape(&self.path));
-        let request = format!("{method}\n{path}\n{query}\n{}\n{names}\n{payload}", lines("\n"));
+        let request = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{payload}");
         let scope = format!("{}/us-east-1/s3/aws4_request", &date[..8]);
         let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", sha256(request.as_bytes()));
         let secret = format!("AWS4{}", key.secret).into_bytes();
         let signature = scope.split('/').chain([text.as_str()]).fold(secret, |key, part| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
         });
-        let (id, signature, length) = (&key.id, hex(&signature), self.body.len());
-        format!(
-            "{method} {path}?{query} HTTP/1.1\r\n{}content-length:{length}\r\nauthorization:\
-             AWS4-HMAC-SHA256 Credential={id}/{scope},SignedHeaders={names},\
-             Signature={signature}\r\n\r\n",
-            lines("\r\n")
-        )
+        let (id, signature) = (&key.id, hex(&signature));
+        let authorization = format!(
+            "AWS4-HMAC-SHA256 Credential={id}/{scope},SignedHeaders={names},Signature={signature}"
+        );
+        headers.insert("authorization".to_owned(), authorization);
+        headers.remove("host");
+        HttpRequest { method, target: format!("{path}?{query}"), headers, body: self.body.clone() }
     }
 }
 
-#[derive(Debug, Clone, Default)]
-pub struct S3Response {
-    pub status: u16,
-    /// Names in lower case.
-    pub headers: BTreeMap<String, String>,
-    pub body: Bytes,
-}
+pub type S3Response = HttpResponse;
 
 impl S3Response {
-    pub fn is_success(&self) -> bool {
-        (200..300).contains(&self.status)
-    }
-
-    /// Empty if it is missing.
-    pub fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", String::as_str)
-    }
-
     /// The texts of all elements with this name, which must have no attributes or children.
     pub fn texts(&self, element: &str) -> Vec<String> {
         let (body, start) = (String::from_utf8_lossy(&self.body), format!("<{element}>"));
@@ -128,46 +108,17 @@ impl S3Response {
 }
 
 #[derive(Debug)]
-pub struct S3Connection {
-    stream: BufReader<Box<dyn Stream>>,
-    host: String,
-}
+pub struct S3Connection(HttpConnection);
 
 impl S3Connection {
     pub async fn open(access: &ClientAccess, address: &str) -> io::Result<S3Connection> {
-        let stream = access.stream(address).await;
-        let stream = stream.map_err(|why| io::Error::new(ErrorKind::NotConnected, why))?;
-        let host = address.rsplit("://").next().unwrap_or(address).trim_end_matches('/');
-        Ok(S3Connection { stream: BufReader::new(stream), host: host.to_owned() })
+        HttpConnection::open(access, address).await.map(S3Connection)
     }
 
     /// After an error, or a response with `connection: close`, the connection is of no use.
     pub async fn send(&mut self, request: &S3Request, key: &AccessKey) -> io::Result<S3Response> {
-        self.stream.write_all(request.head(&self.host, key).as_bytes()).await?;
-        self.stream.write_all(&request.body).await?;
-        self.stream.flush().await?;
-        let malformed = || io::Error::new(ErrorKind::UnexpectedEof, "no whole response of S3 came");
-        let (mut head, mut text) = ((&mut self.stream).take(HEAD_BYTES_MAX), Vec::new());
-        while !text.ends_with(b"\r\n\r\n") {
-            if head.read_until(b'\n', &mut text).await? == 0 {
-                return Err(malformed());
-            }
-        }
-        let text = String::from_utf8_lossy(&text);
-        let status =
-            text.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(malformed)?;
-        let pairs = text.lines().skip(1).filter_map(|line| line.split_once(':'));
-        let headers =
-            pairs.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()));
-        let mut response = S3Response { status, headers: headers.collect(), body: Bytes::new() };
-        if request.method != "HEAD" && ![204, 304].contains(&status) {
-            let length = response.header("content-length").parse().ok();
-            let mut body =
-                vec![0; length.filter(|bytes| *bytes <= BODY_BYTES_MAX).ok_or_else(malformed)?];
-            self.stream.read_exact(&mut body).await?;
-            response.body = body.into();
-        }
-        Ok(response)
+        let signed = request.signed(self.0.host(), key);
+        self.0.send(signed).await
     }
 }
 

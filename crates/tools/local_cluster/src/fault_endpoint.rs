@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use clients::client_access::ClientAccess;
+use clients::http_connection::{HttpConnection, HttpRequest};
 use serde::Serialize;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Time limit for the node's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -13,8 +13,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The node ends its faults after this time, even if the run was killed.
 pub const LAPSE_AFTER: Duration = Duration::from_secs(15);
 
-/// Most bytes that are read from an answer.
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
+/// Largest body of an answer.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The faults to inject; by default none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -38,13 +38,9 @@ pub struct PretendedFaults {
 /// # Errors
 /// One sentence.
 pub async fn pretend(address: &str, faults: &PretendedFaults) -> Result<(), String> {
-    let body = setting(faults);
-    let request = format!(
-        "POST /faults HTTP/1.0\r\nHost: {address}\r\nContent-Type: application/json\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    exchange(address, &request).await
+    let headers = [("content-type".to_owned(), "application/json".to_owned())].into();
+    let body = setting(faults).into();
+    exchange(address, HttpRequest { headers, body, ..HttpRequest::new("POST", "/faults") }).await
 }
 
 fn setting(faults: &PretendedFaults) -> String {
@@ -63,7 +59,7 @@ fn setting(faults: &PretendedFaults) -> String {
 /// # Errors
 /// One sentence.
 pub async fn look(address: &str) -> Result<(), String> {
-    exchange(address, &format!("GET /faults HTTP/1.0\r\nHost: {address}\r\n\r\n")).await
+    exchange(address, HttpRequest::new("GET", "/faults")).await
 }
 
 /// Has the node at `address` read all its files now.
@@ -71,7 +67,7 @@ pub async fn look(address: &str) -> Result<(), String> {
 /// # Errors
 /// One sentence.
 pub async fn scrub(address: &str) -> Result<(), String> {
-    exchange(address, &format!("POST /scrub HTTP/1.0\r\nHost: {address}\r\n\r\n")).await
+    exchange(address, HttpRequest::new("POST", "/scrub")).await
 }
 
 /// Checks that the node at `address` has all that its groups have committed.
@@ -79,31 +75,30 @@ pub async fn scrub(address: &str) -> Result<(), String> {
 /// # Errors
 /// One sentence.
 pub async fn has_caught_up(address: &str) -> Result<(), String> {
-    exchange(address, &format!("GET /readyz/caught_up HTTP/1.0\r\nHost: {address}\r\n\r\n")).await
+    exchange(address, HttpRequest::new("GET", "/readyz/caught_up")).await
 }
 
-async fn exchange(address: &str, request: &str) -> Result<(), String> {
+async fn exchange(address: &str, request: HttpRequest) -> Result<(), String> {
     let talking = async {
-        let mut stream = ClientAccess::default().stream(address).await?;
-        let failed = |error: std::io::Error| format!("{address}: {error}");
-        stream.write_all(request.as_bytes()).await.map_err(failed)?;
-        let mut reply = Vec::new();
-        stream.take(ANSWER_BYTES_MAX).read_to_end(&mut reply).await.map_err(failed)?;
-        Ok::<Vec<u8>, String>(reply)
+        let access = ClientAccess::default();
+        let connection = HttpConnection::open(&access, address).await;
+        let connection = connection.map_err(|error| error.to_string())?;
+        let response = connection.with_body_limit(ANSWER_BYTES_MAX).send(request).await;
+        response.map_err(|error| format!("{address}: {error}"))
     };
-    let reply = tokio::time::timeout(TIMEOUT, talking).await;
-    let reply = reply.map_err(|_| format!("{address}: no answer within {TIMEOUT:?}"))??;
-    judge(address, &String::from_utf8_lossy(&reply))
+    let response = tokio::time::timeout(TIMEOUT, talking).await;
+    let response = response.map_err(|_| format!("{address}: no answer within {TIMEOUT:?}"))??;
+    judge(address, response.status, &String::from_utf8_lossy(&response.body))
 }
 
-fn judge(address: &str, reply: &str) -> Result<(), String> {
-    let (head, body) = reply.split_once("\r\n\r\n").unwrap_or((reply, ""));
-    match head.split(' ').nth(1) {
-        Some("200" | "202") => Ok(()),
-        Some("404") => Err(format!(
+fn judge(address: &str, status: u16, body: &str) -> Result<(), String> {
+    match (status, body.trim()) {
+        (200 | 202, _) => Ok(()),
+        (404, _) => Err(format!(
             "{address} has no fault endpoint: its node was started without --enable-faults"
         )),
-        _ => Err(format!("{address}: {}", if body.is_empty() { head } else { body }.trim())),
+        (_, "") => Err(format!("{address}: status {status}")),
+        (_, why) => Err(format!("{address}: {why}")),
     }
 }
 
@@ -120,11 +115,11 @@ mod tests {
 
     #[test]
     fn a_node_without_the_endpoint_is_told_from_one_that_objects() {
-        assert_eq!(judge("a:1", "HTTP/1.0 200 OK\r\n\r\n{}"), Ok(()));
-        let missing = judge("a:1", "HTTP/1.0 404 Not Found\r\n\r\n").expect_err("not there");
+        assert_eq!(judge("a:1", 200, "{}"), Ok(()));
+        let missing = judge("a:1", 404, "").expect_err("not there");
         assert!(missing.contains("--enable-faults"), "{missing}");
-        let objects = judge("a:1", "HTTP/1.0 400 Bad Request\r\n\r\nno such field\n");
+        let objects = judge("a:1", 400, "no such field\n");
         assert_eq!(objects, Err("a:1: no such field".to_owned()));
-        assert!(judge("a:1", "").is_err());
+        assert_eq!(judge("a:1", 503, ""), Err("a:1: status 503".to_owned()));
     }
 }
