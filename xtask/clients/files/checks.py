@@ -218,17 +218,21 @@ def a_bucket_in_the_host_is_the_only_one_that_a_request_reaches() -> None:
     equal(at("web.s3.localhost", "PUT", "/").status, 200)
     equal(at("web.s3.localhost", "PUT", "/lake/framed", b"new").status, 200)
     equal(read(s3, "web", "lake/framed"), b"new")
-    assert b"<Key>lake/framed</Key>" in at("web.localhost", "GET", "/").body
+    assert b"<Key>lake/framed</Key>" in at("web.declared.example", "GET", "/").body
     older = s3.generate_presigned_url("get_object", {"Bucket": "web", "Key": "lake/framed"})
     for host, status in (("web.s3.localhost", 200), (AT, 403)):
         connection = http.client.HTTPConnection(AT, timeout=60)
         connection.request("GET", older.removeprefix(f"http://{AT}/web"), headers={"host": host})
         equal(connection.getresponse().status, status)
     for host, code in (("web.s3.localhost", ""), ("none.s3.localhost", "NoSuchBucket"),
-                       ("web.localhost", "InvalidRequest"), ("web.s3.example", "InvalidRequest")):
+                       ("web.localhost", "InvalidRequest"), ("web.s3.example", "InvalidRequest"),
+                       ("web.example", "InvalidRequest")):
         equal(at(host, "DELETE", "/lake/framed").code(), code)
+    # An empty file of the bucket in the host, or a new bucket.
+    assert b"s3-domains" in at("web.example", "PUT", "/marker").body
     refused("NoSuchKey", s3.get_object, Bucket="web", Key="lake/framed")
-    for host in ("s3.localhost", "proxy.localhost", "eu1.s3.example", "web.example"):
+    for host in ("s3.localhost", "proxy.localhost", "eu1.s3.example", "lake.example",
+                 "web.default.svc", "web.path.example"):
         equal(at(host, "GET", "/lake/framed").body, b"abcde")
     equal(at("web.s3.localhost", "DELETE", "/").status, 204)
 
@@ -313,7 +317,8 @@ def foreign_pages_stay_out_without_authentication() -> None:
     equal((own.body, own.headers["content-security-policy"]), (b"abcde", "sandbox"))
 
 
-with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4") as cluster:
+DOMAINS = "--s3-domains=declared.example,web.path.example"
+with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4", DOMAINS) as cluster:
     AT, KEY = cluster.nodes[0].at["s3"], cluster.guard()
     s3 = client(AT, KEY)
     s3.create_bucket(**LAKE)

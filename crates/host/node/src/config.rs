@@ -103,6 +103,8 @@ pub struct Settings {
     pub files_window_mib: Option<u32>,
     /// Whether backups that are taken at this node hold the files.
     pub backup_files: Option<bool>,
+    /// Hosts of the endpoints of S3's clients, separated by commas.
+    pub s3_domains: Option<String>,
     /// More addresses for clients; etcd serves only HTTP at these.
     pub listen_client_http_urls: Option<String>,
     /// `host:port`s at which to serve other members.
@@ -390,7 +392,7 @@ impl Settings {
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables web_skip_client_cert temporal_ui
             web_serves web_origins
-            files_window_mib backup_files
+            files_window_mib backup_files s3_domains
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level

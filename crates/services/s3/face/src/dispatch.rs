@@ -8,7 +8,7 @@ use crate::login::{Login, Permission, warn_of_failed_login};
 use crate::operations::{Operation, Row};
 use crate::outgoing::{Reply, ReplyBody};
 use crate::refusal::{Result, refuse};
-use crate::virtual_host::Addressing;
+use crate::virtual_host::{Addressing, check_undeclared};
 use crate::wire::head::Head;
 use crate::wire::signature::{ChunkSigner, Claim};
 use crate::{bucket_service, download_service, listing_service, object_service, upload_service};
@@ -58,7 +58,7 @@ async fn serve(
     name: &mut &'static str,
 ) -> Result<Reply> {
     let mut head = Head::of(parts)?;
-    let addressing = connection.shared.hosts.resolve(connection, &mut head).await?;
+    let addressing = connection.shared.hosts.resolve(&mut head)?;
     let claim = Claim::take(&mut head, wall_now().0 / 1000)?;
     let row = Row::of(&head)?;
     *name = row.name;
@@ -73,8 +73,8 @@ async fn serve(
         admitted => admitted,
     }
     .inspect_err(|refusal| warn_of_failed_login(refusal, claim.as_ref(), connection.from))?;
-    if let Addressing::Ambiguous(refusal) = addressing {
-        return Err(refusal);
+    if let Addressing::Undeclared(host) = &addressing {
+        check_undeclared(connection, host, &head.bucket).await?;
     }
     row.check(&head)?;
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
@@ -103,9 +103,7 @@ fn admit(
             || head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
         let is_local = is_browser || connection.from.ip().is_loopback();
         let advertised = match addressing {
-            Addressing::Host(host) if connection.shared.hosts.is_below_domain(host) => {
-                Some(format!("http://{host}"))
-            }
+            Addressing::Host(host) => Some(format!("http://{host}")),
             _ => connection.shared.advertised.clone(),
         };
         let around =

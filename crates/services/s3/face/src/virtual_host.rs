@@ -2,6 +2,8 @@
 //!
 //! A request does not say which style it has: `files.example.com/a/b` is the file `a/b` in the
 //! bucket `files`, or `b` in the bucket `a`. So the host decides, by the rules of [`Style`].
+//!
+//! Invariant: a request is not served if its host may name another existing bucket.
 
 use crate::front_end::Connection;
 use crate::refusal::{Refusal, Result};
@@ -9,34 +11,33 @@ use crate::wire::head::Head;
 use files::{Bucket, Code, Failure, Reader};
 use hyper::Method;
 use hyper::http::uri::Authority;
-use node::LogThrottle;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A domain of every node. Names below `localhost` resolve without any setup (RFC 6761).
 const LOCAL_DOMAIN: &str = "s3.localhost";
+/// What follows `SERVICE.NAMESPACE` in Kubernetes.
+const SERVICE_SUFFIXES: [&str; 2] = ["svc", "svc.cluster.local"];
+/// The longest name of a bucket. It bounds the work for a long host.
+const BUCKET_BYTES_MAX: usize = 63;
+/// ListObjects has these, and ListBuckets does not.
+const LISTING_PARAMETERS: [&str; 5] =
+    ["delimiter", "encoding-type", "list-type", "marker", "max-keys"];
 
 /// Finds the bucket of each request.
 pub(crate) struct VirtualHosts {
-    /// The host of `advertise-s3`.
-    domain: Option<String>,
-    /// Paces the look-ups that serve only the warning about an unknown domain.
-    throttle: LogThrottle,
-    has_warned: AtomicBool,
+    /// [`LOCAL_DOMAIN`], the host of `advertise-s3`, and those of `s3-domains`.
+    domains: Vec<String>,
 }
 
 /// What a host says about the style of its requests.
 #[derive(Debug, PartialEq, Eq)]
 enum Style<'a> {
-    /// An address, a single label, or one of the node's domains.
+    /// An address, a single label, a service of Kubernetes, or one of the node's domains.
     Path,
     /// Below one of the node's domains, with this bucket.
     Virtual(&'a str),
-    /// It looks like an endpoint's name with this in front, as `a.localhost` and `a.s3.example.com`
-    /// do. It is virtual if it begins with the name of an existing bucket.
-    Likely(&'a str),
-    /// Any other name. It is path style.
-    Unknown,
+    /// Any other name. It is path style, unless it begins with the name of another bucket.
+    Undeclared,
 }
 
 /// Where a request names its bucket.
@@ -44,94 +45,76 @@ pub(crate) enum Addressing {
     Path,
     /// In this host.
     Host(String),
-    /// The host and the path both name a bucket.
-    Ambiguous(Refusal),
+    /// In the path, if this host passes [`check_undeclared`].
+    Undeclared(String),
 }
 
 impl VirtualHosts {
     /// `advertised` is `host:port`.
     pub(crate) fn new(advertised: Option<&str>) -> VirtualHosts {
-        let (throttle, has_warned) = Default::default();
         // Local proxies serve path style under names such as `files.localhost`.
-        let domain = advertised.and_then(host_name).filter(|host| host != "localhost");
-        VirtualHosts { domain, throttle, has_warned }
+        let advertised = advertised.and_then(host_name).filter(|host| host != "localhost");
+        VirtualHosts { domains: advertised.into_iter().chain([LOCAL_DOMAIN.to_owned()]).collect() }
+    }
+
+    /// Adds domains, which are in lower case.
+    pub(crate) fn declare(&mut self, domains: &[String]) {
+        self.domains.extend_from_slice(domains);
     }
 
     /// Gives `head` the bucket of its host, if that names one.
-    pub(crate) async fn resolve(
-        &self,
-        connection: &Connection,
-        head: &mut Head,
-    ) -> Result<Addressing> {
+    pub(crate) fn resolve(&self, head: &mut Head) -> Result<Addressing> {
         let Some(host) = head.header("host").and_then(host_name) else {
             return Ok(Addressing::Path);
         };
-        let (bucket, is_ambiguous) = match self.style(&host) {
-            Style::Path => return Ok(Addressing::Path),
-            Style::Unknown => {
-                self.warn_of_unknown_domain(connection, &host, &head.bucket).await;
-                return Ok(Addressing::Path);
+        match self.style(&host) {
+            Style::Path => Ok(Addressing::Path),
+            Style::Virtual(bucket) => {
+                head.use_bucket_of_host(bucket.to_owned())?;
+                Ok(Addressing::Host(host))
             }
-            Style::Virtual(bucket) => (bucket.to_owned(), false),
-            Style::Likely(front) => {
-                let (host, in_path) = (host.clone(), head.bucket.clone());
-                let found = connection.store.read_all(move |names| {
-                    Ok((bucket_in(names, &host)?, exists(names, &in_path)?))
-                });
-                match found.await?.unwrap_or_default() {
-                    (Some(bucket), is_in_path_too) => (bucket, is_in_path_too),
-                    (None, _) if needs_bucket_in_host(head) => (front.to_owned(), false),
-                    (None, _) => return Ok(Addressing::Path),
-                }
+            Style::Undeclared if needs_bucket_in_host(head) => {
+                Err(undeclared(&host, "the path names no bucket"))
             }
-        };
-        let addressing = match is_ambiguous {
-            true => Addressing::Ambiguous(ambiguity(&host, &bucket, &head.bucket)),
-            false => Addressing::Host(host),
-        };
-        head.use_bucket_of_host(bucket)?;
-        Ok(addressing)
-    }
-
-    /// Whether the host is a bucket's name below one of the node's domains.
-    pub(crate) fn is_below_domain(&self, host: &str) -> bool {
-        matches!(self.style(host), Style::Virtual(_))
+            Style::Undeclared => Ok(Addressing::Undeclared(host)),
+        }
     }
 
     fn style<'a>(&self, host: &'a str) -> Style<'a> {
-        let domains = || self.domain.as_deref().into_iter().chain([LOCAL_DOMAIN]);
-        let below = |domain: &str| host.strip_suffix(domain)?.strip_suffix('.');
         let is_address = host.starts_with('[') || host.parse::<IpAddr>().is_ok();
-        if is_address || !host.contains('.') || domains().any(|domain| domain == host) {
+        if is_address || !host.contains('.') || self.domains.iter().any(|domain| domain == host) {
             return Style::Path;
         }
-        let before = |label: &str| host.rfind(label).map(|end| &host[..end]);
-        let bucket = domains().filter_map(below).min_by_key(|bucket| bucket.len());
-        let front = before(".s3.").or_else(|| before(".s3-")).or_else(|| below("localhost"));
-        match (bucket, front) {
-            (Some(bucket), _) if Bucket::allows_name(bucket) => Style::Virtual(bucket),
-            (Some(_), _) => Style::Path,
-            (None, Some(front)) => Style::Likely(front),
-            (None, None) => Style::Unknown,
+        let below = |domain: &String| host.strip_suffix(domain.as_str())?.strip_suffix('.');
+        let is_service = host.splitn(3, '.').nth(2).is_some_and(|s| SERVICE_SUFFIXES.contains(&s));
+        match self.domains.iter().filter_map(below).min_by_key(|bucket| bucket.len()) {
+            Some(bucket) if Bucket::allows_name(bucket) => Style::Virtual(bucket),
+            Some(_) => Style::Path,
+            None if is_service => Style::Path,
+            None => Style::Undeclared,
         }
     }
+}
 
-    /// Warns once if a request may have been meant for another bucket than that of its path.
-    async fn warn_of_unknown_domain(&self, connection: &Connection, host: &str, in_path: &str) {
-        if self.has_warned.load(Ordering::Relaxed) || !self.throttle.may_log() {
-            return;
+/// Rejects a request whose undeclared host begins with another existing bucket than its path.
+///
+/// This takes a read barrier: a member that lags may not know the bucket yet.
+pub(crate) async fn check_undeclared(
+    connection: &Connection,
+    host: &str,
+    in_path: &str,
+) -> Result<()> {
+    let candidates = other_buckets(host, in_path);
+    if candidates.is_empty() {
+        return Ok(());
+    }
+    let found = connection.store.read_all(move |names| first_existing(names, candidates)).await?;
+    match found.flatten() {
+        Some(bucket) => {
+            let why = format!("the host names the bucket {bucket}, and the path {in_path:.100}");
+            Err(undeclared(host, &why))
         }
-        let owned = host.to_owned();
-        let found = connection.store.read_here(move |names| bucket_in(names, &owned)).await;
-        if let Ok(Some(Some(bucket))) = found
-            && bucket != in_path
-        {
-            self.has_warned.store(true, Ordering::Relaxed);
-            tracing::warn!(
-                "the host {host:.300} begins with the bucket {bucket}, but its requests are served \
-                 in path style; virtual-hosted requests need their domain in advertise-s3"
-            );
-        }
+        None => Ok(()),
     }
 }
 
@@ -141,35 +124,38 @@ fn host_name(address: &str) -> Option<String> {
     Some(authority.host().trim_end_matches('.').to_ascii_lowercase())
 }
 
-/// The existing bucket with the longest name that the host begins with.
-fn bucket_in(names: &Reader, host: &str) -> std::result::Result<Option<String>, Failure> {
-    for (end, _) in host.rmatch_indices('.') {
-        if exists(names, &host[..end])? {
-            return Ok(Some(host[..end].to_owned()));
+/// The buckets that the host may name instead of that of the path. ListBuckets has none.
+fn other_buckets(host: &str, in_path: &str) -> Vec<String> {
+    let fronts = host.match_indices('.').map(|(end, _)| &host[..end]);
+    let fronts = fronts.take_while(|front| !in_path.is_empty() && front.len() <= BUCKET_BYTES_MAX);
+    let others = fronts.filter(|front| *front != in_path && Bucket::allows_name(front));
+    others.map(str::to_owned).collect()
+}
+
+fn first_existing(
+    names: &Reader,
+    buckets: Vec<String>,
+) -> std::result::Result<Option<String>, Failure> {
+    for bucket in buckets {
+        match names.bucket(&bucket) {
+            Err(Failure::Refused(refusal)) if refusal.code() == Code::NoSuchBucket => {}
+            found => return found.map(|_| Some(bucket)),
         }
     }
     Ok(None)
 }
 
-fn exists(names: &Reader, bucket: &str) -> std::result::Result<bool, Failure> {
-    if !Bucket::allows_name(bucket) {
-        return Ok(false);
-    }
-    match names.bucket(bucket) {
-        Err(Failure::Refused(refusal)) if refusal.code() == Code::NoSuchBucket => Ok(false),
-        found => found.map(|_| true),
-    }
-}
-
-/// Whether the request means nothing in path style, as `PUT /` does.
+/// Whether the request is a call on a bucket that its path does not name, as `PUT /` is.
 fn needs_bucket_in_host(head: &Head) -> bool {
-    head.bucket.is_empty() && (head.method != Method::GET || head.query.contains_key("list-type"))
+    let writes = [Method::PUT, Method::POST, Method::DELETE].contains(&head.method);
+    let lists = LISTING_PARAMETERS.iter().any(|name| head.query.contains_key(*name));
+    head.bucket.is_empty() && (writes || lists)
 }
 
-fn ambiguity(host: &str, in_host: &str, in_path: &str) -> Refusal {
+fn undeclared(host: &str, why: &str) -> Refusal {
     let text = format!(
-        "the host {host:.300} names the bucket {in_host}, and the path the bucket {in_path}: set \
-         advertise-s3 to the client's endpoint, or use the endpoint {LOCAL_DOMAIN}"
+        "{why}, and {host:.300} is in none of this node's domains: add the host of the client's \
+         endpoint to the setting s3-domains, or on this machine use the endpoint {LOCAL_DOMAIN}"
     );
     Refusal::new("InvalidRequest", text)
 }
@@ -178,9 +164,14 @@ fn ambiguity(host: &str, in_host: &str, in_path: &str) -> Refusal {
 mod tests {
     use super::*;
 
+    fn hosts() -> VirtualHosts {
+        let mut hosts = VirtualHosts::new(Some("Files.Example.com:9000"));
+        hosts.declare(&["lake.example.org".to_owned(), "eu1.lake.example.org".to_owned()]);
+        hosts
+    }
+
     #[test]
-    fn only_names_below_a_domain_are_surely_virtual() {
-        let hosts = VirtualHosts::new(Some("Files.Example.com:9000"));
+    fn only_names_below_a_domain_are_virtual() {
         for (host, style) in [
             ("127.0.0.1:9000", Style::Path),
             ("[::ffff:127.0.0.1]:9000", Style::Path),
@@ -188,16 +179,47 @@ mod tests {
             ("files.example.com", Style::Path),
             ("s3.localhost:9000", Style::Path),
             ("n1.files.example.com", Style::Path),
+            ("lake.example.org", Style::Path),
+            ("eu1.lake.example.org", Style::Path),
+            ("quorate.default.svc:9000", Style::Path),
+            ("quorate.default.svc.cluster.local.", Style::Path),
             ("WEB.files.example.com.:443", Style::Virtual("web")),
             ("my.web.s3.localhost", Style::Virtual("my.web")),
-            ("web.localhost", Style::Likely("web")),
-            ("web.s3.eu-west-1.example.org", Style::Likely("web")),
-            ("webfiles.example.com", Style::Unknown),
-            ("s3.example.com", Style::Unknown),
+            ("web.eu1.lake.example.org", Style::Virtual("web")),
+            ("web.quorate.default.svc", Style::Undeclared),
+            ("web.s3.svc.example.org", Style::Undeclared),
+            ("web.localhost", Style::Undeclared),
+            ("web.s3.eu-west-1.example.org", Style::Undeclared),
+            ("webfiles.example.com", Style::Undeclared),
         ] {
-            assert_eq!(hosts.style(&host_name(host).expect("a host")), style, "{host}");
+            assert_eq!(hosts().style(&host_name(host).expect("a host")), style, "{host}");
         }
         let hosts = VirtualHosts::new(Some("localhost:9000"));
-        assert_eq!(hosts.style("web.localhost"), Style::Likely("web"));
+        assert_eq!(hosts.style("web.localhost"), Style::Undeclared);
+    }
+
+    #[test]
+    fn each_front_of_a_host_may_be_another_bucket() {
+        assert_eq!(other_buckets("photos.s3.example", "logs"), ["photos", "photos.s3"]);
+        assert_eq!(other_buckets("photos.s3.example", "photos"), ["photos.s3"]);
+        assert!(other_buckets("photos.s3.example", "").is_empty());
+        assert!(other_buckets("s3.example", "logs").is_empty());
+        assert_eq!(other_buckets(&"a.".repeat(10_000), "logs").len(), BUCKET_BYTES_MAX / 2);
+    }
+
+    #[test]
+    fn a_call_without_a_bucket_at_an_undeclared_host_names_the_setting() {
+        let resolve = |method: &str, target: &str| {
+            let request = hyper::Request::builder().method(method).uri(target);
+            let request = request.header("host", "web.example").body(()).expect("a request");
+            let head = Head::of(request.into_parts().0);
+            head.and_then(|mut head| hosts().resolve(&mut head)).err().map(|refusal| refusal.text)
+        };
+        for (method, target) in [("PUT", "/"), ("GET", "/?list-type=2"), ("GET", "/?marker=a")] {
+            assert!(resolve(method, target).is_some_and(|text| text.contains("s3-domains")));
+        }
+        for (method, target) in [("GET", "/"), ("GET", "/?prefix=a"), ("PUT", "/logs/a")] {
+            assert_eq!(resolve(method, target), None, "{method} {target}");
+        }
     }
 }

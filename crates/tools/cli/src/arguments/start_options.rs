@@ -88,6 +88,10 @@ pub struct StartOptions {
     /// Put the files of S3's clients into the backups that this node takes [default: true].
     #[arg(long, value_name = "BOOL")]
     pub backup_files: Option<bool>,
+    /// Hosts of the endpoints that S3's clients use, beside that of --advertise-s3, separated by
+    /// commas. Each serves path style, and the names below it are buckets.
+    #[arg(long, value_name = "HOSTS")]
+    pub s3_domains: Option<String>,
     /// Milliseconds between heartbeats [default: 100].
     #[arg(long)]
     pub heartbeat_ms: Option<u64>,

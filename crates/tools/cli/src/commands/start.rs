@@ -179,6 +179,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,
         backup_files: options.backup_files,
+        s3_domains: options.s3_domains,
         heartbeat_ms: options.heartbeat_ms,
         election_ms: options.election_ms,
         lease_ms: options.lease_ms,
