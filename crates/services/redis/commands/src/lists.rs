@@ -470,7 +470,7 @@ fn places(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             }
             "COUNT" => count = Some(number.unsigned_abs() as usize),
             "MAXLEN" if number > 0 => looked_at = number.unsigned_abs() as usize,
-            "MAXLEN" => {}
+            "MAXLEN" => looked_at = usize::MAX,
             _ => return refuse(SYNTAX),
         }
     }

@@ -349,6 +349,10 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let wanted = loop {
         if arguments.takes("NOMKSTREAM") {
             creates = false;
+        } else if trim.is_some() && (arguments.takes("MAXLEN") || arguments.takes("MINID")) {
+            return refuse(
+                "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
+            );
         } else if arguments.takes("MAXLEN") {
             trim = Some(Trim::read(&mut arguments, true)?);
         } else if arguments.takes("MINID") {

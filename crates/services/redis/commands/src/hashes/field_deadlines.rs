@@ -456,6 +456,7 @@ fn set_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let key = arguments.name()?;
     let exists = match (arguments.takes("FNX"), arguments.takes("FXX")) {
         (false, false) => None,
+        (true, true) => return refuse("ERR Only one of FXX or FNX arguments can be specified"),
         (_, exists) => Some(exists),
     };
     let until = Until::take(&mut arguments, "KEEPTTL")?;

@@ -98,7 +98,7 @@ fn look_up(state: &State<'_>, pattern: &Bytes, element: &Bytes) -> Result<Option
     }
 }
 
-fn elements_of(state: &State<'_>, found: Option<Value>, is_back: bool) -> Result<Vec<Bytes>> {
+fn elements_of(state: &State<'_>, found: Option<Value>) -> Result<Vec<Bytes>> {
     match found {
         None => Ok(Vec::new()),
         Some(Value::Structure(list @ Structure { kind: Kind::List, .. })) => {
@@ -108,12 +108,7 @@ fn elements_of(state: &State<'_>, found: Option<Value>, is_back: bool) -> Result
             Ok(elements(state, Some(&set))?.into_iter().map(|(member, _)| member).collect())
         }
         Some(Value::Structure(set @ Structure { kind: Kind::SortedSet, .. })) => {
-            let mut members: Vec<Bytes> =
-                in_order(state, &set)?.into_iter().map(|(member, _)| member).collect();
-            if is_back {
-                members.reverse();
-            }
-            Ok(members)
+            Ok(in_order(state, &set)?.into_iter().map(|(member, _)| member).collect())
         }
         Some(_) => refuse(WRONG_TYPE),
     }
@@ -151,13 +146,14 @@ fn sorted(state: &mut State<'_>, call: &[Bytes], may_store: bool) -> Result<Answ
     let options = Options::read(Arguments::all(&call[2..]), may_store)?;
     let found = state.find(&call[1])?.map(|record| record.value);
     let is_set = matches!(&found, Some(Value::Structure(set)) if set.kind == Kind::Set);
-    let keeps_order = options.keeps_order();
-    let mut all = elements_of(state, found, keeps_order && options.is_back)?;
-    if !keeps_order {
+    let mut all = elements_of(state, found)?;
+    if !options.keeps_order() {
         all = by_weight(state, all, &options)?;
     } else if is_set {
         // The order of a set means nothing, but should be the same each time.
         all.sort();
+    } else if options.is_back {
+        all.reverse();
     }
     let skipped = usize::try_from(options.skipped).unwrap_or(0);
     let count = usize::try_from(options.count).unwrap_or(usize::MAX);

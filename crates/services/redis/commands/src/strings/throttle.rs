@@ -23,6 +23,9 @@ pub(crate) const COMMANDS: &[Command] = &[command("cl.throttle", -5, Write, Refu
 /// limit, what is left, and the seconds until the next call and until the limit is whole again.
 fn throttle(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     const SECOND: i64 = 1_000_000;
+    if call.len() > 6 {
+        return refuse("ERR wrong number of arguments for 'cl.throttle' command");
+    }
     let number = |place: usize, least: i64| match integer(&call[place])? {
         number if number >= least => Ok(number),
         _ => refuse("ERR value is out of range, must be positive"),

@@ -687,6 +687,7 @@ fn a_rate_limiter_lets_bursts_pass_and_then_the_rate() {
         ("cl.throttle k 2 1 10 0", "[0 3 0 -1 30]"),
         ("cl.throttle k 2 1 10 5", "[1 3 0 -1 30]"),
         ("cl.throttle k 2 0 10", "-ERR"),
+        ("cl.throttle k 2 1 10 0 more", "-ERR"),
         ("cl.throttle k 9223372036854775807 1 10", "-ERR"),
         ("set text x", "OK"),
         ("cl.throttle text 2 1 10", "-ERR"),
