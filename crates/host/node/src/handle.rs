@@ -358,6 +358,7 @@ impl NodeHandle {
         // Status requests are not counted as client requests.
         let is_counted = !matches!(ask, Ask::Status);
         shared.meters.requests.add(u64::from(is_counted));
+        self.reject_if_parked(group, &ask).await?;
         let (received, subject) = (monotonic_now(), Subject::of(&ask));
         let is_barrier = matches!(ask, Ask::ReadBarrier);
         let mut pending = shared.replies.register(self.mailbox.as_ref());

@@ -7,6 +7,7 @@ use clocks::GroupId;
 use diagnosis::{Panics, ParkedApplier, TaskPanics};
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tokio::sync::Notify;
@@ -15,6 +16,8 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub(crate) struct PanicLog {
     known: Mutex<Known>,
+    /// Whether any applier is parked. Each request asks, and must not take the lock for that.
+    has_parked: AtomicBool,
     /// Notified when groups are parked.
     pub(crate) parking: Notify,
 }
@@ -37,7 +40,16 @@ impl PanicLog {
     /// Lists the applier of a kind, or replaces its entry.
     pub(crate) fn park(&self, kind: u8, applier: ParkedApplier) {
         self.lock().parked.insert(kind, applier);
+        self.has_parked.store(true, Ordering::Release);
         self.parking.notify_one();
+    }
+
+    /// The applier of this group, if it is parked.
+    pub(crate) fn parked_applier(&self, group: GroupId) -> Option<ParkedApplier> {
+        if !self.has_parked.load(Ordering::Acquire) {
+            return None;
+        }
+        self.lock().parked.values().find(|applier| applier.groups.contains(&group.0)).cloned()
     }
 
     pub(crate) fn parked_groups(&self) -> Vec<GroupId> {

@@ -3,18 +3,19 @@
 //! An entry that causes a panic does so at every member and after every start. If that ended the
 //! node, a bug in one service would take all others along. The state stays sound, since a batch
 //! reaches the engine whole or not at all. The member still logs and votes in the parked groups, so
-//! it costs them no majority. Its own requests to them time out.
+//! it costs them no majority. It rejects its own writes and read barriers for them.
 //!
 //! Invariant: a member hands over the leadership of a parked group whenever it gets it.
 //!
 //! Not here: catching the panic (`core_threads`), and appliers that damage has stopped (`repair`).
 
-use crate::NodeHandle;
 use crate::runtime::applier_queues::ApplierQueue;
+use crate::{LogThrottle, NodeHandle};
 use clocks::{GroupId, NodeId};
 use diagnosis::ParkedApplier;
-use replica::{ApplierEvent, Ask};
+use replica::{ApplierEvent, Ask, RequestError};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -22,6 +23,8 @@ use tokio::time::{Instant, sleep};
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// Least time between two handovers of one group. It may be parked at all its members.
 const HAND_OVER_INTERVAL: Duration = Duration::from_secs(5);
+/// Delay of a rejection. It paces the tasks and clients that retry without a pause.
+const REJECTION_DELAY: Duration = Duration::from_millis(50);
 
 /// Reports an applier as parked, and drops its events until the node stops. `batch` holds those
 /// that it had taken already.
@@ -44,6 +47,31 @@ pub(super) fn park(
         if !queue.take(&mut batch, None) {
             return;
         }
+    }
+}
+
+impl NodeHandle {
+    /// Rejects a request that only a parked applier could answer. Nothing is proposed.
+    ///
+    /// # Errors
+    /// `Behind`, which each protocol turns into an error that its clients retry.
+    pub(crate) async fn reject_if_parked(
+        &self,
+        group: GroupId,
+        ask: &Ask,
+    ) -> Result<(), RequestError> {
+        static THROTTLE: LazyLock<LogThrottle> = LazyLock::new(LogThrottle::default);
+        if !matches!(ask, Ask::Write(_) | Ask::ReadBarrier) {
+            return Ok(());
+        }
+        let Some(parked) = self.meters().panics.parked_applier(group) else { return Ok(()) };
+        if THROTTLE.may_log() {
+            tracing::warn!(%group, "a request is rejected, since this member {parked}");
+        }
+        self.meters().failed_requests.increment();
+        // Boxed, so that the futures of other requests do not grow.
+        Box::pin(sleep(REJECTION_DELAY)).await;
+        Err(RequestError::Behind)
     }
 }
 

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::plain_clients::ask_postgres;
+use crate::plain_clients::{ask_postgres, ask_redis_in};
 use crate::running::Running;
-use crate::status::{Cluster, KAFKA, POSTGRES, causes, list};
+use crate::status::{Cluster, KAFKA, POSTGRES, REDIS, causes, list};
 
 /// The names of the leaders of the groups of topics.
 fn topic_leaders(status: &Value) -> Vec<&Value> {
@@ -68,6 +68,21 @@ fn panics_of_the_topics_applier_and_of_background_tasks_end_no_other_service() {
     (0..3).for_each(|node| cluster.restart(node));
     cluster.until_healthy();
     cluster.terminal(leader).eventually("topics produce orders third");
+    requests_to_a_parked_group_are_rejected(&cluster);
+}
+
+fn requests_to_a_parked_group_are_rejected(cluster: &Cluster) {
+    let ask =
+        |node, command| ask_redis_in(0, &cluster.port(node, REDIS), command).expect("a reply");
+    cluster.set(2, 0, "set key first");
+    cluster.inject(2, json!({ "panic_applier": "redis" }));
+    cluster.set(0, 0, "set key second");
+    cluster.until(|status| !parked(status).is_empty());
+    // A request that waited for its deadline would say that too few members answer.
+    let rejected = ask(2, "set key third");
+    assert!(rejected.contains("while this member catches up"), "{rejected}");
+    assert!(ask(2, "get key").starts_with("ERR"));
+    cluster.until(|_| ask(0, "get key") == "second");
 }
 
 fn tasks_are_restarted_and_counted(cluster: &Cluster) {
