@@ -198,6 +198,31 @@ async def workflows_start_once_and_in_order(cluster: Cluster) -> None:
     assert times == sorted(times), "they are out of order"
 
 
+def the_view_shows_64_mib_of_dead_letters_and_warns_of_the_rest(cluster: Cluster) -> None:
+    admin = AdminClient({"bootstrap.servers": cluster.all("kafka"), "log_level": 0})
+    admin.create_topics([NewTopic("doomed", 1)])["doomed"].result(60)
+    node, warnings = cluster.nodes[0], list[str | None]()
+    with connect(node) as first, connect(node) as second:
+        # One transaction cannot write that much. The 68th message crosses the limit.
+        with first.transaction(), second.transaction():
+            for session, count in ((first, 35), (second, 34)):
+                session.execute("select quorate.send('doomed', 'k', repeat('x', 1000000)) "
+                                "from generate_series(1, %s)", [count])
+            admin.delete_topics(["doomed"])["doomed"].result(60)
+        gauge = "quorate_effects_dead_letters"
+        until(lambda: node.metrics(gauge) == {gauge: 69}, DELIVERY_SECONDS, "letters are missing")
+        first.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+
+        def shown() -> list[int]:
+            return [row[0] for row in first.execute("select id from quorate_dead_letters")]
+
+        before = shown()
+        equal((len(before), warnings), (68, ["only the first 68 dead letters are shown"]))
+        second.execute("select quorate.discard_dead_letter(%s)", [before[0]])
+        after = shown()
+        equal((after[:67], len(after), len(warnings)), (before[1:], 68, 1))
+
+
 def main() -> None:
     cluster = Cluster(sys.argv[2], sys.argv[3], int(sys.argv[4]), 3, "--spread-tables=false")
     cluster.faces = PORTS  # type: ignore[assignment]
@@ -208,6 +233,7 @@ def main() -> None:
             records_arrive_once_and_in_order,
             keys_are_written_once_and_in_order,
             workflows_start_once_and_in_order,
+            the_view_shows_64_mib_of_dead_letters_and_warns_of_the_rest,
         ]
         results = [holds(title(check), partial(check, cluster)) for check in checks]
     sys.exit(not all(results))
