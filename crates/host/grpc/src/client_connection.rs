@@ -1,48 +1,40 @@
-//! Serves one connection of a client until it ends.
+//! Serves one connection of a gRPC client until it ends.
 
+use crate::http_connection::{Handler, HttpConnection};
 use crate::lenient_authority::LenientAuthority;
 use crate::limits::SHUTDOWN_GRACE;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioExecutor;
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
-use node::{NodeHandle, SecureStream};
-use std::convert::Infallible;
+use node::{NodeHandle, Pending, SecureStream};
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::body::Body;
-use tonic::codegen::Service;
-use tonic::codegen::http::{Request, Response};
 
 /// Serves HTTP/2 and HTTP/1.1; the first bytes tell them apart. When the node stops, calls in
 /// progress have some time left.
-pub async fn serve<S>(
+pub fn serve(
     handle: NodeHandle,
     stream: SecureStream,
-    builder: Builder<TokioExecutor>,
-    service: S,
-) where
-    S: Service<Request<hyper::body::Incoming>, Response = Response<Body>, Error = Infallible>
-        + Clone
-        + Send
-        + 'static,
-    S::Future: Send + 'static,
-{
+    builder: &Builder<TokioExecutor>,
+    handler: Handler,
+) -> Pending<()> {
     let authority = LenientAuthority::new();
-    let stream = TokioIo::new(MeteredStream { stream, authority, handle: handle.clone() });
-    let mut connection = pin!(builder.serve_connection(stream, TowerToHyperService::new(service)));
-    let result = tokio::select! {
-        result = &mut connection => result,
-        () = handle.stopping() => {
-            connection.as_mut().graceful_shutdown();
-            let rest = tokio::time::timeout(SHUTDOWN_GRACE, connection).await;
-            rest.unwrap_or(Ok(()))
+    let stream = MeteredStream { stream, authority, handle: handle.clone() };
+    let mut connection = HttpConnection::new(builder, Box::new(stream), handler);
+    Box::pin(async move {
+        let result = tokio::select! {
+            result = &mut connection => result,
+            () = handle.stopping() => {
+                connection.graceful_shutdown();
+                let rest = tokio::time::timeout(SHUTDOWN_GRACE, connection).await;
+                rest.unwrap_or(Ok(()))
+            }
+        };
+        if let Err(error) = result {
+            tracing::debug!(%error, "a client's connection broke");
         }
-    };
-    if let Err(error) = result {
-        tracing::debug!(%error, "a client's connection broke");
-    }
+    })
 }
 
 /// A client's socket that counts its traffic.

@@ -1,4 +1,5 @@
-//! What the gRPC faces share: connections, their limits, and compression.
+//! The HTTP server of all client ports, and what the gRPC faces share: connections, their limits,
+//! and compression.
 //!
 //! Not here: any service.
 #![forbid(unsafe_code)]
@@ -6,9 +7,12 @@
 mod client_connection;
 mod compression;
 mod connection_settings;
+mod http_connection;
 mod lenient_authority;
 pub mod limits;
 
 pub use client_connection::serve;
 pub use compression::answer_in_kind;
 pub use connection_settings::connection_builder;
+pub use http_connection::{Answer, Handler, HttpConnection, Socket};
+pub use tonic::body::Body as BoxedBody;

@@ -11,17 +11,17 @@ use crate::routes;
 use crate::shared_answers::SharedAnswers;
 use axum::Router;
 use axum::extract::{Request, State};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use grpc::{Answer, Handler, HttpConnection};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
 use node::{Access, ClientConnection, ClientPort, NodeHandle, SecureStream, WebConfig};
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
+use tonic::codegen::Service;
 
 /// What all connections of a node share.
 pub(crate) struct Port {
@@ -100,7 +100,8 @@ async fn converse(visit: Visit, stream: SecureStream) {
         asked.store(true, Ordering::Relaxed);
         routes::answer(visit, request)
     };
-    let service = TowerToHyperService::new(Router::new().fallback(answer).with_state(visit));
+    let mut router: Router = Router::new().fallback(answer).with_state(visit);
+    let handler: Handler = Box::new(move |request| Answer::Routed(router.call(request)));
     // The library's timeout covers neither HTTP/2 nor a client that has not said which it speaks.
     let idle = async {
         sleep(REQUEST_TIMEOUT).await;
@@ -108,14 +109,13 @@ async fn converse(visit: Visit, stream: SecureStream) {
             sleep(REQUEST_TIMEOUT).await;
         }
     };
-    let mut connection =
-        pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let mut connection = HttpConnection::with_upgrades(&builder, Box::new(stream), handler);
     let ended = async {
         tokio::select! {
             result = &mut connection => return result,
             _ = timeout(CONNECTION_AGE_MAX, idle) => {}
         }
-        connection.as_mut().graceful_shutdown();
+        connection.graceful_shutdown();
         timeout(CLOSING_TIMEOUT, connection).await.unwrap_or(Ok(()))
     };
     // No request changes anything, so a node that stops waits for none. WebSockets end by

@@ -14,8 +14,8 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 use clocks::{GroupId, NodeId};
 use consensus::Role;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use replica::{GroupStatus, NodeStatus};
 use serde::Serialize;
@@ -98,8 +98,8 @@ async fn accept(listener: TcpListener, routes: Router) {
 }
 
 async fn answer(stream: TcpStream, routes: Router, patience: Duration) {
-    let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
-    builder.http1().timer(TokioTimer::new()).keep_alive(false);
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).keep_alive(false);
     let service = TowerToHyperService::new(routes);
     let exchange = builder.serve_connection(TokioIo::new(stream), service);
     match tokio::time::timeout(patience, exchange).await {

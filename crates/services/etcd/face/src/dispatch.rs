@@ -20,6 +20,7 @@ use crate::locks::lock_service::LockService;
 use crate::maintenance_service::MaintenanceService;
 use crate::reflection;
 use crate::refusal;
+use crate::request_body::RequestBody;
 use crate::shard_service::ShardService;
 use crate::topic_service::TopicService;
 use crate::users::access_key_service::AccessKeyService;
@@ -163,8 +164,57 @@ impl Dispatch {
         node::foreign_page_objection(headers, uri, &around)
     }
 
+    /// Answers any request.
+    pub(super) fn answer(
+        &mut self,
+        mut request: Request<RequestBody>,
+    ) -> BoxFuture<Reply, Infallible> {
+        if let Some(caller) = &self.caller {
+            request.extensions_mut().insert(caller.clone());
+        }
+        if let Some(from) = self.from {
+            request.extensions_mut().insert(from);
+        }
+        if !is_grpc(request.headers()) {
+            if json_gateway::is_for_gateway(request.uri().path())
+                && request.method() != HttpMethod::OPTIONS
+            {
+                let reply = json_gateway::serve(self.clone(), request);
+                return Box::pin(async move { Ok(reply.await) });
+            }
+            let reply = self.http.call(request);
+            return Box::pin(async move { Ok(reply.await?.map(ReplyBody::new)) });
+        }
+        let method = Method::at(request.uri().path());
+        let counted = method.map(|method| self.meters.started(method));
+        let takes_parts = request.extensions().get::<TakesParts>().is_some();
+        let memory = Arc::clone(self.handle.memory());
+        // Streams are not traced.
+        let path = method.and_then(Method::unary_path);
+        let parent = || TraceParent::of_headers(request.headers());
+        let trace = path.map_or(CallTrace::NONE, |_| self.handle.begin_trace(parent));
+        let checked =
+            grpc::answer_in_kind(request.headers_mut()).and_then(|()| self.check(&mut request));
+        let reply = match checked {
+            Ok(()) => self.call_grpc(request),
+            Err(status) => refuse(status),
+        };
+        Box::pin(async move {
+            let reply = trace.follow(std::pin::pin!(reply)).await?;
+            let reply = match (in_etcds_words(reply), takes_parts) {
+                (reply, true) => reply,
+                (reply, false) => large_reply::send(&memory, reply).await,
+            };
+            trace.end(|| CallSummary::of_grpc(path.unwrap_or(""), early_code(reply.headers())));
+            Ok(match counted {
+                Some(call) => call.replied(reply),
+                None => reply,
+            })
+        })
+    }
+
     /// Refuses calls that no service should see.
-    fn check<B>(&self, request: &mut Request<B>) -> Result<(), Status> {
+    fn check(&self, request: &mut Request<RequestBody>) -> Result<(), Status> {
         let (path, headers) = (request.uri().path(), request.headers());
         let version = headers.get("client-api-version").map(|value| value.as_bytes());
         if version.is_some_and(|version| str::from_utf8(version).is_err()) {
@@ -187,11 +237,7 @@ impl Dispatch {
         Ok(())
     }
 
-    fn call_grpc<B>(&mut self, request: Request<B>) -> BoxFuture<Reply, Infallible>
-    where
-        B: Body<Data = Bytes> + Send + 'static,
-        B::Error: Into<StdError> + Send,
-    {
+    fn call_grpc(&mut self, request: Request<RequestBody>) -> BoxFuture<Reply, Infallible> {
         let path = request.uri().path();
         let service = path.strip_prefix('/').and_then(|path| path.split_once('/'));
         let service = service.map_or(path, |(service, _)| service);
@@ -238,6 +284,7 @@ pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|value| value == "true")
 }
 
+/// For callers in this process.
 impl<B> Service<Request<B>> for Dispatch
 where
     B: Body<Data = Bytes> + Send + 'static,
@@ -251,49 +298,8 @@ where
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<B>) -> Self::Future {
-        if let Some(caller) = &self.caller {
-            request.extensions_mut().insert(caller.clone());
-        }
-        if let Some(from) = self.from {
-            request.extensions_mut().insert(from);
-        }
-        if !is_grpc(request.headers()) {
-            if json_gateway::is_for_gateway(request.uri().path())
-                && request.method() != HttpMethod::OPTIONS
-            {
-                let reply = json_gateway::serve(self.clone(), request);
-                return Box::pin(async move { Ok(reply.await) });
-            }
-            let reply = self.http.call(request);
-            return Box::pin(async move { Ok(reply.await?.map(ReplyBody::new)) });
-        }
-        let method = Method::at(request.uri().path());
-        let counted = method.map(|method| self.meters.started(method));
-        let takes_parts = request.extensions().get::<TakesParts>().is_some();
-        let memory = Arc::clone(self.handle.memory());
-        // Streams are not traced.
-        let path = method.and_then(Method::unary_path);
-        let parent = || TraceParent::of_headers(request.headers());
-        let trace = path.map_or(CallTrace::NONE, |_| self.handle.begin_trace(parent));
-        let checked =
-            grpc::answer_in_kind(request.headers_mut()).and_then(|()| self.check(&mut request));
-        let reply = match checked {
-            Ok(()) => self.call_grpc(request),
-            Err(status) => refuse(status),
-        };
-        Box::pin(async move {
-            let reply = trace.follow(std::pin::pin!(reply)).await?;
-            let reply = match (in_etcds_words(reply), takes_parts) {
-                (reply, true) => reply,
-                (reply, false) => large_reply::send(&memory, reply).await,
-            };
-            trace.end(|| CallSummary::of_grpc(path.unwrap_or(""), early_code(reply.headers())));
-            Ok(match counted {
-                Some(call) => call.replied(reply),
-                None => reply,
-            })
-        })
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        self.answer(request.map(|body| RequestBody::Local(axum::body::Body::new(body))))
     }
 }
 

@@ -7,10 +7,13 @@ use crate::dispatch::Dispatch;
 use crate::http_endpoints;
 use crate::key_pages;
 use crate::limits::LISTING_PATIENCE;
+use crate::request_body::RequestBody;
 use crate::users::authentication::Authentication;
 use crate::users::client_common_name::ClientCommonName;
 use axum::Router;
-use node::{ClientConnection, ClientPort, Face, NodeHandle, Question, Reporting, Serving};
+use grpc::Answer;
+use hyper::Request;
+use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting, Serving};
 use std::io;
 use std::sync::Arc;
 use store::Caller;
@@ -68,7 +71,10 @@ impl EtcdFace {
     }
 }
 
-async fn serve(handle: NodeHandle, mut dispatch: Dispatch, client: ClientConnection) {
+fn serve(handle: NodeHandle, mut dispatch: Dispatch, client: ClientConnection) -> Pending<()> {
     dispatch.set_client(client.user.map(ClientCommonName), client.from);
-    grpc::serve(handle, client.stream, connection_builder(), dispatch).await;
+    let handler = move |request: Request<_>| {
+        Answer::Boxed(dispatch.answer(request.map(RequestBody::Incoming)))
+    };
+    grpc::serve(handle, client.stream, &connection_builder(), Box::new(handler))
 }

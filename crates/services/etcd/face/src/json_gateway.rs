@@ -11,6 +11,7 @@ mod json_parts;
 use super::dispatch::Dispatch;
 use super::large_reply::{self, LargeReply, TakesParts};
 use super::limits::LARGE_REPLY_BYTES;
+use super::request_body::RequestBody;
 use crate::wire::limits::message_bytes_max;
 use axum::body::Body as Bytestream;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -27,7 +28,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio_stream::StreamExt;
 use tonic::body::Body as ReplyBody;
-use tonic::codegen::{Body, Service, StdError};
+use tonic::codegen::Service;
 use tonic::{Code, Status};
 
 /// Path of the request, name of the service, name of the call.
@@ -117,11 +118,10 @@ fn route_of(path: &str) -> Option<&str> {
 }
 
 /// Makes the call for a request, and returns its answer.
-pub(super) async fn serve<B>(mut dispatch: Dispatch, request: Request<B>) -> Response<ReplyBody>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<StdError> + Send,
-{
+pub(super) async fn serve(
+    mut dispatch: Dispatch,
+    request: Request<RequestBody>,
+) -> Response<ReplyBody> {
     let Some(method) = method_at(request.uri().path()) else {
         return refused(&Status::not_found("Not Found"));
     };

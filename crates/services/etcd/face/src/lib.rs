@@ -39,6 +39,7 @@ mod read_budget;
 mod reading;
 mod reflection;
 mod refusal;
+mod request_body;
 mod shard_service;
 mod streamed_reply;
 mod strict_reconfiguration;

@@ -8,8 +8,8 @@ use crate::refusal::{Refusal, Result};
 use crate::virtual_host::VirtualHosts;
 use crate::{console, dispatch};
 use file_tasks::{FileStore, Limits, SharedStore};
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use grpc::{Answer, BoxedBody, HttpConnection};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use memory::{Pool, Share};
 use node::{
@@ -17,7 +17,6 @@ use node::{
     SecureStream, Serving,
 };
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use store::{Caller, Shortage};
@@ -145,12 +144,17 @@ async fn converse(connection: Connection, stream: SecureStream) {
         .http2()
         .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(CONNECTION_BUFFER_BYTES as u32);
-    let calls = AtomicU64::new(0);
-    let service = service_fn(|request| {
-        calls.fetch_add(1, Ordering::Relaxed);
+    // Shared and not cloned, because a clone stands for a call.
+    let (connection, calls) = (Arc::new(connection), Arc::new(AtomicU64::new(0)));
+    let (called, begun) = (Arc::clone(&connection), Arc::clone(&calls));
+    let handler = move |request| {
+        begun.fetch_add(1, Ordering::Relaxed);
+        let connection = Connection::clone(&called);
         // A task of its own, so that a write whose client leaves still gives up its content.
-        tokio::spawn(dispatch::answer(connection.clone(), request))
-    });
+        Answer::Spawned(tokio::spawn(async move {
+            dispatch::answer(connection, request).await.map(BoxedBody::new)
+        }))
+    };
     let idle = async {
         loop {
             let before = calls.load(Ordering::Relaxed);
@@ -162,7 +166,7 @@ async fn converse(connection: Connection, stream: SecureStream) {
             }
         }
     };
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut serving = HttpConnection::new(&builder, Box::new(stream), Box::new(handler));
     tokio::select! {
         served = &mut serving => {
             if let Err(error) = served {
@@ -174,6 +178,6 @@ async fn converse(connection: Connection, stream: SecureStream) {
         () = idle => {}
         () = connection.node.stopping() => {}
     }
-    serving.as_mut().graceful_shutdown();
+    serving.graceful_shutdown();
     drop(timeout(CLOSING_TIME, serving).await);
 }

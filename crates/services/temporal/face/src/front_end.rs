@@ -7,6 +7,7 @@ use crate::dispatch::Dispatch;
 use crate::initial_setup::{self, InitialSetup};
 use crate::news;
 use crate::shared::Shared;
+use grpc::{Answer, Handler};
 use node::{
     CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Question, Reporting, Serving,
 };
@@ -14,6 +15,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use store::Caller;
+use tonic::codegen::Service;
 
 const FACE: &str = "temporal";
 
@@ -69,8 +71,9 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
     let handle = node.clone();
     let served = port.serve(&node, move |client: ClientConnection| {
         let (certified, from) = (client.user, client.stream.peer());
-        let dispatch = Dispatch { node: handle.clone(), shared, certified, from };
-        grpc::serve(handle, client.stream, grpc::connection_builder(None), dispatch)
+        let mut dispatch = Dispatch { node: handle.clone(), shared, certified, from };
+        let handler: Handler = Box::new(move |request| Answer::Boxed(dispatch.call(request)));
+        grpc::serve(handle, client.stream, &grpc::connection_builder(None), handler)
     });
     let served = served.await;
     delivering.abort();
