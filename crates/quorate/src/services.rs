@@ -32,12 +32,12 @@ pub(crate) fn for_start_dev(
 
 fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Service>, String> {
     if config.requests.strict_reconfigurations.unwrap_or_else(is_called_etcd) {
-        etcd::check_reconfigurations_strictly();
+        operator::check_reconfigurations_strictly();
     }
     let authentication = Authentication::new(&AuthSettings::of(&config.login)?)?;
     etcd::wire::limits::tell(config.requests);
-    let mut services =
-        vec![Service { console: etcd::CONSOLE, ..Service::of_keys(EtcdFace::new(authentication)) }];
+    let keys = Service::of_keys(EtcdFace::new(authentication, operator::routes));
+    let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
     let available = AvailableDatabases::default();
     let spread = config.spread_tables.then(SpreadLimits::default);
     services.extend(beside_keys(spread, workflows, available.clone()));

@@ -5,8 +5,8 @@
 //!
 //! - To propose a command, pass `Admitted::of(&request).caller()` to [`NodeHandle::write_as`]. The
 //!   permission is checked when the command is applied.
-//! - To read, call [`Admitted::check`] with the same reader that the data comes from.
-//! - In a stream, call [`Admitted::again`] for each message, because tokens expire and users
+//! - To read, call `Admitted::check` with the same reader that the data comes from.
+//! - In a stream, call `Admitted::again` for each message, because tokens expire and users
 //!   change.
 //! - Before a change of the cluster that does not go through the keyspace's log, call
 //!   [`Admitted::require_root_now`].
@@ -38,7 +38,7 @@ pub(super) struct Admission {
 
 /// An admitted call and its caller.
 #[derive(Clone)]
-pub(super) struct Admitted {
+pub struct Admitted {
     caller: Option<Caller>,
     /// Needed to check the caller again during a stream.
     asked: Option<Arc<Asked>>,
@@ -130,13 +130,14 @@ impl Admission {
 
 impl Admitted {
     /// The admission of this request. A request that did not pass the dispatch has no caller.
-    pub(super) fn of<T>(request: &Request<T>) -> Admitted {
+    pub fn of<T>(request: &Request<T>) -> Admitted {
         let admitted = request.extensions().get::<Admitted>().cloned();
         admitted.unwrap_or(Admitted { caller: None, asked: None })
     }
 
     /// The user on whose behalf the call acts.
-    pub(super) fn caller(&self) -> Option<Caller> {
+    #[must_use]
+    pub fn caller(&self) -> Option<Caller> {
         self.caller.clone()
     }
 
@@ -165,7 +166,7 @@ impl Admitted {
     ///
     /// # Errors
     /// The caller lacks the role, or no leader confirms the accounts.
-    pub(super) async fn require_root_now(
+    pub async fn require_root_now(
         &self,
         handle: &NodeHandle,
         deadline: Deadline,

@@ -15,14 +15,16 @@ use tonic::metadata::MetadataMap;
 
 /// How long a call may take, and whether the client set that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Deadline {
-    pub(super) timeout: Duration,
+pub struct Deadline {
+    /// What is left of the call's time.
+    pub timeout: Duration,
     set_by_client: bool,
 }
 
 impl Deadline {
     /// The deadline of a call with this metadata.
-    pub(super) fn of(metadata: &MetadataMap, handle: &NodeHandle) -> Deadline {
+    #[must_use]
+    pub fn of(metadata: &MetadataMap, handle: &NodeHandle) -> Deadline {
         Deadline::shorter(asked(metadata), handle.timings())
     }
 
@@ -46,7 +48,8 @@ impl Deadline {
     }
 
     /// The error that the client gets for a failed request.
-    pub(super) fn explain(self, error: RequestError) -> ProtocolError {
+    #[must_use]
+    pub fn explain(self, error: RequestError) -> ProtocolError {
         match error {
             RequestError::TimedOut | RequestError::Behind => self.over(error.into()),
             error => error.into(),

@@ -5,9 +5,7 @@
 //! messages. It also selects the compression of the answer.
 
 use crate::admission::Admission;
-use crate::bucket_service::BucketService;
 use crate::call_meters::{CallMeters, Method};
-use crate::cluster_service::ClusterService;
 use crate::health_service::HealthService;
 use crate::http_endpoints;
 use crate::json_gateway;
@@ -18,33 +16,23 @@ use crate::locks::election_service::ElectionService;
 use crate::locks::lock_queue::LockQueue;
 use crate::locks::lock_service::LockService;
 use crate::maintenance_service::MaintenanceService;
-use crate::reflection;
+use crate::operator_routes::{OperatorRoutes, Routes};
 use crate::refusal;
 use crate::request_body::RequestBody;
-use crate::shard_service::ShardService;
-use crate::topic_service::TopicService;
-use crate::users::access_key_service::AccessKeyService;
-use crate::users::auth_service::AuthService;
 use crate::users::authentication::Authentication;
 use crate::users::client_common_name::{ClientAddress, ClientCommonName};
-use crate::users::grant_service::GrantService;
+use crate::users::login::Login;
 use crate::watch_service::WatchService;
 use crate::wire::errors::{INVALID_CLIENT_API_VERSION, NO_LEADER, NOT_SUPPORTED_FOR_LEARNER};
 use crate::wire::limits::message_bytes_max;
+use crate::with_port_settings;
 use axum::Router;
 use clocks::GroupId;
-use etcd_api::etcdserverpb::auth_server::AuthServer;
-use etcd_api::etcdserverpb::cluster_server::ClusterServer;
 use etcd_api::etcdserverpb::kv_server::KvServer;
 use etcd_api::etcdserverpb::lease_server::LeaseServer;
 use etcd_api::etcdserverpb::maintenance_server::MaintenanceServer;
 use etcd_api::etcdserverpb::watch_server::WatchServer;
 use etcd_api::health::health_server::HealthServer;
-use etcd_api::quorate::access_keys_server::AccessKeysServer;
-use etcd_api::quorate::buckets_server::BucketsServer;
-use etcd_api::quorate::grants_server::GrantsServer;
-use etcd_api::quorate::shards_server::ShardsServer;
-use etcd_api::quorate::topics_server::TopicsServer;
 use etcd_api::v3electionpb::election_server::ElectionServer;
 use etcd_api::v3lockpb::lock_server::LockServer;
 use memory::Pool;
@@ -56,24 +44,12 @@ use std::task::{Context, Poll};
 use tonic::body::Body as ReplyBody;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method as HttpMethod, Request, Response, Uri};
-use tonic::codegen::{Body, BoxFuture, Bytes, CompressionEncoding, Service, StdError};
+use tonic::codegen::{Body, BoxFuture, Bytes, Service, StdError};
+use tonic::server::Grpc;
 use tonic::{Code, Status};
+use tonic_prost::ProstCodec;
 
 type Reply = Response<ReplyBody>;
-
-/// The only compression that etcd's server supports. The limit on messages also applies to the
-/// decompressed size.
-const GZIP: CompressionEncoding = CompressionEncoding::Gzip;
-
-/// Settings for every service. The generated services share these methods but no trait.
-macro_rules! as_all {
-    ($service:expr) => {
-        $service
-            .accept_compressed(GZIP)
-            .send_compressed(GZIP)
-            .max_decoding_message_size(message_bytes_max())
-    };
-}
 
 /// Routes the calls of one runtime's connections; clones share the services.
 #[derive(Clone)]
@@ -88,18 +64,12 @@ pub(super) struct Dispatch {
     keyspace: KvServer<KeyspaceService>,
     watch: WatchServer<WatchService>,
     lease: LeaseServer<LeaseService>,
-    auth: AuthServer<AuthService>,
-    grants: GrantsServer<GrantService>,
-    access_keys: AccessKeysServer<AccessKeyService>,
-    buckets: BucketsServer<BucketService>,
-    topics: TopicsServer<TopicService>,
-    shards: ShardsServer<ShardService>,
     lock: LockServer<LockService>,
     election: ElectionServer<ElectionService>,
-    cluster: ClusterServer<ClusterService>,
     maintenance: MaintenanceServer<MaintenanceService>,
     health: HealthServer<HealthService>,
-    reflection: Router,
+    login: Login,
+    operator: Arc<Routes>,
     http: Router,
 }
 
@@ -108,29 +78,26 @@ impl Dispatch {
         handle: NodeHandle,
         meters: Arc<CallMeters>,
         authentication: Arc<Authentication>,
+        operator: OperatorRoutes,
     ) -> Dispatch {
         handle.meters().protocols.count("etcd", Arc::clone(&meters) as _);
         let keyspace = Arc::new(KeyspaceService::new(handle.clone()));
         let leases = Arc::new(LeaseService::new(handle.clone(), Arc::clone(&keyspace)));
-        let auth = Arc::new(AuthService::new(handle.clone(), Arc::clone(&authentication)));
+        let login = Login::new(handle.clone(), Arc::clone(&authentication));
         let locks = LockQueue::new(handle.clone(), Arc::clone(&keyspace), Arc::clone(&leases));
         Dispatch {
             admission: Arc::new(Admission::new(handle.clone(), authentication)),
-            keyspace: as_all!(KvServer::from_arc(keyspace)),
-            watch: as_all!(WatchServer::new(WatchService::new(handle.clone()))),
-            lease: as_all!(LeaseServer::from_arc(leases)),
-            lock: as_all!(LockServer::new(LockService::new(locks.clone()))),
-            election: as_all!(ElectionServer::new(ElectionService::new(locks))),
-            grants: as_all!(GrantsServer::new(GrantService::new(Arc::clone(&auth)))),
-            access_keys: as_all!(AccessKeysServer::new(AccessKeyService::new(Arc::clone(&auth)))),
-            buckets: as_all!(BucketsServer::new(BucketService::new(handle.clone()))),
-            topics: as_all!(TopicsServer::new(TopicService::new(handle.clone()))),
-            shards: as_all!(ShardsServer::new(ShardService::new(handle.clone()))),
-            auth: as_all!(AuthServer::from_arc(auth)),
-            cluster: as_all!(ClusterServer::new(ClusterService::new(handle.clone()))),
-            maintenance: as_all!(MaintenanceServer::new(MaintenanceService::new(handle.clone()))),
-            health: as_all!(HealthServer::new(HealthService::new(handle.clone()))),
-            reflection: reflection::router(),
+            keyspace: with_port_settings!(KvServer::from_arc(keyspace)),
+            watch: with_port_settings!(WatchServer::new(WatchService::new(handle.clone()))),
+            lease: with_port_settings!(LeaseServer::from_arc(leases)),
+            lock: with_port_settings!(LockServer::new(LockService::new(locks.clone()))),
+            election: with_port_settings!(ElectionServer::new(ElectionService::new(locks))),
+            maintenance: with_port_settings!(MaintenanceServer::new(MaintenanceService::new(
+                handle.clone()
+            ))),
+            health: with_port_settings!(HealthServer::new(HealthService::new(handle.clone()))),
+            operator: Arc::new(operator(&handle, login.clone())),
+            login,
             http: http_endpoints::router(handle.clone(), Arc::clone(&meters)),
             handle,
             meters,
@@ -245,25 +212,25 @@ impl Dispatch {
             "etcdserverpb.KV" => self.keyspace.call(request),
             "etcdserverpb.Watch" => self.watch.call(request),
             "etcdserverpb.Lease" => self.lease.call(request),
-            "etcdserverpb.Auth" => self.auth.call(request),
-            "quorate.Grants" => self.grants.call(request),
-            "quorate.AccessKeys" => self.access_keys.call(request),
-            "quorate.Buckets" => self.buckets.call(request),
-            "quorate.Topics" => self.topics.call(request),
-            "quorate.Shards" => self.shards.call(request),
             "v3lockpb.Lock" => self.lock.call(request),
             "v3electionpb.Election" => self.election.call(request),
-            "etcdserverpb.Cluster" => self.cluster.call(request),
             "etcdserverpb.Maintenance" => self.maintenance.call(request),
             "grpc.health.v1.Health" => self.health.call(request),
-            "grpc.reflection.v1.ServerReflection" | "grpc.reflection.v1alpha.ServerReflection" => {
-                let reply = self.reflection.call(request);
-                Box::pin(async move { Ok(reply.await?.map(ReplyBody::new)) })
+            _ if path == AUTHENTICATE => {
+                let login = self.login.clone();
+                let mut call = with_port_settings!(Grpc::new(ProstCodec::default()));
+                Box::pin(async move { Ok(call.unary(login, request).await) })
             }
-            service => refuse(Status::unimplemented(format!("unknown service {service}"))),
+            service => match self.operator.get(service) {
+                Some(route) => route(request),
+                None => refuse(Status::unimplemented(format!("unknown service {service}"))),
+            },
         }
     }
 }
+
+/// The only call of the Auth service that applications make.
+const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 
 /// Streams that go on when the leader changes.
 const PATIENT_PATHS: [&str; 2] =

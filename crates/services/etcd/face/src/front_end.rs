@@ -7,6 +7,7 @@ use crate::dispatch::Dispatch;
 use crate::http_endpoints;
 use crate::key_pages;
 use crate::limits::LISTING_PATIENCE;
+use crate::operator_routes::OperatorRoutes;
 use crate::request_body::RequestBody;
 use crate::users::authentication::Authentication;
 use crate::users::client_common_name::ClientCommonName;
@@ -24,6 +25,7 @@ use tokio::task::JoinSet;
 pub struct EtcdFace {
     meters: Arc<CallMeters>,
     authentication: Arc<Authentication>,
+    operator: OperatorRoutes,
 }
 
 impl Face for EtcdFace {
@@ -51,10 +53,10 @@ impl Face for EtcdFace {
 }
 
 impl EtcdFace {
-    /// A face with this way to check passwords and tokens.
+    /// A face with this way to check passwords and tokens, and these services for operators.
     #[must_use]
-    pub fn new(authentication: Authentication) -> EtcdFace {
-        EtcdFace { meters: Arc::default(), authentication: Arc::new(authentication) }
+    pub fn new(authentication: Authentication, operator: OperatorRoutes) -> EtcdFace {
+        EtcdFace { meters: Arc::default(), authentication: Arc::new(authentication), operator }
     }
 
     async fn serve_port(&self, node: NodeHandle, port: ClientPort) -> io::Result<()> {
@@ -64,8 +66,12 @@ impl EtcdFace {
         // Ends after the last connection.
         let mut mailbox = JoinSet::new();
         mailbox.spawn(delivering);
-        let dispatch =
-            Dispatch::new(handle, Arc::clone(&self.meters), Arc::clone(&self.authentication));
+        let dispatch = Dispatch::new(
+            handle,
+            Arc::clone(&self.meters),
+            Arc::clone(&self.authentication),
+            self.operator,
+        );
         let handle = node.clone();
         port.serve(&node, move |client| serve(handle, dispatch, client)).await
     }

@@ -91,7 +91,7 @@ pub(super) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
 });
 
 /// The services that this face has; Temporal's face has the other one.
-pub(super) fn services() -> impl Iterator<Item = ServiceDescriptor> {
+pub fn services() -> impl Iterator<Item = ServiceDescriptor> {
     DESCRIPTORS.services().filter(|service| service.full_name() != "quorate.Workflows")
 }
 

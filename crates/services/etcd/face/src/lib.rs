@@ -4,7 +4,8 @@
 //! service.
 //!
 //! ```text
-//! listener ─▶ front_end ─▶ dispatch ─┬─▶ the services: keyspace, watch, lease, cluster and so on
+//! listener ─▶ front_end ─▶ dispatch ─┬─▶ the services: keyspace, watch, lease, lock and so on
+//!                                    ├─▶ operator_routes: members, users, shards and so on
 //! (one per runtime)                  └─▶ http_endpoints: /version /health /livez /readyz /metrics
 //! ```
 //! Runtimes share nothing: a connection stays on the runtime that accepted it.
@@ -14,9 +15,7 @@
 #![forbid(unsafe_code)]
 
 mod admission;
-mod bucket_service;
 mod call_meters;
-mod cluster_service;
 mod connection_settings;
 mod deadline;
 mod dispatch;
@@ -33,18 +32,15 @@ mod lease_service;
 mod limits;
 mod locks;
 mod maintenance_service;
+mod operator_routes;
 mod probe;
 mod range_call;
 mod read_budget;
 mod reading;
-mod reflection;
-mod refusal;
+pub mod refusal;
 mod request_body;
-mod shard_service;
 mod streamed_reply;
-mod strict_reconfiguration;
 mod tokens;
-mod topic_service;
 mod users;
 mod watch_service;
 pub mod wire;
@@ -52,10 +48,15 @@ pub mod wire;
 #[cfg(test)]
 mod tests;
 
+pub use admission::Admitted;
 pub use call_meters::LONG_POLLS;
 pub use connection_settings::connection_builder;
+pub use deadline::Deadline;
 pub use front_end::EtcdFace;
+pub use json_gateway::services as described_services;
 pub use key_pages::CONSOLE;
-pub use strict_reconfiguration::check_reconfigurations_strictly;
+pub use operator_routes::{OperatorRoutes, Route, Routes};
+pub use request_body::RequestBody;
 pub use tokens::TokenSettings;
 pub use users::authentication::{AuthSettings, Authentication};
+pub use users::login::{Login, Secret};

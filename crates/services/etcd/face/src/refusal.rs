@@ -4,13 +4,16 @@ use crate::wire::ProtocolError;
 use store::StoreFailure;
 use tonic::{Code, Status};
 
-pub(super) fn status(error: ProtocolError) -> Status {
+/// The status with the error's code and text.
+#[must_use]
+pub fn status(error: ProtocolError) -> Status {
     Status::new(Code::from_i32(error.code as i32), error.message)
 }
 
 /// The engine failed to read the local state. Logged as an error, because it affects the whole
 /// node.
-pub(super) fn failed_read(failure: &StoreFailure) -> Status {
+#[must_use]
+pub fn failed_read(failure: &StoreFailure) -> Status {
     tracing::error!(%failure, "a read of the local state failed");
     Status::data_loss(format!("quorate: the member cannot read its state: {failure}"))
 }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use tonic::codegen::StdError;
 
 /// The body of a request. An enum, because a box would cost each call an allocation.
-pub(super) enum RequestBody {
+pub enum RequestBody {
     /// From a client's connection.
     Incoming(Incoming),
     /// From this process, such as a call of the JSON gateway.

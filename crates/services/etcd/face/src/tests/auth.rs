@@ -2,6 +2,7 @@
 
 use super::fake_core::{FakeCore, block_on};
 use super::keyspace::put;
+use crate::Routes;
 use crate::dispatch::Dispatch;
 use crate::users::authentication::{AuthSettings, Authentication};
 use crate::users::client_common_name::ClientCommonName;
@@ -563,9 +564,10 @@ fn a_certificate_names_its_user() {
         let mut admin = Admin::of(&core).await;
         admin.guard(&[may(Write, "a", "")]).await;
         let authentication = Authentication::new(&AuthSettings::default()).expect("randomness");
-        let authentication = Arc::new(authentication);
         let dispatch =
-            Dispatch::new(core.handle.clone(), Arc::default(), Arc::clone(&authentication));
+            Dispatch::new(core.handle.clone(), Arc::default(), Arc::new(authentication), |_, _| {
+                Routes::new()
+            });
         let mut keyspace = KvClient::new(dispatch);
         let named = |name: &str, key: &str| {
             let mut request = Request::new(put(key, "v"));

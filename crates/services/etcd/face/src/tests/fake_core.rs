@@ -1,11 +1,11 @@
 //! A core with one member that applies commands at once, behind a real handle, and clients of its
-//! face.
+//! face. That face is the library which `operator` links (`etcd::`), not this build (`crate::`).
 
-use crate::{AuthSettings, Authentication, EtcdFace};
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
 use cluster::{Command, Member};
 use consensus::Role;
+use etcd::{AuthSettings, Authentication, EtcdFace};
 use keyspace::Keyspace;
 use node::{
     Acceptor, ClientPort, ConnectionLimit, DetachedNode, Face, Identity, NodeHandle, Timings,
@@ -70,7 +70,7 @@ impl FakeCore {
         let address = listener.local_addr().expect("it is bound");
         let settings = AuthSettings { bcrypt_cost: 4, ..AuthSettings::default() };
         let authentication = Authentication::new(&settings).expect("there is randomness");
-        let face = EtcdFace::new(authentication);
+        let face = EtcdFace::new(authentication, operator::routes);
         listener.set_nonblocking(true).expect("a socket");
         let serving = {
             let (handle, face) = (handle.clone(), face.clone());

@@ -1,6 +1,7 @@
 //! KV over the wire.
 
 use super::fake_core::{CLUSTER, FakeCore, MEMBER, TERM, block_on};
+use crate::Routes;
 use crate::dispatch::Dispatch;
 use crate::keyspace_service::{KeyspaceService, ReadSize};
 use crate::limits::LARGE_READS;
@@ -203,7 +204,10 @@ fn a_deadline_travels_with_its_request() {
     block_on(async {
         // Without a channel between: its own deadline would hide the server's answer.
         let authentication = Authentication::new(&AuthSettings::default()).expect("randomness");
-        let dispatch = Dispatch::new(core.handle.clone(), Arc::default(), Arc::new(authentication));
+        let dispatch =
+            Dispatch::new(core.handle.clone(), Arc::default(), Arc::new(authentication), |_, _| {
+                Routes::new()
+            });
         let mut client = KvClient::new(dispatch);
         core.feel(|mood| mood.silent = true);
         let mut request = Request::new(put("k", "v"));

@@ -1,6 +1,7 @@
 //! Limits of the connection: message sizes, malformed data, other protocols, floods of requests.
 
 use super::fake_core::{FakeCore, block_on};
+use crate::users::access_guard::described_calls;
 use crate::wire::limits::{MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
 use crate::wire::pb;
 use bytes::Bytes;
@@ -10,7 +11,10 @@ use grpc::limits::SHUTDOWN_GRACE;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
-use tonic::Code;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::Request;
+use tonic::{Code, Status};
 
 /// How long anything may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -38,6 +42,27 @@ fn sizes_are_refused_as_etcd_refuses_them() {
         let text = format!("grpc: received message larger than max ({larger} vs. 2097152)");
         assert_eq!(refused.message(), text);
         assert!(client.put(put_of_bytes(1)).await.is_ok(), "the connection goes on");
+    });
+}
+
+/// Trap: a service for operators has no route, or lacks the settings of the port.
+#[test]
+fn every_call_is_served_with_the_limit_on_messages() {
+    let core = FakeCore::start();
+    let larger = u32::try_from(MESSAGE_BYTES_MAX + 1).expect("a few MiB");
+    // Only the prefix of a message: it is not compressed, and has this length.
+    let prefix = Bytes::from([&[0], &larger.to_be_bytes()[..]].concat());
+    let text = format!("grpc: received message larger than max ({larger} vs. 2097152)");
+    block_on(async {
+        let mut channel = core.channel().await;
+        for (path, _) in described_calls().into_iter().filter(|(_, (sends_many, _))| !sends_many) {
+            let body = Body::new(axum::body::Body::from(prefix.clone()));
+            let call = Request::post(&path).header("content-type", "application/grpc").body(body);
+            std::future::poll_fn(|context| channel.poll_ready(context)).await.expect("connected");
+            let reply = channel.call(call.expect("a sound path")).await.expect("an answer");
+            let status = Status::from_header_map(reply.headers()).expect("a refusal");
+            assert_eq!(status.message(), text, "{path}");
+        }
     });
 }
 

@@ -4,14 +4,12 @@
 //! Not here: sockets, deadlines and services (the modules beside this one), the meaning of commands
 //! (`store`).
 
-pub mod auth;
 pub mod errors;
 pub mod keyspace_reply;
 pub mod keyspace_request;
 pub mod lease;
 pub mod limits;
 pub mod lock;
-pub mod membership;
 pub mod overlap;
 pub mod watch;
 

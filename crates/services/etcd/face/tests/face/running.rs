@@ -39,7 +39,10 @@ impl Plan {
         let config = Settings::from_toml(&text, "test").expect("sound").resolve();
         let config = config.expect("consistent");
         let settings = AuthSettings::of(&config.login).expect("sound");
-        let face = EtcdFace::new(Authentication::new(&settings).expect("there is randomness"));
+        let face = EtcdFace::new(
+            Authentication::new(&settings).expect("there is randomness"),
+            operator::routes,
+        );
         Node::start(&config, vec![Service::of_keys(face)]).expect("the node starts")
     }
 }

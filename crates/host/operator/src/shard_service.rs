@@ -1,13 +1,11 @@
 //! The Shards service: which members keep which groups, draining a member, moving a partition,
 //! reviving a group, and finalizing an upgrade.
 
-use super::admission::Admitted;
-use super::deadline::Deadline;
-use super::refusal;
 use clocks::{GroupId, NodeId};
 use cluster::{
     ClusterError, Command, MoveCommand, PartitionMove, RACK, REGION, Reader, Topic, TopicRefusal,
 };
+use etcd::{Admitted, Deadline, refusal};
 use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
@@ -24,12 +22,12 @@ use tonic::{Request, Response, Status};
 /// How long a request waits for the end of a move.
 const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 
-pub(super) struct ShardService {
+pub(crate) struct ShardService {
     handle: NodeHandle,
 }
 
 impl ShardService {
-    pub(super) fn new(handle: NodeHandle) -> ShardService {
+    pub(crate) fn new(handle: NodeHandle) -> ShardService {
         ShardService { handle }
     }
 }

@@ -1,8 +1,7 @@
 //! The Buckets service: what buckets hold, their quotas, and whether their files can be read. It is
 //! at this port so that operators need only their login, and no access key.
 
-use super::admission::Admitted;
-use super::deadline::Deadline;
+use etcd::{Admitted, Deadline};
 use etcd_api::quorate::buckets_server::Buckets;
 use etcd_api::quorate::check_bucket_response::Damaged;
 use etcd_api::quorate::{
@@ -23,14 +22,14 @@ use tonic::{Request, Response, Status};
 /// Steps of checks that run at once. Each holds a few blocks.
 const CHECKS_MAX: usize = 2;
 
-pub(super) struct BucketService {
+pub(crate) struct BucketService {
     handle: NodeHandle,
     store: FileStore,
     checks: Semaphore,
 }
 
 impl BucketService {
-    pub(super) fn new(handle: NodeHandle) -> BucketService {
+    pub(crate) fn new(handle: NodeHandle) -> BucketService {
         let store = SharedStore::new(Limits::default()).through(Arc::new(handle.clone()));
         BucketService { handle, store, checks: Semaphore::new(CHECKS_MAX) }
     }

@@ -1,29 +1,20 @@
 //! Messages of the Auth service: validates them as etcd does, and translates them to and from
 //! commands of `store`. Passwords are only passed on; the service hashes them.
 
-use super::errors::{Code, PERMISSION_NOT_GIVEN, ProtocolError};
-use super::keyspace_request::key_range;
-use super::limits::ACCOUNT_NAME_BYTES_MAX;
-use super::pb;
 use bytes::Bytes;
+use etcd::Secret;
+use etcd::wire::errors::{Code, PERMISSION_NOT_GIVEN, ProtocolError};
+use etcd::wire::keyspace_request::key_range;
+use etcd::wire::limits::ACCOUNT_NAME_BYTES_MAX;
+use etcd::wire::pb;
 use etcd_api::authpb;
 use keyspace::command::{AuthCommand, Permission, PermissionKind};
 use keyspace::range::KeyRange;
 use keyspace::{ROOT, Role};
 
-/// How a user logs in.
-#[derive(Clone, PartialEq, Eq)]
-pub enum Secret {
-    Password(String),
-    /// The hash of a password, in base64.
-    Hashed(String),
-    /// No password: the user is named by a client certificate.
-    Nothing,
-}
-
 /// Name and secret of a UserAdd. A password has priority over a hash, as for UserChangePassword.
 /// With neither, the password is empty, as in etcd.
-pub fn user_add(request: pb::AuthUserAddRequest) -> Result<(String, Secret), ProtocolError> {
+pub(crate) fn user_add(request: pb::AuthUserAddRequest) -> Result<(String, Secret), ProtocolError> {
     let name = account_name(request.name)?;
     let no_password = request.options.is_some_and(|options| options.no_password);
     let secret = match (no_password, request.password, request.hashed_password) {
@@ -35,7 +26,7 @@ pub fn user_add(request: pb::AuthUserAddRequest) -> Result<(String, Secret), Pro
 }
 
 /// Name and new secret of a UserChangePassword.
-pub fn user_change_password(
+pub(crate) fn user_change_password(
     request: pb::AuthUserChangePasswordRequest,
 ) -> Result<(String, Secret), ProtocolError> {
     let secret = match (request.password, request.hashed_password) {
@@ -47,34 +38,38 @@ pub fn user_change_password(
     Ok((account_name(request.name)?, secret))
 }
 
-pub fn user_delete(request: pb::AuthUserDeleteRequest) -> Result<AuthCommand, ProtocolError> {
+pub(crate) fn user_delete(
+    request: pb::AuthUserDeleteRequest,
+) -> Result<AuthCommand, ProtocolError> {
     Ok(AuthCommand::UserDelete { name: account_name(request.name)? })
 }
 
-pub fn user_grant_role(
+pub(crate) fn user_grant_role(
     request: pb::AuthUserGrantRoleRequest,
 ) -> Result<AuthCommand, ProtocolError> {
     let (name, role) = (account_name(request.user)?, account_name(request.role)?);
     Ok(AuthCommand::UserGrantRole { name, role })
 }
 
-pub fn user_revoke_role(
+pub(crate) fn user_revoke_role(
     request: pb::AuthUserRevokeRoleRequest,
 ) -> Result<AuthCommand, ProtocolError> {
     let (name, role) = (account_name(request.name)?, account_name(request.role)?);
     Ok(AuthCommand::UserRevokeRole { name, role })
 }
 
-pub fn role_add(request: pb::AuthRoleAddRequest) -> Result<AuthCommand, ProtocolError> {
+pub(crate) fn role_add(request: pb::AuthRoleAddRequest) -> Result<AuthCommand, ProtocolError> {
     Ok(AuthCommand::RoleAdd { name: account_name(request.name)? })
 }
 
-pub fn role_delete(request: pb::AuthRoleDeleteRequest) -> Result<AuthCommand, ProtocolError> {
+pub(crate) fn role_delete(
+    request: pb::AuthRoleDeleteRequest,
+) -> Result<AuthCommand, ProtocolError> {
     Ok(AuthCommand::RoleDelete { name: account_name(request.role)? })
 }
 
 /// Translates a RoleGrantPermission. The range of keys is checked when the command is applied.
-pub fn role_grant_permission(
+pub(crate) fn role_grant_permission(
     request: pb::AuthRoleGrantPermissionRequest,
 ) -> Result<AuthCommand, ProtocolError> {
     let permission = request.perm.ok_or(PERMISSION_NOT_GIVEN)?;
@@ -92,7 +87,7 @@ pub fn role_grant_permission(
     Ok(AuthCommand::RoleGrantPermission { name, permission: Permission { kind, keys } })
 }
 
-pub fn role_revoke_permission(
+pub(crate) fn role_revoke_permission(
     request: pb::AuthRoleRevokePermissionRequest,
 ) -> Result<AuthCommand, ProtocolError> {
     let keys = key_range(request.key, request.range_end);
@@ -101,8 +96,7 @@ pub fn role_revoke_permission(
 
 /// The permissions of a role, as clients see them. Those of root are not stored, because root may
 /// do everything.
-#[must_use]
-pub fn permissions(name: &str, role: &Role) -> Vec<authpb::Permission> {
+pub(crate) fn permissions(name: &str, role: &Role) -> Vec<authpb::Permission> {
     if name == ROOT {
         let everything = KeyRange::From(Bytes::new());
         let all = Permission { kind: PermissionKind::ReadWrite, keys: everything };

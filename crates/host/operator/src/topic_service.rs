@@ -1,8 +1,7 @@
 //! The Topics service: what operators see of Kafka's topics and consumer groups. A user sees the
 //! topics that it may read or write, and the groups that Kafka's protocol opens to it.
 
-use super::admission::Admitted;
-use super::refusal;
+use etcd::{Admitted, refusal};
 use etcd_api::quorate::topics_server::Topics;
 use etcd_api::quorate::{
     ConsumerGroup, DescribeGroupsRequest, DescribeGroupsResponse, DescribeTopicsRequest,
@@ -16,12 +15,12 @@ use topic_tasks::reports::{
     ConsumerGroupReport, ConsumerPosition, PartitionReport, TopicInspector, TopicReport,
 };
 
-pub(super) struct TopicService {
+pub(crate) struct TopicService {
     handle: NodeHandle,
 }
 
 impl TopicService {
-    pub(super) fn new(handle: NodeHandle) -> TopicService {
+    pub(crate) fn new(handle: NodeHandle) -> TopicService {
         TopicService { handle }
     }
 

@@ -1,11 +1,10 @@
 //! The Grants service: permissions of roles on resources other than keys. Changing and reading them
 //! needs the same rights as etcd's own permissions.
 
-use crate::admission::Admitted;
-use crate::refusal;
-use crate::users::auth_service::AuthService;
-use crate::wire::errors::ROLE_NOT_FOUND;
-use crate::wire::limits::ACCOUNT_NAME_BYTES_MAX;
+use crate::auth_service::AuthService;
+use etcd::wire::errors::ROLE_NOT_FOUND;
+use etcd::wire::limits::ACCOUNT_NAME_BYTES_MAX;
+use etcd::{Admitted, refusal};
 use etcd_api::quorate::grants_server::Grants;
 use etcd_api::quorate::{
     GrantRequest, GrantResponse, ListRequest, ListResponse, RevokeRequest, RevokeResponse, Right,

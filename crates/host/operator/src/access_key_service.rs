@@ -1,7 +1,7 @@
 //! The AccessKeys service: the keys with which users sign S3's requests. Only root changes them.
 
-use crate::admission::Admitted;
-use crate::users::auth_service::AuthService;
+use crate::auth_service::AuthService;
+use etcd::Admitted;
 use etcd_api::quorate::access_keys_server::AccessKeys;
 use etcd_api::quorate::list_keys_response::Key;
 use etcd_api::quorate::{

@@ -3,10 +3,10 @@
 //! The consistent core stores a peer URL as `host:port` if it has the scheme that this cluster's
 //! members use. A URL with another scheme is stored whole.
 
-use super::errors::MEMBER_BAD_URLS;
-use super::{ProtocolError, pb};
 use clocks::NodeId;
 use cluster::{Command, ListedMember, MembershipCommand};
+use etcd::wire::errors::MEMBER_BAD_URLS;
+use etcd::wire::{ProtocolError, pb};
 
 /// Most URLs of one member, and their greatest length. etcd has no such limits.
 const URLS_MAX: usize = 16;
@@ -16,7 +16,7 @@ const URL_BYTES_MAX: usize = 256;
 ///
 /// # Errors
 /// A URL is malformed.
-pub fn add(
+pub(crate) fn add(
     id: NodeId,
     request: &pb::MemberAddRequest,
     peer_scheme: &str,
@@ -30,7 +30,7 @@ pub fn add(
 ///
 /// # Errors
 /// A URL is malformed.
-pub fn update(
+pub(crate) fn update(
     request: &pb::MemberUpdateRequest,
     peer_scheme: &str,
 ) -> Result<Command, ProtocolError> {
@@ -39,18 +39,15 @@ pub fn update(
     Ok(Command::Membership(MembershipCommand::Update { id, peer_addresses }))
 }
 
-#[must_use]
-pub fn remove(request: &pb::MemberRemoveRequest) -> Command {
+pub(crate) fn remove(request: &pb::MemberRemoveRequest) -> Command {
     Command::Membership(MembershipCommand::Remove { id: NodeId(request.id) })
 }
 
-#[must_use]
-pub fn promote(request: &pb::MemberPromoteRequest) -> Command {
+pub(crate) fn promote(request: &pb::MemberPromoteRequest) -> Command {
     Command::Membership(MembershipCommand::Promote { id: NodeId(request.id) })
 }
 
-#[must_use]
-pub fn member(listed: ListedMember, peer_scheme: &str) -> pb::Member {
+pub(crate) fn member(listed: ListedMember, peer_scheme: &str) -> pb::Member {
     let ListedMember { member, learner } = listed;
     pb::Member {
         id: member.id.0,

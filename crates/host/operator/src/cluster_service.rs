@@ -1,14 +1,13 @@
 //! The Cluster service: lists the members and changes them. A change is answered once every group
 //! has adopted it.
 
-use super::admission::Admitted;
-use super::deadline::Deadline;
-use super::refusal;
-use super::strict_reconfiguration::Electorate;
-use crate::wire::keyspace_reply::Answerer;
-use crate::wire::{errors, membership, pb};
+use crate::membership;
+use crate::strict_reconfiguration::Electorate;
 use clocks::{GroupId, NodeId};
 use cluster::{Command, ListedMember, Member, Outcome};
+use etcd::wire::keyspace_reply::Answerer;
+use etcd::wire::{errors, pb};
+use etcd::{Admitted, Deadline, refusal};
 use etcd_api::etcdserverpb::cluster_server::Cluster;
 use node::random_bytes;
 use node::{NodeHandle, Release};
@@ -23,12 +22,12 @@ const NOT_HANDED_OVER: &str = "quorate: the member has changes of available data
 const LEARNER_PATIENCE: Duration = Duration::from_secs(2);
 const LEARNER_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) struct ClusterService {
+pub(crate) struct ClusterService {
     handle: NodeHandle,
 }
 
 impl ClusterService {
-    pub(super) fn new(handle: NodeHandle) -> ClusterService {
+    pub(crate) fn new(handle: NodeHandle) -> ClusterService {
         ClusterService { handle }
     }
 

@@ -5,9 +5,9 @@
 //! voters for some time. etcd's clients know the error. Quorate's own rules are different and
 //! always apply (ARCHITECTURE.md, "Membership").
 
-use crate::wire::ProtocolError;
-use crate::wire::errors::UNHEALTHY;
 use clocks::NodeId;
+use etcd::wire::ProtocolError;
+use etcd::wire::errors::UNHEALTHY;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub fn check_reconfigurations_strictly() {
 }
 
 /// The voters and their connections, as this member sees them.
-pub(super) struct Electorate {
+pub(crate) struct Electorate {
     voters: usize,
     /// This member, and those with a connection of sufficient age.
     settled: usize,
@@ -32,7 +32,7 @@ pub(super) struct Electorate {
 impl Electorate {
     /// `None` if the check is off. `connected_for` returns the age of the connection to another
     /// member.
-    pub(super) fn seen_by(
+    pub(crate) fn seen_by(
         own: NodeId,
         voters: &[NodeId],
         connected_for: impl Fn(NodeId) -> Option<Duration>,
@@ -55,14 +55,14 @@ impl Electorate {
     }
 
     /// Whether a voter may be added. The new one counts as failed.
-    pub(super) fn may_add(&self) -> Result<(), ProtocolError> {
+    pub(crate) fn may_add(&self) -> Result<(), ProtocolError> {
         let majority = self.voters.div_ceil(2) + 1;
         healthy(self.voters == 1 || self.settled >= majority)
     }
 
     /// Whether an active voter may be removed. The removal of the only one is refused elsewhere,
     /// when the change is applied.
-    pub(super) fn may_remove(&self) -> Result<(), ProtocolError> {
+    pub(crate) fn may_remove(&self) -> Result<(), ProtocolError> {
         healthy(self.voters <= 1 || self.settled > 1 + (self.voters - 1) / 2)
     }
 }
