@@ -6,6 +6,7 @@ use std::path::Path;
 use cli::arguments::StartDevOptions;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use node::{NodeConfig, Protocol, Service};
+use operator::Recording;
 use postgres::{PostgresFace, SpreadLimits};
 use redis::AvailableDatabases;
 use temporal::InitialSetup;
@@ -49,7 +50,13 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
         temporal::LONG_POLLS,
         s3::LONG_CALLS,
     ];
-    services.push(web::service(config, long_polls.concat(), move |node| available.at(node)));
+    let recording = if web::has_console(config) {
+        Recording::On { long_polls: long_polls.concat() }
+    } else {
+        Recording::Off
+    };
+    let console = operator::console(config, recording);
+    services.push(web::service(config, console, move |node| available.at(node)));
     Ok(services)
 }
 

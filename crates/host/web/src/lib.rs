@@ -6,9 +6,9 @@
 //!                         ├─▶ documents
 //!                         └─▶ shared_answers ─▶ node ─▶ Face::report ─▶ visibility
 //! ```
-//! Services declare their pages, scripts and questions (`node::ConsolePart`). This crate declares
-//! Cluster, Time and Space in the same way (`pages`), and keeps the `history` behind them. The
-//! frame and the components for all pages are in the folder `page`.
+//! Services declare their pages, scripts and questions (`node::ConsolePart`). The folder `page` has
+//! the frame, the components for all pages, and the scripts of Cluster, Time and Space. Not here:
+//! the answers and the history behind those three (`operator`).
 //!
 //! Invariants: only the edits of documents change data, and no route needs a majority. Every answer
 //! of the console passes the filter for its viewer.
@@ -18,11 +18,8 @@ mod documents;
 mod files;
 mod front_end;
 mod guard;
-mod history;
 mod limits;
 mod login;
-mod machine;
-mod pages;
 mod query;
 mod refusal;
 mod reply_memory;
@@ -32,4 +29,4 @@ mod shared_answers;
 mod visibility;
 
 pub use documents::job_process::run_jobs;
-pub use service::{PROTOCOLS, service};
+pub use service::{PROTOCOLS, has_console, service};

@@ -1,4 +1,4 @@
-//! Limits of the web port and of the history.
+//! Limits of the web port.
 
 use std::time::Duration;
 
@@ -58,19 +58,5 @@ pub(crate) const SHARED_ANSWERS_MAX: usize = 32;
 /// A failure is shared this long at most.
 pub(crate) const FAILURE_SHARED: Duration = Duration::from_secs(1);
 
-pub(crate) const SERIES_MAX: usize = 64;
-/// Each series has an hour by second, and a day by minute.
-pub(crate) const SECONDS_KEPT: u64 = 3600;
-pub(crate) const MINUTES_KEPT: u64 = 24 * 60;
-pub(crate) const EVENTS_MAX: usize = 2000;
-pub(crate) const SLOW_REQUESTS_MAX: usize = 200;
-/// The description of a slow request is cut to this length.
-pub(crate) const DESCRIPTION_BYTES_MAX: usize = 512;
-
-/// Values of a series, and events, in one answer.
-pub(crate) const COLUMNS_MAX: u64 = 300;
-pub(crate) const EVENTS_SHOWN_MAX: usize = 300;
-
 const _: () = assert!(LOGINS_RUNNING_MAX < ADDRESS_LOGINS_MAX && ADDRESS_LOGINS_MAX < LOGINS_MAX);
 const _: () = assert!(QUERY_BYTES_MAX < HEADER_BYTES_MAX as usize);
-const _: () = assert!(SERIES_MAX as u64 * (SECONDS_KEPT + MINUTES_KEPT) * 4 < 3 << 19, "1.5 MiB");
