@@ -3,7 +3,6 @@
 //! Invariant: nothing here is generic, so hyper's connection code is compiled once, in this crate.
 //! Not here: when a connection ends; each port has its own rules.
 
-use axum::routing::future::RouteFuture;
 use hyper::body::Incoming;
 use hyper::service::Service;
 use hyper::{Request, Response};
@@ -25,8 +24,6 @@ pub type Handler = Box<dyn FnMut(Request<Incoming>) -> Answer + Send>;
 pub enum Answer {
     /// Dropped if the client leaves.
     Boxed(BoxFuture<Response<Body>, Infallible>),
-    /// From a router; also dropped if the client leaves.
-    Routed(RouteFuture<Infallible>),
     /// Runs to its end in any case.
     Spawned(JoinHandle<Response<Body>>),
 }
@@ -116,9 +113,6 @@ impl Future for Answer {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match self.get_mut() {
             Answer::Boxed(future) => future.as_mut().poll(context).map(|Ok(reply)| Ok(reply)),
-            Answer::Routed(future) => {
-                Pin::new(future).poll(context).map(|Ok(reply)| Ok(reply.map(Body::new)))
-            }
             Answer::Spawned(task) => Pin::new(task).poll(context),
         }
     }

@@ -9,9 +9,11 @@ use crate::login::Logins;
 use crate::reply_memory::ReplyMemory;
 use crate::routes;
 use crate::shared_answers::SharedAnswers;
-use axum::Router;
+use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
-use grpc::{Answer, Handler, HttpConnection};
+use axum::http::header::CONTENT_LENGTH;
+use axum::http::{Method, Response};
+use grpc::{Answer, BoxedBody, Handler, HttpConnection};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use node::{Access, ClientConnection, ClientPort, NodeHandle, SecureStream, WebConfig};
@@ -21,7 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
-use tonic::codegen::Service;
 
 /// What all connections of a node share.
 pub(crate) struct Port {
@@ -96,12 +97,11 @@ async fn converse(visit: Visit, stream: SecureStream) {
     builder.http2().max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEADER_BYTES_MAX);
     let has_asked = Arc::new(AtomicBool::new(false));
     let asked = Arc::clone(&has_asked);
-    let answer = move |visit: State<Visit>, request: Request| {
+    let handler: Handler = Box::new(move |request| {
         asked.store(true, Ordering::Relaxed);
-        routes::answer(visit, request)
-    };
-    let mut router: Router = Router::new().fallback(answer).with_state(visit);
-    let handler: Handler = Box::new(move |request| Answer::Routed(router.call(request)));
+        let (visit, request) = (visit.clone(), request.map(Body::new));
+        Answer::Boxed(Box::pin(async move { Ok(answer(visit, request).await) }))
+    });
     // The library's timeout covers neither HTTP/2 nor a client that has not said which it speaks.
     let idle = async {
         sleep(REQUEST_TIMEOUT).await;
@@ -126,4 +126,14 @@ async fn converse(visit: Visit, stream: SecureStream) {
         },
         () = node.stopping() => {}
     }
+}
+
+/// A HEAD request gets the headers of a GET, with the length of the body that is left out.
+async fn answer(visit: Visit, request: Request) -> Response<BoxedBody> {
+    let is_head = request.method() == Method::HEAD;
+    let mut response = routes::answer(State(visit), request).await;
+    if let Some(length) = response.body().size_hint().exact() {
+        response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
+    }
+    response.map(|body| if is_head { BoxedBody::empty() } else { BoxedBody::new(body) })
 }
