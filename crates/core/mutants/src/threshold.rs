@@ -92,6 +92,34 @@ thresholds! {
     SweptChunks,
     /// Parts of a file that a reader looks up at once.
     JoinedParts,
+    /// Effects in a round of the outbox. It also bounds the keys that share a revision.
+    RoundEffects,
+    /// Bytes of effects in such a round. It also bounds the keys that share a revision.
+    RoundBytes,
+    /// Bytes of the outbox's batches that a group gets at once.
+    ShipmentBytes,
+    /// Partitions with a backlog above which all new effects wait.
+    Backlogs,
+    /// Updates of a document in one merge.
+    MergedUpdates,
+    /// Updates of a document that are saved together, or read together for clients.
+    BatchedUpdates,
+    /// Bytes of the programs that an available database syncs together.
+    SyncedProgramBytes,
+    /// Changed keys of an available database that listeners are told by name.
+    NamedKeys,
+    /// Elements that a program removes from an available database before others have their turn.
+    RemovedElements,
+    /// Expired keys that a step of housekeeping removes from available databases.
+    ExpiredAvailableKeys,
+    /// Bytes of batches that one step of a topic's cleaning reads.
+    CleanedBytes,
+    /// Bytes of a partition's segment.
+    SegmentBytes,
+    /// Rows that one read of a table scan fetches.
+    ScanChunk,
+    /// Rows that a SQL session hands out before its host may do something else.
+    RowsPerTurn,
 }
 
 /// A shrunk value for some thresholds.

@@ -46,12 +46,20 @@ fn draw(threshold: Threshold, seed: Seed) -> Option<usize> {
 fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
     match threshold {
         Threshold::FewChanges | Threshold::RemovedAtApply => 0..=3,
+        Threshold::Backlogs => 0..=1,
+        Threshold::ExpiredAvailableKeys => 1..=2,
         Threshold::AnswersInMessage
         | Threshold::DeletedKeys
         | Threshold::ChangesPerPart
         | Threshold::ChunksPerLook
         | Threshold::NamedFields
+        | Threshold::NamedKeys
+        | Threshold::RowsPerTurn
         | Threshold::JoinedParts => 1..=3,
+        Threshold::ScanChunk => 1..=8,
+        Threshold::MergedUpdates | Threshold::BatchedUpdates => 2..=4,
+        // The judge expects a session's key to go in one step. It has up to three elements.
+        Threshold::RemovedElements => 3..=5,
         Threshold::DeletedRunRows => 2..=3,
         Threshold::CatalogChunk
         | Threshold::IntroducedProducers
@@ -61,13 +69,19 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         Threshold::RecentChanges | Threshold::KnownDeletions | Threshold::MigrationChunk => 1..=30,
         Threshold::BackgroundStep
         | Threshold::ReadSpans
+        | Threshold::RoundEffects
         | Threshold::TrimmedEntries
         | Threshold::CollectedContents
         | Threshold::SweptChunks => 6..=24,
         Threshold::ClearedVersions => 32..=128,
-        Threshold::DecidedBytes | Threshold::CompactedKeyBytes | Threshold::CheckedBytes => 1..=400,
+        Threshold::DecidedBytes
+        | Threshold::CompactedKeyBytes
+        | Threshold::CheckedBytes
+        | Threshold::ShipmentBytes
+        | Threshold::SyncedProgramBytes => 1..=400,
+        Threshold::CleanedBytes | Threshold::SegmentBytes => 100..=3_000,
         Threshold::CatchUpBytes | Threshold::SentNameBytes => 500..=3_000,
-        Threshold::FeedBytes => 1_500..=4_000,
+        Threshold::FeedBytes | Threshold::RoundBytes => 1_500..=4_000,
         Threshold::MovedRowBytes
         | Threshold::CopiedRecordBytes
         | Threshold::GossipBytes

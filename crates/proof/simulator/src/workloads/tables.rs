@@ -73,8 +73,9 @@ impl Workload for Tables {
 
     fn clients(&self, roster: &mut Roster<'_>) {
         roster.round = Round::Second;
-        let feed_bytes = roster.thresholds.get(&Threshold::FeedBytes).copied();
-        let script = move |number, rng| EffectScript::new(number, feed_bytes, rng);
+        let parts = [Threshold::FeedBytes, Threshold::RoundBytes];
+        let part_bytes = parts.iter().filter_map(|one| roster.thresholds.get(one).copied()).min();
+        let script = move |number, rng| EffectScript::new(number, part_bytes, rng);
         add_scripts(roster, Feature::EFFECTS, EFFECT_CLIENTS, script);
         if roster.features.contains(&Feature::TOPICS) {
             roster.add(Feature::EFFECTS, 1, |_, rng| TopicFounder::new(rng));

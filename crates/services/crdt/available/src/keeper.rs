@@ -13,7 +13,7 @@ use commands::{Answer, AvailableProgram};
 use leaderless::{Dot, Exchange, Question, Step, Vector};
 use merging::limits::{COMPARED_AT_ONCE, LOG_BYTES_MAX};
 use merging::{Merger, Start, SyncedBatch};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -302,7 +302,7 @@ impl<H: Host> Keeper<H> {
         self.run_views()?;
         let (mut done, mut bytes) = (Vec::new(), 0);
         for _ in 0..self.running.len() {
-            if bytes > TOGETHER_BYTES {
+            if Threshold::SyncedProgramBytes.is_exceeded(bytes, TOGETHER_BYTES) {
                 break;
             }
             let Some((mut program, copies, sender)) = self.running.pop_front() else { break };
@@ -315,7 +315,7 @@ impl<H: Host> Keeper<H> {
                 Some((answers, last)) => done.push((self.ran(answers, last), copies, sender)),
                 None => {
                     // It has removed a part of many elements.
-                    bytes += TOGETHER_BYTES / 4;
+                    bytes += Threshold::SyncedProgramBytes.of(TOGETHER_BYTES) / 4;
                     self.running.push_back((program, copies, sender));
                 }
             }
@@ -368,8 +368,10 @@ impl<H: Host> Keeper<H> {
     }
 
     fn publish(&mut self, batch: SyncedBatch) -> Result<(), StoreFailure> {
-        let named = self.host.has_listeners().then(|| batch.changed_keys(&self.engine, NAMED_MAX));
+        let most = Threshold::NamedKeys.of(NAMED_MAX);
+        let named = self.host.has_listeners().then(|| batch.changed_keys(&self.engine, most));
         let changes = named.transpose()?;
+        Threshold::NamedKeys.crossed_if(matches!(changes, Some(None)));
         self.merger.publish(batch)?;
         self.host.published(self.merger.version(), changes)
     }

@@ -9,7 +9,7 @@ mod opaque_content;
 
 use crate::job::{Job, JobKind, JobOutput};
 use bytes::Bytes;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use opaque_content::{unwrap, wrap};
 use yrs::updates::decoder::Decode;
 use yrs::updates::encoder::Encode;
@@ -60,10 +60,12 @@ fn write(update: &Update) -> Vec<u8> {
 
 /// Merges in a tree, in n log n steps.
 fn join(mut updates: Vec<Update>) -> Update {
+    let width = Threshold::MergedUpdates.of(MERGED_AT_ONCE);
+    Threshold::MergedUpdates.crossed_if(updates.len() > width);
     while updates.len() > 1 {
-        let merges = updates.len().div_ceil(MERGED_AT_ONCE);
+        let merges = updates.len().div_ceil(width);
         let mut rest = updates.into_iter();
-        let merge = |_| Update::merge_updates(rest.by_ref().take(MERGED_AT_ONCE));
+        let merge = |_| Update::merge_updates(rest.by_ref().take(width));
         updates = (0..merges).map(merge).collect();
     }
     updates.pop().unwrap_or_default()

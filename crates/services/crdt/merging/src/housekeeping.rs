@@ -8,7 +8,7 @@ use crate::reader::read_element;
 use bytes::Bytes;
 use clocks::{NodeId, WallTime};
 use leaderless::{Origin, Vector};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use store::{EngineSnapshot, StoreFailure};
@@ -62,12 +62,13 @@ impl Merger {
         let to = LAYOUT.key(DUE, &self.time_ms().saturating_add(1).to_be_bytes());
         let from = LAYOUT.key(DUE, b"").max(self.due_from.clone()).min(to.clone());
         let found = self.overlay().scan(Bound::Included(&from[..]), Bound::Excluded(&to[..]));
-        let due = found.take(REMOVED_AT_ONCE).map(|pair| Ok(pair?.0));
+        let keys_max = Threshold::ExpiredAvailableKeys.of(REMOVED_AT_ONCE);
+        let due = found.take(keys_max).map(|pair| Ok(pair?.0));
         let due = due.collect::<Result<Vec<_>, StoreFailure>>()?;
         self.due_from = due.first().cloned().unwrap_or(to);
         let keys: Vec<Bytes> = due.iter().map(|due| name_in(due).slice(8..)).collect();
         let mut most = REMOVED_AT_ONCE;
-        self.has_expired = keys.len() == REMOVED_AT_ONCE;
+        self.has_expired = Threshold::ExpiredAvailableKeys.crossed_if(keys.len() == keys_max);
         for key in keys {
             if !self.remove_expired(&key, &mut most)? {
                 self.has_expired = true;

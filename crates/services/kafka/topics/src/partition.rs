@@ -3,7 +3,7 @@
 use crate::limits::{EPOCHS_MAX, SEGMENT_BYTES};
 use crate::record_batch::BatchHeader;
 use clocks::Term;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeMap;
 
 /// Whether a group has a partition (`partition_move`).
@@ -165,7 +165,7 @@ impl Partition {
         self.appended_bytes += header.bytes as u64;
         self.end += u64::from(header.last_offset_delta) + 1;
         let bytes = self.appended_bytes - self.segment.bytes_before;
-        if bytes < SEGMENT_BYTES {
+        if !Threshold::SegmentBytes.is_reached(bytes as usize, SEGMENT_BYTES as usize) {
             return None;
         }
         let closed = ClosedSegment { last_offset: self.end - 1, is: self.segment, bytes };

@@ -22,7 +22,7 @@ use crate::refounding::Refounding;
 use crate::snapshot::RECORDS;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Term};
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::codec::get_i64;
@@ -484,7 +484,9 @@ impl TopicMachine {
                     if start.is_some_and(|start| number >= start) {
                         break;
                     }
-                    if removed.changes.len() >= budget || bytes >= CLEANING_BYTES {
+                    if removed.changes.len() >= budget
+                        || Threshold::CleanedBytes.is_reached(bytes, CLEANING_BYTES)
+                    {
                         next = Some(number);
                         break;
                     }
@@ -697,7 +699,7 @@ impl Machine for TopicMachine {
             return Ok((!removed.changes.is_empty()).then_some(removed));
         }
         let start = |id| self.partitions.get(&id).map_or(0, |partition| partition.start);
-        let limits = (budget, CLEANING_BYTES);
+        let limits = (budget, Threshold::CleanedBytes.of(CLEANING_BYTES));
         let Step { partition, mut changes, freed_bytes } =
             self.compactions.step((state, layout), limits, start)?;
         if freed_bytes != 0 {

@@ -12,6 +12,7 @@ use crate::partitioner::Partitioning;
 use crate::round::RoundRecord;
 use crate::unanswered::{State, Unanswered};
 use clocks::Term;
+use mutants::Threshold;
 use rows::{FeedPosition, Reader, Write};
 use std::collections::BTreeMap;
 use store::StoreFailure;
@@ -58,7 +59,7 @@ impl<'a> NextRound<'a> {
         answered.sort_unstable();
         let (mut deleted, mut begun, mut bytes) = (0, 0, 0);
         for (_, partition) in answered {
-            if deleted.max(begun) >= ROUND_EFFECTS || bytes >= ROUND_BYTES {
+            if is_full(deleted.max(begun), bytes) {
                 break;
             }
             let backlog = self.record.backlogs[&partition];
@@ -66,7 +67,7 @@ impl<'a> NextRound<'a> {
                 let messages = backlog::read_batch(reader, &partition, &backlog)?;
                 let is_alone = written_bytes == 0;
                 written_bytes += messages.iter().map(Message::bytes).sum::<usize>();
-                if !is_alone && written_bytes > ROUND_BYTES {
+                if !is_alone && Threshold::RoundBytes.is_exceeded(written_bytes, ROUND_BYTES) {
                     break;
                 }
                 self.undeliverable
@@ -77,7 +78,7 @@ impl<'a> NextRound<'a> {
             self.writes.extend((first..batch_end).map(delete));
             deleted += (batch_end - first) as usize;
             let mut next = batch_end;
-            while next < end && begun < ROUND_EFFECTS && bytes < ROUND_BYTES {
+            while next < end && !is_full(begun, bytes) {
                 bytes += backlog::read(reader, &partition, next)?.len();
                 begun += 1;
                 next += 1;
@@ -153,4 +154,10 @@ impl<'a> NextRound<'a> {
         backlog.end += 1;
         self.writes.push(Write { key, value: Some(effect.encode()) });
     }
+}
+
+/// Whether a round takes no further effects from backlogs.
+fn is_full(effects: usize, bytes: usize) -> bool {
+    Threshold::RoundEffects.is_reached(effects, ROUND_EFFECTS)
+        || Threshold::RoundBytes.is_reached(bytes, ROUND_BYTES)
 }

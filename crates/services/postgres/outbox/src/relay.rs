@@ -26,6 +26,7 @@ use crate::unanswered::{Shipment, State, Unanswered};
 use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::Delivery;
+use mutants::Threshold;
 use rows::{Commit, FeedPosition, Read, ReadError, Reader, Span, Write};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use store::StoreFailure;
@@ -399,15 +400,20 @@ impl Relay {
     fn next_effects(&self, mut bytes: usize) -> usize {
         let backlogs = &self.round.backlogs;
         let is_given_up = |partition| self.unanswered.is_given_up(partition);
-        if backlogs.len() > BACKLOGS_MAX || backlogs.keys().any(is_given_up) {
+        if Threshold::Backlogs.is_exceeded(backlogs.len(), BACKLOGS_MAX)
+            || backlogs.keys().any(is_given_up)
+        {
             return 0;
         }
         let fits = |(_, effect): &&(FeedPosition, Bytes)| {
             let is_first = bytes == 0;
             bytes += effect.len();
-            is_first || bytes <= ROUND_BYTES
+            is_first || !Threshold::RoundBytes.is_exceeded(bytes, ROUND_BYTES)
         };
-        self.waiting.iter().take(ROUND_EFFECTS).take_while(fits).count()
+        let most = Threshold::RoundEffects.of(ROUND_EFFECTS);
+        let count = self.waiting.iter().take(most).take_while(fits).count();
+        Threshold::RoundEffects.crossed_if(count == most);
+        count
     }
 
     fn record(&self, reader: &Reader, round: &RoundRecord, changes: Vec<Write>) -> Errand {
@@ -432,7 +438,7 @@ struct Load {
 impl Load {
     fn add(&mut self, batch: (TopicPartition, u64), append: Append) {
         let bytes = self.bytes + append.batch.len();
-        if bytes > SHIPMENT_BYTES && !self.appends.is_empty() {
+        if !self.appends.is_empty() && Threshold::ShipmentBytes.is_exceeded(bytes, SHIPMENT_BYTES) {
             self.is_full = true;
             return;
         }

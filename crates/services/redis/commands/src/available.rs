@@ -29,6 +29,7 @@ use clocks::WallTime;
 use leaderless::Dot;
 use merging::limits::REMOVED_AT_ONCE;
 use merging::{Kind, Merger, Reader, Removal};
+use mutants::Threshold;
 use store::StoreFailure;
 use structures::Pending;
 use structures::frame::{self, Budget, Clock, Stopped};
@@ -203,10 +204,10 @@ impl AvailableProgram {
             true => merger.begin_after_all(now),
             false => merger.begin(now),
         }
-        let mut most = REMOVED_AT_ONCE;
+        let mut most = Threshold::RemovedElements.of(REMOVED_AT_ONCE);
         loop {
             if let Some(mut open) = self.open.take() {
-                if !open.go_on(merger, &mut most)? {
+                if Threshold::RemovedElements.crossed_if(!open.go_on(merger, &mut most)?) {
                     // Others may write to an expired key before all of it is removed, and their
                     // elements stay. So the call is decided anew.
                     self.open = Some(open).filter(|open| open.effect.expired.is_empty());

@@ -39,7 +39,7 @@ const MARKER: &[u8; 8] = b"!effect!";
 /// How often a transaction is given up at its end.
 const ROLL_BACK: Chance = Chance::percent(10);
 
-/// How often an effect is padded, where the feed has small parts.
+/// How often an effect is padded, where the feed's parts or the rounds are small.
 const PADDED: Chance = Chance::percent(20);
 
 /// Client and number of a transaction.
@@ -59,23 +59,23 @@ pub(crate) struct EffectScript {
     rng: Rng,
     transactions: u64,
     has_topic: bool,
-    /// The size of the feed's parts, if the seed has shrunk it.
-    feed_bytes: Option<usize>,
+    /// The size of the feed's parts or of rounds, if the seed has shrunk it.
+    part_bytes: Option<usize>,
 }
 
 impl EffectScript {
     /// A client that has done nothing.
-    pub(crate) fn new(client: u64, feed_bytes: Option<usize>, rng: Rng) -> EffectScript {
-        EffectScript { client, rng, transactions: 0, has_topic: false, feed_bytes }
+    pub(crate) fn new(client: u64, part_bytes: Option<usize>, rng: Rng) -> EffectScript {
+        EffectScript { client, rng, transactions: 0, has_topic: false, part_bytes }
     }
 
     /// Sizes are mixed, so that a small effect may fit into a part where a larger one did not.
     fn value(&mut self, done: Done) -> Bytes {
         let mut value = name(done).to_vec();
-        if let Some(feed_bytes) = self.feed_bytes
+        if let Some(part_bytes) = self.part_bytes
             && self.rng.chance(PADDED)
         {
-            value.resize(value.len() + self.rng.index(1 + feed_bytes), 0);
+            value.resize(value.len() + self.rng.index(1 + part_bytes), 0);
         }
         value.into()
     }

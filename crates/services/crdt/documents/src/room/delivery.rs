@@ -17,7 +17,7 @@ use crate::state_vector::StateVector;
 use crate::wire::{EMPTY_UPDATE, Message, place_in_order};
 use bytes::Bytes;
 use merging::ChangedKey;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,7 +60,7 @@ impl Delivery {
 
     pub(super) fn note_author(&mut self, id: Bytes, seat: &Seat) {
         // Some notices never come. An echo does no harm.
-        if self.authors.len() >= 2 * BATCH_UPDATES_MAX {
+        if self.authors.len() >= 2 * Threshold::BatchedUpdates.of(BATCH_UPDATES_MAX) {
             self.authors.clear();
         }
         self.authors.insert(id, seat.number);
@@ -128,10 +128,12 @@ impl Room {
         for field in changed.fields.iter().flatten() {
             if is_merged_or_cut(field) {
                 delivery.is_behind |= !planted(Bug::MergedNotPassedOn);
-            } else if delivery.written.len() < BATCH_UPDATES_MAX {
-                delivery.written.insert(field.clone());
-            } else {
+            } else if Threshold::BatchedUpdates
+                .is_reached(delivery.written.len(), BATCH_UPDATES_MAX)
+            {
                 delivery.is_behind = true;
+            } else {
+                delivery.written.insert(field.clone());
             }
         }
         self.wake.delivery.notify_one();

@@ -13,7 +13,7 @@ use crate::limits::{BATCH_UPDATES_MAX, DELETIONS_FACTOR};
 use crate::outbox::{Seat, Waiting};
 use crate::wire::{EMPTY_UPDATE, Message, only_deletes};
 use bytes::Bytes;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,7 +38,9 @@ impl Saving {
     /// The edits that are saved next.
     fn begin_batch(&mut self, bytes_max: usize) -> Vec<Edit> {
         let mut bytes = 0;
-        let fitting = self.edits.iter().take(BATCH_UPDATES_MAX).take_while(|edit| {
+        let most = Threshold::BatchedUpdates.of(BATCH_UPDATES_MAX);
+        Threshold::BatchedUpdates.crossed_if(self.edits.len() > most);
+        let fitting = self.edits.iter().take(most).take_while(|edit| {
             bytes += edit.update.len();
             bytes <= bytes_max
         });

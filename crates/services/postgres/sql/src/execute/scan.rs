@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mutants::{Bug, planted};
+use mutants::{Bug, Threshold, planted};
 use rows::Span;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
@@ -169,13 +169,14 @@ impl TableScan {
                 self.ready.push_back((span.start, value));
                 return Ok(true);
             }
+            let chunk = Threshold::ScanChunk.of(self.chunk);
             let found = match self.sees_earlier {
-                true => context.scan_earlier(&span, direction, self.chunk, self.check)?,
-                false => context.scan(&span, direction, self.chunk, self.check)?,
+                true => context.scan_earlier(&span, direction, chunk, self.check)?,
+                false => context.scan(&span, direction, chunk, self.check)?,
             };
             context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
             let Some((last, _)) = found.last() else { continue };
-            if found.len() == self.chunk {
+            if Threshold::ScanChunk.crossed_if(found.len() == chunk) {
                 self.spans.push_front(match direction {
                     Direction::Ascending => Span { start: Span::key(last).end, ..span },
                     Direction::Descending => Span { end: last.clone(), ..span },
@@ -235,7 +236,7 @@ pub(super) fn has_more_entries(
     for span in spans {
         let mut rest = span.clone();
         loop {
-            let limit = chunk.min(entries_max - entries + 1);
+            let limit = Threshold::ScanChunk.of(chunk).min(entries_max - entries + 1);
             let found = context.scan(&rest, Direction::Ascending, limit, Check::Never)?;
             context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
             entries += found.len();

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use mutants::Threshold;
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
 use sql_types::value::datum::{Datum, Row};
@@ -403,7 +404,7 @@ impl Session {
             Some(Running::CopyIn(_)) | None => return Ok(true),
         };
         let mut bytes = 0;
-        for _ in 0..limits::ROWS_PER_TURN {
+        for _ in 0..Threshold::RowsPerTurn.of(limits::ROWS_PER_TURN) {
             if bytes >= limits::BYTES_PER_TURN {
                 break;
             }
@@ -440,6 +441,7 @@ impl Session {
             bytes += row.bytes();
             self.steps.push_back(Step::Row(row));
         }
+        Threshold::RowsPerTurn.crossed_if(bytes < limits::BYTES_PER_TURN);
         Ok(false)
     }
 
