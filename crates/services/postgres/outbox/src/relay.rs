@@ -250,6 +250,27 @@ impl Relay {
         Ok(found)
     }
 
+    /// Reads the effects that the next round may have.
+    fn read_for_round(&mut self, reader: &Reader) -> Result<(), StoreFailure> {
+        if self.waiting.is_empty() {
+            self.read(reader)?;
+        }
+        while self.lane == Lane::Keyspace && self.would_end_within_commit(reader)? {
+            self.read(reader)?;
+        }
+        Ok(())
+    }
+
+    /// Whether all waiting effects fit into a round, and the last one's commit has unread ones.
+    fn would_end_within_commit(&self, reader: &Reader) -> Result<bool, StoreFailure> {
+        let is_cut = self.waiting.back().is_some_and(|(last, _)| *last == self.next);
+        if !is_cut || self.next_effects(0) < self.waiting.len() {
+            return Ok(false);
+        }
+        let unread = reader.feed(self.lane.storage(), &self.next, 1)?.rows;
+        Ok(unread.first().is_some_and(|(first, _)| first.at == self.next.at))
+    }
+
     /// Sends the batches whose groups can take them now.
     fn deliver(&mut self, reader: &Reader, now_ms: i64) -> Result<Option<Errand>, StoreFailure> {
         let ready = self.unanswered.ready();
@@ -321,9 +342,7 @@ impl Relay {
 
     /// Records the next round, and gives up the effects of the one before.
     fn begin_round(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
-        if self.waiting.is_empty() {
-            self.read(reader)?;
-        }
+        self.read_for_round(reader)?;
         let has_answered =
             |partition| matches!(self.unanswered.state(partition), None | Some(State::Outdated));
         let is_delivered = self.round.last.is_none();
@@ -413,7 +432,15 @@ impl Relay {
         let most = Threshold::RoundEffects.of(ROUND_EFFECTS);
         let count = self.waiting.iter().take(most).take_while(fits).count();
         Threshold::RoundEffects.crossed_if(count == most);
-        count
+        let Some((left_out, _)) = self.waiting.get(count).filter(|_| self.lane == Lane::Keyspace)
+        else {
+            return count;
+        };
+        // A transaction's keys share a revision, so only one that is larger than a round is split.
+        match self.waiting.partition_point(|(position, _)| position.at < left_out.at) {
+            0 => count,
+            of_earlier_commits => of_earlier_commits,
+        }
     }
 
     fn record(&self, reader: &Reader, round: &RoundRecord, changes: Vec<Write>) -> Errand {

@@ -1,9 +1,12 @@
 //! Relays between real groups of rows, of partitions and of keys, without a log. Each relay may die
 //! after any of its steps, and may still be at work when the next one has begun.
 
+mod dead_letters;
+mod revisions;
 mod world;
 
 use clocks::{GroupId, Monotonic};
+use mutants::{ShrunkThresholds, Threshold};
 use outbox::limits::{BACKLOGS_MAX, ENVELOPE_LEVEL, NOTED_ROWS_MAX, ROUND_EFFECTS};
 use outbox::{
     Effect, Envelope, Errand, Lane, LaneWatch, Message, Partitioning, RecordOptions, Shipment,
@@ -401,15 +404,18 @@ struct Chaos {
 }
 
 impl Chaos {
-    fn run(seed: u64) {
-        let level = if seed.is_multiple_of(4) { 3 } else { 4 };
-        let mut chaos = Chaos {
+    fn new(seed: u64, level: u32) -> Chaos {
+        Chaos {
             random: Random(seed),
             world: World::of_level(level),
             workers: [(); 2].map(|()| new_worker()),
             errands: [None, None],
             late: Vec::new(),
-        };
+        }
+    }
+
+    fn run(seed: u64) {
+        let mut chaos = Chaos::new(seed, if seed.is_multiple_of(4) { 3 } else { 4 });
         chaos.world.partitions = 1 + chaos.random.below(3) as usize;
         for _ in 0..600 {
             chaos.step();
@@ -427,19 +433,26 @@ impl Chaos {
     fn step(&mut self) {
         let which = self.random.below(2) as usize;
         match self.random.below(20) {
-            0..4 => {
+            0..=3 => {
                 let key = self.random.below(7) as usize;
                 let topic = TOPICS[self.random.below(2) as usize];
                 self.world.commit_one(topic, KEYS.get(key).copied());
             }
+            5 if self.random.one_in(10) => self.world.partitions = GROUPS.len(),
+            5 if self.random.one_in(20) => self.world.rows.raise_rules(4),
+            choice => self.act(which, choice),
+        }
+    }
+
+    /// A fault, or a step of a relay. `choice` is in `4..20`.
+    fn act(&mut self, which: usize, choice: u64) {
+        match choice {
             4 => {
                 let group = GROUPS[self.random.below(3) as usize];
                 if !self.world.silent.remove(&group) {
                     self.world.silent.insert(group);
                 }
             }
-            5 if self.random.one_in(10) => self.world.partitions = GROUPS.len(),
-            5 if self.random.one_in(20) => self.world.rows.raise_rules(4),
             5 => self.workers[which].relay.on_silence(),
             6 if self.random.one_in(3) => self.replace(which),
             7 if !self.late.is_empty() => {
@@ -518,6 +531,28 @@ impl Random {
 #[test]
 fn effects_take_place_once_whatever_happens_to_relays_and_groups() {
     (0..100).for_each(Chaos::run);
+}
+
+/// Shrinks all thresholds of the outbox.
+fn tiny_rounds(seed: u64) -> ShrunkThresholds {
+    let mut random = Random(!seed);
+    let ranges = [
+        (Threshold::RoundEffects, 1, 6),
+        (Threshold::RoundBytes, 1, 600),
+        (Threshold::ShipmentBytes, 1, 300),
+        (Threshold::Backlogs, 0, 5),
+        (Threshold::FeedBytes, 1, 2000),
+    ];
+    let draw = |(one, least, most)| (one, (least + random.below(most - least + 1)) as usize);
+    ShrunkThresholds::new(&ranges.map(draw).into())
+}
+
+#[test]
+fn effects_take_place_once_in_tiny_rounds() {
+    for seed in 0..30 {
+        let _shrunk = tiny_rounds(seed);
+        Chaos::run(seed);
+    }
 }
 
 #[test]

@@ -157,6 +157,23 @@ impl World {
         self.write(vec![message.row(self.session, 0)]);
     }
 
+    /// Commits a transaction that writes these keys.
+    pub(crate) fn commit_puts(&mut self, puts: impl Iterator<Item = (Bytes, Bytes)>) {
+        let row = |(number, (key, value))| Effect::Put { key, value }.row(self.session, number);
+        self.write((0..).zip(puts).map(row).collect());
+    }
+
+    /// Replaces a dead letter by a message in one transaction, as a retry in SQL does.
+    pub(crate) fn retry(&mut self, id: u64, message: &Message) {
+        let (key, value) = message.row(self.session, 0);
+        let writes = vec![
+            Write { key: DeadLetter::key(id), value: None },
+            Write { key, value: Some(value) },
+        ];
+        self.rows.enter(&rows::Command::Commit(Commit { writes, ..Commit::default() }));
+        self.session -= 1;
+    }
+
     /// Commits a transaction that sends one record.
     pub(crate) fn commit_one(&mut self, topic: u128, key: Option<&'static str>) {
         self.commit_many(topic, key, 1);
@@ -311,6 +328,25 @@ impl World {
             }
         }
         received
+    }
+
+    /// The batches of a topic, also of a deleted one, by partition.
+    pub(crate) fn batches(&self, topic: u128) -> [Vec<Bytes>; 3] {
+        GROUPS.map(|group| {
+            let reader = topics::Reader::open(&self.topics[&group].engine, group);
+            let all = reader.expect("it is readable").fetch(topic as u64, 0, u64::MAX, usize::MAX);
+            all.expect("memory does not fail").batches
+        })
+    }
+
+    /// The revision of a key that was written once.
+    pub(crate) fn revision(&self, key: Bytes) -> i64 {
+        let keys = keyspace::Reader::of(self.keys.machine.view()).expect("it is readable");
+        let range = keyspace::range::Range::of(keyspace::range::KeyRange::Key(key));
+        let found = keys.range(&range).expect("memory does not fail");
+        let pairs = found.expect("the revision is there").pairs;
+        assert_eq!(Vec::from_iter(pairs.iter().map(|pair| pair.version)), [1], "{range:?}");
+        pairs[0].mod_revision
     }
 
     /// How many records each partition of the first topic has.
