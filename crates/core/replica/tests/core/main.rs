@@ -12,6 +12,7 @@ mod golden;
 mod hostile_forwards;
 mod incoming_snapshot;
 mod large_commands;
+mod log_chunks;
 mod membership;
 mod read_deadlines;
 mod setbacks;
