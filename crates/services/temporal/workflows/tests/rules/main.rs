@@ -5,6 +5,7 @@ mod callers;
 mod census;
 mod dates;
 mod deadline_scans;
+mod deferred_effects;
 mod deleted_records;
 mod frames;
 mod histories;
