@@ -2,6 +2,8 @@
 
 use super::near_the_ends::{fill, take_fewer_looks};
 use super::{Answer, Bytes, Call, Program, Server, call};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use std::collections::BTreeSet;
 
 impl Server {
@@ -231,4 +233,65 @@ fn a_member_that_a_dump_names_twice_is_stored_once() {
     restore.arguments.push(Bytes::from_static(dump));
     server.repeat((1, 1), &restore);
     server.expect(&[("zcard z", "1"), ("zrange z 0 -1", "[a]"), ("zcount z 2 2", "1")]);
+}
+
+/// How many elements are cut off: on both sides of the limit above which a cut goes in steps
+/// or moves the others, and well above it.
+const CUTS: [usize; 3] = [10_000, 10_001, 10_700];
+
+/// Sizes of the elements that are left. Those that are cut off repeat them, a tenth as large.
+fn sizes() -> impl Strategy<Value = Vec<usize>> {
+    prop::collection::vec(prop_oneof![4 => 0..10_usize, 1 => 0..3_000_usize], 2..40)
+}
+
+fn elements(cut: usize, sizes: &[usize]) -> Vec<String> {
+    let all = sizes.iter().cycle().take(cut).map(|size| size / 10).chain(sizes.iter().copied());
+    all.enumerate().map(|(place, size)| format!("{place}{}", "x".repeat(size))).collect()
+}
+
+fn list_of(items: &[String]) -> String {
+    format!("[{}]", items.join(" "))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 1,
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn lists_and_sorted_sets_keep_the_rest(sizes in sizes(), front in 0..10_000_usize) {
+        for cut in CUTS {
+            let (mut server, all) = (Server::new(), elements(cut, &sizes));
+            // What is left of the list lies in its middle, and of the sorted set at its ends.
+            let (before, left) = all.split_at(cut);
+            let list = [&before[..front], left, &before[front..]].concat();
+            fill(&mut server, "rpush l", list.len(), |at| list[at].clone());
+            server.call(&format!("ltrim l {front} {}", front + left.len() - 1));
+            prop_assert_eq!(server.read("lrange l 0 -1"), list_of(left));
+
+            let (low, high) = left.split_at(1 + front % (left.len() - 1));
+            let set = [low, before, high].concat();
+            fill(&mut server, "zadd z", set.len(), |at| format!("{at} {}", set[at]));
+            let removal = format!("zremrangebyrank z {} {}", low.len(), low.len() + cut - 1);
+            server.expect(&[(&removal, &cut.to_string()), ("zrange z 0 -1", &list_of(left))]);
+        }
+    }
+
+    #[test]
+    fn streams_keep_their_last_entries(sizes in sizes()) {
+        let by_length = format!("xtrim s maxlen {}", sizes.len());
+        let in_steps = format!("xtrim s maxlen ~ {} limit 20000", sizes.len());
+        for (cut, trim) in CUTS.into_iter().zip([&by_length, &by_length, &in_steps]) {
+            let (mut server, all) = (Server::new(), elements(cut, &sizes));
+            let add = |(id, value)| call(&format!("xadd s {id}-0 f {value}"));
+            for calls in Vec::from_iter((1..).zip(&all).map(add)).chunks(1000) {
+                server.run(&Program { wall_ms: 1_000_000, watched: vec![], calls: calls.to_vec() });
+            }
+            let entry = |(id, value)| format!("[{id}-0 [f {value}]]");
+            let left = Vec::from_iter((1..).zip(&all).skip(cut).map(entry));
+            server.expect(&[(trim, &cut.to_string()), ("xrange s - +", &list_of(&left))]);
+        }
+    }
 }
