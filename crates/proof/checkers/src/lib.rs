@@ -6,6 +6,7 @@
 //! | Promise | File | How it is fed |
 //! |---|---|---|
 //! | An operation takes effect at one moment, call to reply | [`linearizability`] | [`history`] |
+//! | One order of all operations keeps each client's | [`sequential_consistency`] | [`history`] |
 //! | Revisions are unique, follow time, explain reads | [`revision_order`] | [`history`] |
 //! | A watcher sees every change once, in order | [`watch`] | recorded streams |
 //! | Replicas agree, one leader per term, nothing committed is lost | [`agreement`] | online |
@@ -57,6 +58,7 @@ pub mod ownership;
 pub mod permissions;
 pub mod record_log;
 pub mod revision_order;
+pub mod sequential_consistency;
 pub mod serializability;
 pub mod tally;
 pub mod watch;

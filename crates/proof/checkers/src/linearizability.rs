@@ -183,15 +183,15 @@ impl<'a> Register<'a> {
     }
 }
 
-/// Numbers the values of one key.
+/// Numbers values, from 1.
 #[derive(Default)]
-struct Values<'a> {
+pub(crate) struct Values<'a> {
     numbers: BTreeMap<&'a [u8], Value>,
 }
 
 impl<'a> Values<'a> {
     /// What the operation stands for; `None` if it tells nothing.
-    fn step(&mut self, operation: &'a Operation) -> Option<Step> {
+    pub(crate) fn step(&mut self, operation: &'a Operation) -> Option<Step> {
         match (&operation.input, &operation.outcome) {
             (_, Outcome::Failed) | (Input::Get, Outcome::Unknown) => None,
             (Input::Put { value }, _) => Some(Step::Write(self.number(Some(value)))),

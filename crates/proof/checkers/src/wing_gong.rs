@@ -48,7 +48,7 @@ pub(crate) enum Step {
 
 impl Step {
     /// The value after the step; `None` if it does not fit.
-    fn apply(self, state: Value) -> Option<Value> {
+    pub(crate) fn apply(self, state: Value) -> Option<Value> {
         match self {
             Step::Write(value) => Some(value),
             Step::Read(value) => (state == value).then_some(state),
@@ -531,18 +531,20 @@ impl Links {
     }
 }
 
-struct Bits(Vec<u64>);
+/// A set of small numbers.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Bits(Vec<u64>);
 
 impl Bits {
-    fn new(count: usize) -> Self {
+    pub(crate) fn new(count: usize) -> Self {
         Bits(vec![0; count.div_ceil(64)])
     }
 
-    fn get(&self, index: usize) -> bool {
+    pub(crate) fn get(&self, index: usize) -> bool {
         self.0[index / 64] >> (index % 64) & 1 == 1
     }
 
-    fn set(&mut self, index: usize) {
+    pub(crate) fn set(&mut self, index: usize) {
         self.0[index / 64] |= 1 << (index % 64);
     }
 

@@ -5,12 +5,12 @@ use checkers::history::{History, Input, Operation, Outcome, Output, Time};
 use checkers::linearizability::{Budget, Verdict, check, check_within};
 use proptest::prelude::*;
 
-fn get(value: Option<&str>) -> (Input, Output) {
+pub(crate) fn get(value: Option<&str>) -> (Input, Output) {
     let value = value.map(|value| value.as_bytes().to_vec());
     (Input::Get, Output::Get { value, mod_revision: None })
 }
 
-fn put(value: &str) -> (Input, Output) {
+pub(crate) fn put(value: &str) -> (Input, Output) {
     (Input::Put { value: value.as_bytes().to_vec() }, Output::Put)
 }
 
@@ -24,7 +24,7 @@ fn delete(deleted: bool) -> (Input, Output) {
     (Input::Delete, Output::Delete { deleted })
 }
 
-fn answered(call: Time, at: Time, (input, output): (Input, Output)) -> Operation {
+pub(crate) fn answered(call: Time, at: Time, (input, output): (Input, Output)) -> Operation {
     let outcome = Outcome::Ok { at, revision: None, output };
     Operation { client: call, key: b"k".to_vec(), input, call, outcome }
 }
@@ -46,25 +46,27 @@ fn is_linearizable(operations: &[Operation]) -> bool {
     }
 }
 
+/// The key's value after the operation, if that explains the reply.
+pub(crate) fn apply(operation: &Operation, state: &Option<Vec<u8>>) -> Option<Option<Vec<u8>>> {
+    let output = match &operation.outcome {
+        Outcome::Ok { output, .. } => Some(output),
+        _ => None,
+    };
+    let (reply, after) = match &operation.input {
+        Input::Put { value } => (Output::Put, Some(value.clone())),
+        Input::Get => (Output::Get { value: state.clone(), mod_revision: None }, state.clone()),
+        Input::CompareAndSet { expect, set } => {
+            let succeeded = expect == state;
+            let after = if succeeded { Some(set.clone()) } else { state.clone() };
+            (Output::CompareAndSet { succeeded }, after)
+        }
+        Input::Delete => (Output::Delete { deleted: state.is_some() }, None),
+    };
+    output.is_none_or(|output| *output == reply).then_some(after)
+}
+
 /// Tries every order of every choice of unanswered operations: slow, and too plain to be wrong.
 fn brute_force(operations: &[Operation]) -> bool {
-    fn apply(operation: &Operation, state: &Option<Vec<u8>>) -> Option<Option<Vec<u8>>> {
-        let output = match &operation.outcome {
-            Outcome::Ok { output, .. } => Some(output),
-            _ => None,
-        };
-        let (reply, after) = match &operation.input {
-            Input::Put { value } => (Output::Put, Some(value.clone())),
-            Input::Get => (Output::Get { value: state.clone(), mod_revision: None }, state.clone()),
-            Input::CompareAndSet { expect, set } => {
-                let succeeded = expect == state;
-                let after = if succeeded { Some(set.clone()) } else { state.clone() };
-                (Output::CompareAndSet { succeeded }, after)
-            }
-            Input::Delete => (Output::Delete { deleted: state.is_some() }, None),
-        };
-        output.is_none_or(|output| *output == reply).then_some(after)
-    }
     fn any_order(rest: &[&Operation], state: &Option<Vec<u8>>) -> bool {
         if rest.iter().all(|operation| operation.returned().is_none()) {
             return true;
@@ -154,7 +156,7 @@ fn any_request() -> impl Strategy<Value = (Input, Output)> {
     ]
 }
 
-fn any_operation(times: u64) -> impl Strategy<Value = Operation> {
+pub(crate) fn any_operation(times: u64) -> impl Strategy<Value = Operation> {
     (any_request(), 0..times, 0..times, 0..8_u32).prop_map(|(request, from, to, kind)| match kind {
         0 | 1 => unanswered(from, request),
         2 => Operation { outcome: Outcome::Failed, ..unanswered(from, request) },
