@@ -10,6 +10,7 @@ mod membership;
 mod multi_paxos;
 mod paxos;
 mod raft;
+mod sequential_consistency;
 mod transactions;
 mod vsr;
 mod zab;
@@ -45,6 +46,11 @@ const LOGS: &[Reproduction] = &[
     },
     Reproduction { name: "vsr", protocol: "vsr", reproduce: vsr::reproduce },
     Reproduction { name: "zab", protocol: "zab", reproduce: zab::reproduce },
+    Reproduction {
+        name: "sequential-consistency",
+        protocol: "zab",
+        reproduce: sequential_consistency::reproduce,
+    },
     Reproduction { name: "isr", protocol: "isr", reproduce: isr::reproduce },
     Reproduction { name: "epaxos", protocol: "epaxos", reproduce: epaxos::reproduce },
 ];

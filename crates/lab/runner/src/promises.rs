@@ -11,6 +11,7 @@ mod membership;
 mod primary_order;
 mod record_log;
 mod responsiveness;
+mod sequential_consistency;
 mod transactions;
 mod uniqueness;
 mod validity;
@@ -53,6 +54,10 @@ const PROMISES: &[Promise] = &[
     Promise {
         name: "responsiveness",
         checker: || Box::<responsiveness::Responsiveness>::default(),
+    },
+    Promise {
+        name: "sequential-consistency",
+        checker: || Box::new(sequential_consistency::SequentialConsistency),
     },
     Promise { name: "uniqueness", checker: || Box::new(uniqueness::Uniqueness) },
     Promise { name: "validity", checker: || Box::new(validity::Validity) },
@@ -170,6 +175,11 @@ impl Judge {
         }
         let (history, open, latest) = Default::default();
         Ok(Judge { checkers, history, open, latest, is_closing: false, stop: None, overdue: None })
+    }
+
+    /// A judge of a finished run's history, for promises that depend only on what clients saw.
+    pub fn of_history(promises: &[&str], history: Vec<Call>) -> Result<Judge, PlanError> {
+        Ok(Judge { history, ..Judge::new(promises)? })
     }
 
     /// A client begins an operation. Its outcome is unknown until [`Judge::outcome`].

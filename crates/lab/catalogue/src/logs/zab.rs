@@ -14,6 +14,9 @@
 //!
 //! Links are ordered, as TCP is, and nothing is sent twice. A follower whose link breaks looks for
 //! the leader again, and passes through the three phases alone.
+//!
+//! Reads pass through the log, unless `reads` makes them local as in ZooKeeper. Local reads may be
+//! stale: they give sequential consistency, but not linearizability.
 
 mod election;
 
@@ -21,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use protocol::{About, Case, Effects, Input, Links, NodeId, Now, Protocol, Reply, Report};
-use protocol::{Request, Setup, View};
+use protocol::{Operation, Parameter, Request, RequestId, Seen, Setup, View};
 use serde::{Deserialize, Serialize};
 
 use self::election::{Candidate, Election, Vote};
@@ -37,6 +40,24 @@ const EPOCH_BEFORE_HISTORY: Case = Case {
     recorded: include_str!("../../runs/zab/epoch-before-history.run"),
     ..Case::BUG
 };
+
+const LOCAL_READS: Case = Case {
+    name: "local-reads",
+    summary: "A follower answers a read from its own state, and misses a completed write of \
+              another client. The run is still sequentially consistent.",
+    source: "ZooKeeper's reads without sync",
+    breaks: "linearizability",
+    parameters: &["reads=local"],
+    recorded: include_str!("../../runs/zab/local-reads.run"),
+    ..Case::BUG
+};
+
+const READS: Parameter = Parameter::choice(
+    "reads",
+    &["log", "local", "local-unchecked"],
+    "reads pass through the log; or a server answers them, if it has caught up with the client \
+     or always",
+);
 
 type Epoch = u64;
 
@@ -191,14 +212,14 @@ impl Protocol for Zab {
         name: "zab",
         summary: "ZooKeeper's atomic broadcast: a new leader takes over one whole history",
         source: "Junqueira et al. 2011, Zab, §IV and §V, and the ZooKeeper project's Zab.tla",
-        left_out: "observers, reconfiguration, local reads, discovery without whole histories; \
+        left_out: "observers, reconfiguration, sessions, discovery without whole histories; \
                    transactions are requests, not changes",
         promises: &["agreement", "linearizability", "primary-order", "progress"],
         links: Links::Ordered,
         fewest_nodes: 3,
         heartbeats: &["Ping", "Pong", "Tick"],
-        parameters: &[CHECKPOINT],
-        cases: &[EPOCH_BEFORE_HISTORY],
+        parameters: &[CHECKPOINT, READS],
+        cases: &[EPOCH_BEFORE_HISTORY, LOCAL_READS],
         ..About::LOG
     };
 
@@ -550,6 +571,11 @@ impl Zab {
 /// Phase 3: broadcast, steps l.3.1 to f.3.3.
 impl Zab {
     fn on_request(&mut self, request: Request, out: &mut Out) {
+        if let Operation::Read { key } = &request.operation
+            && self.reads_locally(request.id)
+        {
+            return out.reply(request.id, Reply::Value(self.history.service().get(key).cloned()));
+        }
         match self.state {
             State::Leading(Leader { phase: LeaderPhase::Broadcast { .. }, .. }) => {}
             State::Following { leader, phase: FollowerPhase::Broadcast } => {
@@ -562,6 +588,24 @@ impl Zab {
             let counter = if last.epoch == epoch { last.counter + 1 } else { 1 };
             report_proposal(self.history.end() + 1, &request, self.history.last(), out);
             self.append(Transaction { zxid: Zxid { epoch, counter }, request }, out);
+        }
+    }
+
+    /// A client's view must never go back. ZooKeeper's clients send the last zxid that they have
+    /// seen; the lab's send none. So a read is local only if it is the client's first request, or
+    /// follows a write that this server has delivered.
+    fn reads_locally(&self, read: RequestId) -> bool {
+        let has_caught_up = || {
+            read.number <= 1 || {
+                let before =
+                    self.history.service().seen(RequestId { number: read.number - 1, ..read });
+                matches!(before, Seen::Answered(reply) if !matches!(reply, Reply::Value(_)))
+            }
+        };
+        match self.setup.choice(READS.name) {
+            "local" => has_caught_up(),
+            "local-unchecked" => true,
+            _ => false,
         }
     }
 

@@ -47,7 +47,8 @@ fn each_protocol_holds_against_the_adversary() {
 fn the_quick_results_are_reproduced() {
     let directory = tempfile::tempdir().unwrap();
     let quick = "raft paxos flp multi-paxos vsr zab isr epaxos dynamo crdt clocks 2pc 3pc tcc \
-                 percolator spanner calvin ramp phi bully emergent retries";
+                 percolator spanner calvin ramp phi bully emergent retries \
+                 sequential-consistency two-generals";
     let said = lab(directory.path(), 0, &format!("reproduce {quick}"));
     assert!(said.contains("1,000 ballots, 0 decisions, 0 faults"), "{said}");
 }

@@ -13,32 +13,28 @@ const QUOTED_MAX: usize = 6;
 
 impl Checker for Linearizability {
     fn judge(&self, calls: &[Call]) -> Result<(), Finding> {
-        let mut history = History::new();
-        for call in calls {
-            let (Some(key), Some(input)) = (call.request.operation.key(), input(call)) else {
-                continue;
-            };
-            let (client, key) = (call.request.id.client.number().into(), bytes(key));
-            let mut operation = history::Operation {
-                client,
-                key,
-                input,
-                call: call.at.0,
-                outcome: Outcome::Unknown,
-            };
-            translate_reply(call, &mut operation)?;
-            history.push(operation);
-        }
-        match linearizability::check(&history) {
+        match linearizability::check(&translate(calls)?) {
             Verdict::Linearizable => Ok(()),
             Verdict::Unknown { why } => Err(Finding::Undecided(why)),
-            Verdict::Violation(violation) => {
-                let is_needed =
-                    |call: &&Call| violation.window.iter().any(|it| it.call == call.at.0);
-                Err(explain(&calls.iter().filter(is_needed).collect::<Vec<_>>()))
-            }
+            Verdict::Violation(violation) => Err(explain(calls, &violation.window)),
         }
     }
+}
+
+/// The calls on keys. Fails at a reply of the wrong kind.
+pub(super) fn translate(calls: &[Call]) -> Result<History, Finding> {
+    let mut history = History::new();
+    for call in calls {
+        let (Some(key), Some(input)) = (call.request.operation.key(), input(call)) else {
+            continue;
+        };
+        let (client, key) = (call.request.id.client.number().into(), bytes(key));
+        let mut operation =
+            history::Operation { client, key, input, call: call.at.0, outcome: Outcome::Unknown };
+        translate_reply(call, &mut operation)?;
+        history.push(operation);
+    }
+    Ok(history)
 }
 
 fn bytes(value: &Value) -> Vec<u8> {
@@ -89,7 +85,9 @@ fn translate_reply(call: &Call, operation: &mut history::Operation) -> Result<()
 }
 
 /// Tells the operations that contradict each other in the order of their calls.
-fn explain(calls: &[&Call]) -> Finding {
+pub(super) fn explain(calls: &[Call], window: &[history::Operation]) -> Finding {
+    let is_needed = |call: &&Call| window.iter().any(|it| it.call == call.at.0);
+    let calls: Vec<&Call> = calls.iter().filter(is_needed).collect();
     let mut sentence = "No order explains this: ".to_owned();
     for (index, call) in calls.iter().enumerate().take(QUOTED_MAX) {
         if let Some(before) = index.checked_sub(1).map(|before| calls[before]) {
