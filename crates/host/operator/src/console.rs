@@ -56,8 +56,7 @@ impl Face for ConsoleFace {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let Some(history) = self.pages.history.clone() else { return Vec::new() };
-        let (disk, long_polls) = (self.pages.disk.clone(), self.long_polls.clone());
-        vec![Box::pin(history::record(node, history, disk, long_polls))]
+        vec![Box::pin(history::record(node, history, self.long_polls.clone()))]
     }
 
     fn report(

@@ -12,7 +12,6 @@ pub(crate) use events::Event;
 pub(crate) use series::Window;
 
 use crate::limits::{DESCRIPTION_BYTES_MAX, SLOW_REQUESTS_MAX};
-use crate::machine::DataDisk;
 use clocks::Monotonic;
 use events::{EventLog, Observer};
 use node::{NodeHandle, SlowRequest, monotonic_now, wall_now};
@@ -61,15 +60,10 @@ impl History {
 }
 
 /// Fills the history until it is dropped.
-pub(crate) async fn record(
-    node: NodeHandle,
-    history: Arc<History>,
-    disk: DataDisk,
-    long_polls: Vec<&'static str>,
-) {
+pub(crate) async fn record(node: NodeHandle, history: Arc<History>, long_polls: Vec<&'static str>) {
     let listening = Arc::clone(&history);
     node.on_slow_requests(move |request| listening.note_slow(request));
-    let mut sampler = Sampler::new(&node, disk, long_polls, monotonic_now());
+    let mut sampler = Sampler::new(&node, long_polls, monotonic_now());
     let mut observer = Observer::new(monotonic_now());
     loop {
         let now = monotonic_now();

@@ -6,18 +6,17 @@
 //! | `p99`, `p99.PROTOCOL`, without long polls | milliseconds |
 //! | `sync`, `commit`, `apply`: the 99th percentiles of these stages | milliseconds |
 //! | `cpu` | cores |
-//! | `memory`, `state`, `free` | bytes |
+//! | `memory`, `state` | bytes |
 
 use super::second;
 use super::series::{Sample, Summary};
-use crate::machine::{self, DataDisk};
+use crate::machine;
 use clocks::Monotonic;
 use node::{CallTotals, NodeHandle};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) struct Sampler {
-    disk: DataDisk,
     long_polls: Vec<&'static str>,
     before: Reading,
 }
@@ -39,13 +38,8 @@ struct Counts {
 }
 
 impl Sampler {
-    pub(super) fn new(
-        node: &NodeHandle,
-        disk: DataDisk,
-        long_polls: Vec<&'static str>,
-        now: Monotonic,
-    ) -> Sampler {
-        Sampler { disk, before: Reading::of(node, &long_polls, now), long_polls }
+    pub(super) fn new(node: &NodeHandle, long_polls: Vec<&'static str>, now: Monotonic) -> Sampler {
+        Sampler { before: Reading::of(node, &long_polls, now), long_polls }
     }
 
     /// The values of the second that has ended since the last sample, if one has.
@@ -56,11 +50,7 @@ impl Sampler {
         let reading = Reading::of(node, &self.long_polls, now);
         let mut values = reading.since(&self.before);
         self.before = reading;
-        let levels = [
-            ("memory", machine::resident_bytes()),
-            ("state", Some(node.engine_bytes())),
-            ("free", self.disk.space().map(|space| space.free)),
-        ];
+        let levels = [("memory", machine::resident_bytes()), ("state", Some(node.engine_bytes()))];
         for (name, bytes) in levels {
             values.extend(bytes.map(|bytes| (name.to_owned(), Summary::Mean, bytes as f64)));
         }

@@ -19,11 +19,11 @@ pub struct StartOptions {
     /// Name of this node, unique in its cluster [default: default].
     #[arg(long)]
     pub name: Option<String>,
-    /// Rack, zone or room of this node: each group of topics or tables is in several [default: as
-    /// before].
+    /// Rack or availability zone of this node. Replicas of topics and tables are spread across
+    /// zones [default: unchanged].
     #[arg(long)]
     pub rack: Option<String>,
-    /// Region of this node: quorum views can stay within one [default: as before].
+    /// Region of this node: quorum views can stay within one region [default: unchanged].
     #[arg(long)]
     pub region: Option<String>,
     /// Data directory [default: quorate-data/NAME].
@@ -50,7 +50,7 @@ pub struct StartOptions {
     /// all of them [default: this node].
     #[arg(long)]
     pub initial_cluster: Option<String>,
-    /// Part of the cluster's id. Use different tokens for clusters with the same members [default:
+    /// Part of the cluster's id. Use different tokens for clusters with the same nodes [default:
     /// quorate-cluster].
     #[arg(long)]
     pub initial_cluster_token: Option<String>,
@@ -59,8 +59,8 @@ pub struct StartOptions {
     pub advertise_etcd: Option<String>,
     #[command(flatten)]
     pub faces: FaceOptions,
-    /// While authentication is on, let browsers in without the certificate that --trusted-ca-file
-    /// asks for [default: false].
+    /// While authentication is on, accept browsers without the client certificate that
+    /// --trusted-ca-file requires [default: false].
     #[arg(long, value_name = "BOOL")]
     pub web_skip_client_cert: Option<bool>,
     /// What --web serves: console, documents, or both with a comma [default: both].
@@ -73,19 +73,18 @@ pub struct StartOptions {
     /// URL of Temporal's own web UI. The console links workflows to it [default: none].
     #[arg(long, value_name = "URL")]
     pub temporal_ui: Option<String>,
-    /// Move rows of tables to other groups when their group has much more to do or to keep
-    /// [default: true].
+    /// Rebalance tables: move rows out of a Raft group that has much more load or data than the
+    /// others [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
-    /// Finalize an upgrade as soon as all members run the new version with this setting. There is
-    /// no rollback then [default: false].
+    /// Finalize an upgrade as soon as all nodes run the new version with this setting. There is no
+    /// rollback then [default: false].
     #[arg(long, value_name = "BOOL")]
     pub auto_finalize: Option<bool>,
-    /// MiB that all uploads of files may have under way. Other writes wait behind them
-    /// [default: 2].
+    /// MiB that all S3 uploads may have in flight. Other writes wait behind them [default: 2].
     #[arg(long, value_name = "MIB")]
     pub files_window_mib: Option<u32>,
-    /// Put the files of S3's clients into the backups that this node takes [default: true].
+    /// Include S3 objects in the backups that this node takes [default: true].
     #[arg(long, value_name = "BOOL")]
     pub backup_files: Option<bool>,
     /// Hosts of the endpoints that S3's clients use, beside that of --advertise-s3, separated by
@@ -98,8 +97,8 @@ pub struct StartOptions {
     /// Milliseconds without a heartbeat after which a node starts an election [default: 1000].
     #[arg(long)]
     pub election_ms: Option<u64>,
-    /// Milliseconds for which the leader answers reads alone after a majority has answered a
-    /// heartbeat. 0: it always asks the others [default: 200].
+    /// Leader lease in milliseconds: how long the leader serves reads locally after a majority has
+    /// acknowledged a heartbeat. 0: every read checks with a majority [default: 200].
     #[arg(long)]
     pub lease_ms: Option<u64>,
     /// Type of the tokens that logged-in users send: simple, or
@@ -115,24 +114,25 @@ pub struct StartOptions {
     /// Size of the storage engine's cache in MiB [default: 128, at most an eighth of the memory].
     #[arg(long)]
     pub cache_mib: Option<u64>,
-    /// MiB of free disk space below which writes are refused [default: 256].
+    /// MiB of free disk space below which writes are rejected [default: 256].
     #[arg(long)]
     pub reserve_mib: Option<u64>,
-    /// MiB that the work for clients may take, such as the rows of a query [default: a quarter of
+    /// Memory limit in MiB for client requests, such as the rows of a query [default: a quarter of
     /// the machine's memory].
     #[arg(long)]
     pub clients_mib: Option<u64>,
     /// Threads that serve clients [default: one per core].
     #[arg(long)]
     pub front_ends: Option<usize>,
-    /// Create a new cluster of this member alone, with its data. Only if the other members are lost
-    /// for ever.
+    /// Create a new cluster of this node alone, with its data. Only if the other nodes are
+    /// permanently lost.
     #[arg(long)]
     pub force_new_cluster: Option<bool>,
-    /// With --force-new-cluster: go on without the topics and rows that only lost members had.
+    /// With --force-new-cluster: continue without the topics and rows that only lost nodes had.
     #[arg(long)]
     pub drop_missing_groups: Option<bool>,
-    /// Largest size of the state in bytes. Above it, writes that add data are refused. 0: no limit.
+    /// Largest size of the state in bytes. Above it, writes that add data are rejected. 0: no
+    /// limit.
     #[arg(long, allow_negative_numbers = true)]
     pub quota_backend_bytes: Option<i64>,
     /// Unit of --auto-compaction-retention: periodic (time) or revision [default: periodic].
@@ -157,7 +157,7 @@ pub struct StartOptions {
     /// Keep unsynced log writes in memory, so that a kill acts like a power loss.
     #[arg(long, hide = true)]
     pub test_power_loss: bool,
-    /// Do not sync the log: a planted bug that tests must find.
+    /// Do not fsync the log: a planted bug that tests must find.
     #[arg(long, hide = true)]
     pub test_no_sync: bool,
     /// File with the number of free bytes to assume.
@@ -178,14 +178,14 @@ pub struct StartOptions {
 /// Options of `join`.
 #[derive(Debug, Args)]
 pub struct JoinOptions {
-    /// host:port at which a member of the cluster serves etcd clients. If there are several, the
-    /// first that answers is used. Ignored once the node has joined.
+    /// host:port of any node's etcd listener. If there are several, the first that responds is
+    /// used. Ignored once the node has joined.
     #[arg(long, value_delimiter = ',', required = true)]
     pub from: Vec<String>,
     /// Join as a learner, which does not vote until it is promoted (quorate member promote).
     #[arg(long)]
     pub learner: bool,
-    /// Name or id of the member that this node replaces. It is removed for ever.
+    /// Name or id of the node that this node replaces. That node is removed permanently.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub replace: Option<String>,
     // Headings hold for what follows them.
