@@ -1,13 +1,13 @@
 //! Imports of the test harness: only the commands that test a cluster may have them.
 //!
 //! The layers know whole crates. The command line needs the harness
-//! for three commands, so this rule looks at files.
+//! for two commands, so this rule looks at files.
 
 use super::Violation;
 use super::source_tree::SourceTree;
 
 /// The commands that are tests. Their files are named `COMMAND.rs` and `COMMAND_options.rs`.
-const COMMANDS: [&str; 3] = ["chaos", "failover", "bench"];
+const COMMANDS: [&str; 2] = ["chaos", "failover"];
 
 /// Every other source file of the product that names the harness.
 pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {

@@ -37,9 +37,9 @@ const LAYERS: [Layer; 12] = [
         imports: "leaf core state logic",
         // Of tokio, only channels and locks (`names`).
         libraries: Some(
-            "aes bcrypt bytes crc crc32c crc32fast data-encoding fancy-regex frostem jiff lz4_flex \
-             md-5 memchr mlua num-bigint prost prost-types regex regex-automata ring serde \
-             serde_json sha1 sha2 sqlparser tokio tracing yrs",
+            "aes bcrypt bytes bzip2 crc crc32c crc32fast data-encoding fancy-regex flate2 frostem \
+             jiff lz4_flex md-5 memchr mlua num-bigint prost prost-types regex regex-automata ring \
+             ruzstd serde serde_json sha1 sha2 snap sqlparser tokio tracing xz4rust yrs",
         ),
     },
     Layer { name: "host", imports: "leaf core state logic host", libraries: None },
@@ -69,9 +69,11 @@ const LIBRARIES: [(&str, &str); 5] = [
 ];
 
 /// Imports that the rules would reject. A new one needs a reason.
-const EXCEPTIONS: [(&str, &str); 10] = [
+const EXCEPTIONS: [(&str, &str); 11] = [
     // Group 0 says which groups and members exist.
     ("replica", "cluster"),
+    // Its services are served on etcd's port, and admitted by etcd's face.
+    ("operator", "etcd"),
     // The outbox delivers to topics and workflows.
     ("outbox", "topics"),
     ("table_tasks", "topics workflows"),
