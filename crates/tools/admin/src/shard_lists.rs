@@ -243,6 +243,15 @@ pub fn show(groups: &[ReplicationGroup]) -> String {
     table(&rows)
 }
 
+/// Explains the words of the column HOLDS that differ from the services of `quorate status`.
+pub fn legend(groups: &[ReplicationGroup]) -> Option<String> {
+    let names = [("structures", "redis"), ("slots", "redis-cluster")].into_iter();
+    let shown = names.filter(|(holds, _)| groups.iter().any(|group| group.holds == *holds));
+    let lines: Vec<_> =
+        shown.map(|(holds, name)| format!("\n{holds}: the service {name}")).collect();
+    (!lines.is_empty()).then(|| lines.concat())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -251,6 +260,19 @@ mod tests {
     fn group(id: u32, holds: &str, leader: u64, voters: &[u64]) -> quorate::ReplicationGroup {
         let (holds, voters, copies) = (holds.to_owned(), voters.to_vec(), Vec::new());
         quorate::ReplicationGroup { id, holds, leader, voters, copies, ..Default::default() }
+    }
+
+    #[test]
+    fn the_legend_names_the_services_of_status() {
+        let groups = ["tables", "slots"].map(|holds| ReplicationGroup {
+            group: 16,
+            holds: holds.to_owned(),
+            leader: None,
+            voters: Vec::new(),
+            copies: Vec::new(),
+        });
+        assert_eq!(legend(&groups[..1]), None);
+        assert_eq!(legend(&groups).as_deref(), Some("\nslots: the service redis-cluster"));
     }
 
     #[test]

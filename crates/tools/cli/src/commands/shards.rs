@@ -1,5 +1,7 @@
 //! `quorate shards`, `drain` and `revive`: which members keep what.
 
+use std::io::IsTerminal;
+
 use admin::shard_lists;
 
 use super::{Failure, on_one_thread, say};
@@ -13,6 +15,10 @@ pub(super) fn list(options: &ShardsOptions) -> Result<(), Failure> {
         false => shard_lists::show(&groups),
     };
     say(text.trim_end());
+    // Scripts read the table, so only a person at a terminal gets this line.
+    if !options.json && std::io::stdout().is_terminal() {
+        shard_lists::legend(&groups).into_iter().for_each(say);
+    }
     Ok(())
 }
 
