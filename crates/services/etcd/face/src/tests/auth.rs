@@ -528,15 +528,14 @@ fn an_observer_hears_nothing_more_once_it_may_not_read() {
 
 #[test]
 fn no_password_is_hashed_for_a_caller_who_may_not_set_it() {
-    let core = FakeCore::start();
+    let mut core = FakeCore::start();
     block_on(async {
         let mut admin = Admin::of(&core).await;
         admin.guard(&[may(Readwrite, "\0", "\0")]).await;
+        let ann = admin.login("ann", "ann").await.unwrap();
         // It takes much longer than this test waits.
-        let settings = AuthSettings { bcrypt_cost: 17, ..AuthSettings::default() };
-        let authentication = Arc::new(Authentication::new(&settings).expect("randomness"));
-        let dispatch = Dispatch::new(core.handle.clone(), Arc::default(), authentication);
-        let mut auth = AuthClient::new(dispatch);
+        core.add_face(17);
+        let mut auth = AuthClient::new(core.channel().await);
         let add = pb::AuthUserAddRequest {
             name: "eve".into(),
             password: "eve".into(),
@@ -546,12 +545,10 @@ fn no_password_is_hashed_for_a_caller_who_may_not_set_it() {
             pb::AuthUserChangePasswordRequest { name: "root".into(), ..Default::default() };
         let change = pb::AuthUserChangePasswordRequest { password: "eve".into(), ..change };
         let timeout = Duration::from_secs(2);
-        let mut add = Request::new(add);
+        let mut add = shown(&ann, add);
         add.set_timeout(timeout);
-        add.extensions_mut().insert(ClientCommonName("ann".to_owned()));
-        let mut change = Request::new(change);
+        let mut change = shown(&ann, change);
         change.set_timeout(timeout);
-        change.extensions_mut().insert(ClientCommonName("ann".to_owned()));
         assert_eq!(text(auth.user_add(add).await.unwrap_err()), DENIED);
         assert_eq!(text(auth.user_change_password(change).await.unwrap_err()), DENIED);
     });

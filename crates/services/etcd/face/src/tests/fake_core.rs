@@ -66,26 +66,20 @@ impl FakeCore {
         let mood = Arc::new(Mutex::new(Mood::default()));
         let machines = Machines::open(node.clone(), Arc::clone(&mood));
         let core = std::thread::spawn(move || machines.run());
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a loopback port");
-        let address = listener.local_addr().expect("it is bound");
-        let settings = AuthSettings { bcrypt_cost: 4, ..AuthSettings::default() };
-        let authentication = Authentication::new(&settings).expect("there is randomness");
-        let face = EtcdFace::new(authentication, operator::routes);
-        listener.set_nonblocking(true).expect("a socket");
-        let serving = {
-            let (handle, face) = (handle.clone(), face.clone());
-            let limit = ConnectionLimit::of_process();
-            let port = ClientPort { listener, acceptor: Acceptor::Plain, limit };
-            std::thread::spawn(move || {
-                block_on(async { face.serve(handle, port).await.expect("it serves") });
-            })
-        };
+        let (face, address, serving) = serve_face(&handle, 4);
         let watching = {
             let node = node.clone();
             std::thread::spawn(move || node.serve_watchers().expect("memory does not fail"))
         };
         let threads = vec![core, serving, watching];
         FakeCore { node, handle, face, address, mood, threads }
+    }
+
+    /// Further channels lead to another face, which hashes passwords at this cost.
+    pub(super) fn add_face(&mut self, bcrypt_cost: u32) {
+        let serving;
+        (self.face, self.address, serving) = serve_face(&self.handle, bcrypt_cost);
+        self.threads.push(serving);
     }
 
     pub(super) async fn channel(&self) -> Channel {
@@ -111,6 +105,24 @@ impl Drop for FakeCore {
             assert!(ended.is_ok() || std::thread::panicking(), "a thread of the core panicked");
         }
     }
+}
+
+fn serve_face(handle: &NodeHandle, bcrypt_cost: u32) -> (EtcdFace, SocketAddr, JoinHandle<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a loopback port");
+    let address = listener.local_addr().expect("it is bound");
+    let settings = AuthSettings { bcrypt_cost, ..AuthSettings::default() };
+    let authentication = Authentication::new(&settings).expect("there is randomness");
+    let face = EtcdFace::new(authentication, operator::routes);
+    listener.set_nonblocking(true).expect("a socket");
+    let serving = {
+        let (handle, face) = (handle.clone(), face.clone());
+        let limit = ConnectionLimit::of_process();
+        let port = ClientPort { listener, acceptor: Acceptor::Plain, limit };
+        std::thread::spawn(move || {
+            block_on(async { face.serve(handle, port).await.expect("it serves") });
+        })
+    };
+    (face, address, serving)
 }
 
 /// Runs a test's future.
