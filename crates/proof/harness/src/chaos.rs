@@ -1,4 +1,6 @@
 //! `quorate chaos`: the plan of a run, its faults, and its report.
+//!
+//! Its faults (`chaos_plan`) refute five of the eight fallacies of distributed computing.
 
 pub mod chaos_plan;
 pub mod chaos_run;

@@ -2,7 +2,8 @@
 //! transactions. Field names follow Apache Kafka's documentation of the message format.
 //!
 //! The checksum does not cover the offset and the leader epoch. So a broker can set them without
-//! reading the records, which may be compressed.
+//! reading the records, which may be compressed. Keys and values are opaque, so schema evolution
+//! is up to producers and consumers.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
