@@ -15,8 +15,9 @@ const INDEX: &str = "docs/learn/patterns.md";
 /// How the header of a table of patterns ends; the page has other tables too.
 const LAST_COLUMNS: &str = "| File | Tests |";
 
-/// The patterns that the core is made of, each in use; rows for more are welcome.
-pub(crate) const REQUIRED: [&str; 21] = [
+/// The patterns that the core is made of, and concepts that the guide must explain. Rows for more
+/// are welcome.
+pub(crate) const REQUIRED: [&str; 25] = [
     "write-ahead log",
     "segmented log",
     "low-water mark",
@@ -38,6 +39,10 @@ pub(crate) const REQUIRED: [&str; 21] = [
     "state watch",
     "consistent core",
     "follower reads",
+    "sequential consistency",
+    "two generals",
+    "fallacies of distributed computing",
+    "schema evolution",
 ];
 
 /// Every row, and every required pattern.

@@ -9,7 +9,7 @@ use crate::results::{self, Reproduction};
 
 #[derive(Args)]
 pub(crate) struct Reproduce {
-    /// Protocols, or flp
+    /// Protocols, or flp, sequential-consistency or two-generals
     #[arg(required_unless_present = "all")]
     results: Vec<String>,
     /// Check every result
