@@ -125,10 +125,16 @@ fn host_name(address: &str) -> Option<String> {
 }
 
 /// The buckets that the host may name instead of that of the path. ListBuckets has none.
+///
+/// `photos.example.com/photos/a` is a likely request in path style. But if the rest of the host
+/// looks like an endpoint, the same bucket counts too: the key may be `photos/a`.
 fn other_buckets(host: &str, in_path: &str) -> Vec<String> {
     let fronts = host.match_indices('.').map(|(end, _)| &host[..end]);
     let fronts = fronts.take_while(|front| !in_path.is_empty() && front.len() <= BUCKET_BYTES_MAX);
-    let others = fronts.filter(|front| *front != in_path && Bucket::allows_name(front));
+    let is_endpoint =
+        |rest: &str| rest.starts_with(".s3.") || rest.starts_with(".s3-") || rest == ".localhost";
+    let is_other = |front: &str| front != in_path || is_endpoint(&host[front.len()..]);
+    let others = fronts.filter(|front| is_other(front) && Bucket::allows_name(front));
     others.map(str::to_owned).collect()
 }
 
@@ -201,7 +207,9 @@ mod tests {
     #[test]
     fn each_front_of_a_host_may_be_another_bucket() {
         assert_eq!(other_buckets("photos.s3.example", "logs"), ["photos", "photos.s3"]);
-        assert_eq!(other_buckets("photos.s3.example", "photos"), ["photos.s3"]);
+        assert_eq!(other_buckets("photos.s3.example", "photos"), ["photos", "photos.s3"]);
+        assert_eq!(other_buckets("photos.localhost", "photos"), ["photos"]);
+        assert!(other_buckets("photos.example", "photos").is_empty());
         assert!(other_buckets("photos.s3.example", "").is_empty());
         assert!(other_buckets("s3.example", "logs").is_empty());
         assert_eq!(other_buckets(&"a.".repeat(10_000), "logs").len(), BUCKET_BYTES_MAX / 2);
