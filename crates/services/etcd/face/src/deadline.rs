@@ -51,7 +51,8 @@ impl Deadline {
     #[must_use]
     pub fn explain(self, error: RequestError) -> ProtocolError {
         match error {
-            RequestError::TimedOut | RequestError::Behind => self.over(error.into()),
+            RequestError::TimedOut => self.over(error.into()),
+            // Also `Behind`, which a parked group returns long before the deadline.
             error => error.into(),
         }
     }
@@ -109,6 +110,7 @@ mod tests {
         let asked = Deadline::shorter(Some(Duration::from_millis(10)), TIMINGS);
         assert_eq!(asked.timeout, Duration::from_millis(10));
         assert_eq!(asked.explain(RequestError::TimedOut), DEADLINE_EXCEEDED);
+        assert_eq!(asked.explain(RequestError::Behind), TIMEOUT);
         let patient = Deadline::shorter(Some(Duration::from_secs(60)), TIMINGS);
         assert_eq!(patient.timeout, Duration::from_secs(7));
         assert_eq!(patient.explain(RequestError::TimedOut), TIMEOUT);
