@@ -23,7 +23,7 @@ pub enum Recording {
     },
 }
 
-/// The service behind the pages Cluster, Time and Space.
+/// The service behind the pages Cluster, Metrics and Storage.
 #[must_use]
 pub fn console(config: &NodeConfig, recording: Recording) -> Service {
     let (history, long_polls) = match recording {

@@ -1,5 +1,5 @@
-//! The console's own pages, Cluster, Time and Space, and the questions that they ask. Any user may
-//! see them.
+//! The console's own pages, Cluster, Metrics and Storage, and the questions that they ask. Any
+//! user may see them.
 
 mod cluster;
 mod space;

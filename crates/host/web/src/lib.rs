@@ -7,8 +7,8 @@
 //!                         └─▶ shared_answers ─▶ node ─▶ Face::report ─▶ visibility
 //! ```
 //! Services declare their pages, scripts and questions (`node::ConsolePart`). The folder `page` has
-//! the frame, the components for all pages, and the scripts of Cluster, Time and Space. Not here:
-//! the answers and the history behind those three (`operator`).
+//! the frame, the components for all pages, and the scripts of Cluster, Metrics and Storage.
+//! Not here: the answers and the history behind those three (`operator`).
 //!
 //! Invariants: only the edits of documents change data, and no route needs a majority. Every answer
 //! of the console passes the filter for its viewer.
