@@ -557,6 +557,22 @@ mod tests {
         std::fs::remove_dir_all(&directory).expect("the test's own directory");
     }
 
+    #[test]
+    fn a_local_certificate_covers_the_hosts_of_s3() {
+        use rustls::pki_types::{CertificateDer, pem::PemObject};
+        let name = format!("quorate-s3-hosts-{}", std::process::id());
+        let directory = std::env::temp_dir().join(name);
+        let files = LocalCertificates::make(&directory).expect("certificates");
+        let der = CertificateDer::from_pem_file(&files.member).expect("a certificate");
+        let parsed = rustls::server::ParsedCertificate::try_from(&der).expect("it is valid");
+        let covers = |host: &'static str| {
+            let host = ServerName::try_from(host).expect("a host name");
+            rustls::client::verify_server_name(&parsed, &host).is_ok()
+        };
+        assert!(covers("s3.localhost") && covers("photos.s3.localhost") && !covers("s3.example"));
+        std::fs::remove_dir_all(&directory).expect("the test's own directory");
+    }
+
     #[tokio::test]
     async fn a_port_that_has_not_failed_gets_no_tls_probe() {
         let port = listener().await;

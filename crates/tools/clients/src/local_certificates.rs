@@ -11,8 +11,8 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-/// Host names and addresses of all members of local clusters.
-const HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// Host names and addresses of all members of local clusters, and of their S3 buckets.
+const HOSTS: [&str; 5] = ["localhost", "127.0.0.1", "::1", "s3.localhost", "*.s3.localhost"];
 
 /// Directory of the certificates, beside the members' directories.
 pub const DEV_DIRECTORY: &str = "tls";
