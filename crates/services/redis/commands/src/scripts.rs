@@ -95,7 +95,6 @@ pub(crate) struct ScriptRunner {
 /// Bytes of a first line that are looked at.
 const SHOWN: usize = 1000;
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
-const NO_CLUSTER: &str = "ERR Can not run script on cluster, 'no-cluster' flag is set.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum May {
@@ -241,7 +240,7 @@ impl<'a> Code<'a> {
                     return refuse(format!("ERR Unexpected flag in script shebang: {flag}"));
                 }
                 if flag == "no-cluster" && state.scope.is_some() {
-                    return refuse(NO_CLUSTER);
+                    return refuse("ERR Can not run script on cluster, 'no-cluster' flag is set.");
                 }
                 only_reads |= flag == "no-writes";
             }

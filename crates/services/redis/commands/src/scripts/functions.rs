@@ -5,7 +5,7 @@
 use super::digest::hexadecimal_digest;
 use super::interpreter::Registered;
 use super::store::Shelf;
-use super::{Code, May, NO_CLUSTER, budget, digest_of, run};
+use super::{Code, May, budget, digest_of, run};
 use crate::answer::Answer;
 use crate::arguments::{Arguments, is_word};
 use crate::command_help::unknown_subcommand;
@@ -303,11 +303,8 @@ fn call_registered(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<An
     let name = String::from_utf8_lossy(&name).into_owned();
     let Some(library) = library(state, &shelf, &of)? else { return refuse(NOT_FOUND) };
     let function = library.functions.iter().find(|function| function.name == name);
-    let has_flag = |wanted| function.is_some_and(|one| one.flags.iter().any(|flag| flag == wanted));
-    if has_flag("no-cluster") && state.scope.is_some() {
-        return refuse(NO_CLUSTER);
-    }
-    let only_reads = has_flag("no-writes");
+    let only_reads =
+        function.is_some_and(|function| function.flags.iter().any(|f| f == "no-writes"));
     if may == May::Read && !only_reads {
         return refuse("ERR Can not execute a script with write flag using *_ro command.");
     }

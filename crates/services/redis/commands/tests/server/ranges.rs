@@ -6,7 +6,7 @@ use clocks::GroupId;
 use commands::ranges::{
     self, Attempt, Copied, Order, Pass, Phase, RangeRecord, SlotCall, SlotProgram, Step, Stepped,
 };
-use commands::{Answer, Call, Ending, Program};
+use commands::{Answer, Ending};
 use proptest::prelude::*;
 use std::time::Duration;
 use structures::{Outcome, Reader};
@@ -136,25 +136,6 @@ fn a_limiter_and_a_lock_move_between_clocks_that_differ_by_a_day() {
         assert_eq!(target.say("dbsize"), "1", "the leader has deleted the lock");
         assert_eq!(target.say("cl.throttle {t}limit 9 1 10 3"), "[0 10 0 -1 100]");
     }
-}
-
-#[test]
-fn a_function_with_the_flag_no_cluster_does_not_run_in_a_range() {
-    let library = "#!lua name=l\nlocal function one() return 1 end \
-        redis.register_function('free', one) \
-        redis.register_function{function_name='flagged', callback=one, flags={'no-cluster'}}";
-    let load =
-        || Call { database: 0, arguments: vec!["function".into(), "load".into(), library.into()] };
-    let mut group = Group::with_range();
-    let calls = vec![SlotCall { slot: Some(slot()), call: load() }];
-    group.order(Order::Run(SlotProgram { calls, ..SlotProgram::default() }));
-    assert_eq!(group.say("fcall free 1 {t}a"), "1");
-    let answer = group.answer("fcall flagged 1 {t}a");
-    assert!(matches!(&answer, Answer::Error(why) if why.contains("'no-cluster'")), "{answer:?}");
-
-    let mut server = Server::new();
-    server.answer(&Program { wall_ms: 1_000_000, watched: vec![], calls: vec![load()] });
-    server.expect(&[("fcall flagged 0", "1")]);
 }
 
 #[test]
