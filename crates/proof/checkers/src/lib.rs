@@ -10,8 +10,7 @@
 //! | Revisions are unique, follow time, explain reads | [`revision_order`] | [`history`] |
 //! | A watcher sees every change once, in order | [`watch`] | recorded streams |
 //! | Replicas agree, one leader per term, nothing committed is lost | [`agreement`] | online |
-//! | What a replica acknowledged survives its crash, and so does its vote | [`acknowledgements`] |
-//! online |
+//! | What a replica acknowledged survives its crash, and so does its vote | [`acknowledgements`] | online |
 //! | A member that gives a vote waits before it campaigns | [`campaign_delay`] | online |
 //! | What was acknowledged is there in the end | [`durability`] | [`history`] and final reads |
 //! | A numbered request is applied at most once | [`exactly_once`] | online |
@@ -20,11 +19,9 @@
 //! | A shard has one owner, and moves whole | [`ownership`] | online |
 //! | A fenced lock loses no update | [`fencing`] | online |
 //! | What is counted is counted once | [`tally`] | online |
-//! | Partitions of topics lose, double and reorder nothing; transactions count whole |
-//! [`record_log`] | online and final logs |
+//! | Partitions of topics lose, double and reorder nothing; transactions count whole | [`record_log`] | online and final logs |
 //! | Counters count, transfers keep the sum | [`balance`] | online |
-//! | Transactions take effect one after the other, in the order of time | [`serializability`] |
-//! final histories |
+//! | Transactions take effect one after the other, in the order of time | [`serializability`] | final histories |
 //! | Replicas end equal, with every acknowledged update | [`convergence`] | final histories |
 //! | No read misses a write that it depends on; session guarantees | [`causality`] | online |
 //! | Users can do what their roles allow, and nothing else | [`permissions`] | online |

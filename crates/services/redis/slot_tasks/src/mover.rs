@@ -6,11 +6,9 @@
 //! | Group 0 logs the move with its number. | The next leader finds it. |
 //! | The source begins an attempt, and the target expects it. | A new attempt begins. |
 //! | The mover copies a snapshot, then what has changed, until little is left. | The same. |
-//! | **Fence**: the source stops serving, and records what the target has. | The next mover goes
-//! on. |
+//! | **Fence**: the source stops serving, and records what the target has. | The next mover goes on. |
 //! | The mover sends the rest, and the target owns the range. | Nodes follow the fence. |
-//! | Group 0 switches the map, the source drops its copy, group 0 ends the move. | These are
-//! repeated. |
+//! | Group 0 switches the map, the source drops its copy, group 0 ends the move. | These are repeated. |
 //!
 //! Safety does not rely on there being one mover: each step names its attempt, and groups refuse
 //! late ones. Between fence and takeover the range waits, also for a group without a majority.
