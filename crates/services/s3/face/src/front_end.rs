@@ -58,10 +58,10 @@ pub(crate) struct Memory {
 }
 
 impl S3Face {
-    pub(crate) fn new(limits: Limits, advertised: Option<&str>) -> S3Face {
+    pub(crate) fn new(limits: Limits, advertised: Option<&str>, domains: &[String]) -> S3Face {
         let shared = Shared {
             advertised: advertised.map(|address| format!("http://{address}")),
-            hosts: VirtualHosts::new(advertised),
+            hosts: VirtualHosts::new(advertised, domains),
             store: SharedStore::new(limits),
             memory: OnceLock::new(),
             calls: Arc::new(CallMeters::new(FACE, OPERATIONS.iter().map(|row| row.name))),

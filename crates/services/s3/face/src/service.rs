@@ -19,8 +19,8 @@ pub const LONG_CALLS: &[&str] = &["PutObject", "UploadPart", "UploadPartCopy"];
 pub fn service(config: &NodeConfig) -> Service {
     let listen = config.faces.iter().find(|listen| listen.face == FACE);
     let limits = Limits { window_bytes: config.files.window_bytes, ..Limits::default() };
-    let mut face = S3Face::new(limits, listen.and_then(|listen| listen.advertised.as_deref()));
-    Arc::get_mut(&mut face.shared).expect("the face is new").hosts.declare(&config.files.domains);
+    let advertised = listen.and_then(|listen| listen.advertised.as_deref());
+    let face = S3Face::new(limits, advertised, &config.files.domains);
     let shared = Arc::clone(&face.shared);
     Service {
         faces: vec![Arc::new(face)],

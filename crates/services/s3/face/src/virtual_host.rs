@@ -50,16 +50,12 @@ pub(crate) enum Addressing {
 }
 
 impl VirtualHosts {
-    /// `advertised` is `host:port`.
-    pub(crate) fn new(advertised: Option<&str>) -> VirtualHosts {
+    /// `advertised` is `host:port`; `declared` are in lower case.
+    pub(crate) fn new(advertised: Option<&str>, declared: &[String]) -> VirtualHosts {
         // Local proxies serve path style under names such as `files.localhost`.
         let advertised = advertised.and_then(host_name).filter(|host| host != "localhost");
-        VirtualHosts { domains: advertised.into_iter().chain([LOCAL_DOMAIN.to_owned()]).collect() }
-    }
-
-    /// Adds domains, which are in lower case.
-    pub(crate) fn declare(&mut self, domains: &[String]) {
-        self.domains.extend_from_slice(domains);
+        let own = advertised.into_iter().chain([LOCAL_DOMAIN.to_owned()]);
+        VirtualHosts { domains: own.chain(declared.iter().cloned()).collect() }
     }
 
     /// Gives `head` the bucket of its host, if that names one.
@@ -171,9 +167,8 @@ mod tests {
     use super::*;
 
     fn hosts() -> VirtualHosts {
-        let mut hosts = VirtualHosts::new(Some("Files.Example.com:9000"));
-        hosts.declare(&["lake.example.org".to_owned(), "eu1.lake.example.org".to_owned()]);
-        hosts
+        let declared = ["lake.example.org", "eu1.lake.example.org"].map(str::to_owned);
+        VirtualHosts::new(Some("Files.Example.com:9000"), &declared)
     }
 
     #[test]
@@ -200,7 +195,7 @@ mod tests {
         ] {
             assert_eq!(hosts().style(&host_name(host).expect("a host")), style, "{host}");
         }
-        let hosts = VirtualHosts::new(Some("localhost:9000"));
+        let hosts = VirtualHosts::new(Some("localhost:9000"), &[]);
         assert_eq!(hosts.style("web.localhost"), Style::Undeclared);
     }
 
