@@ -238,6 +238,28 @@ pub enum Bug {
     RangesNotReversed,
     /// A scan that stops at its limit does not rely on its last row.
     LastRowUnchecked,
+    /// A scan that reads backward ignores committed stages.
+    LayerSkippedBackward,
+    /// The commit of a stage does not count its entries.
+    StageUncounted,
+    /// A commit writes keys that an undecided stage holds.
+    WritersPassStage,
+    /// A stage does not hold the keys that it has only read.
+    RelianceUnheld,
+    /// A stage commits although a transaction that was prepared since has read its keys.
+    LaterReadsUnchecked,
+    /// Folding overwrites a later write.
+    FoldOverwrites,
+    /// The conflict check ignores committed stages.
+    LayerUnchecked,
+    /// A late entry opens a discarded stage again.
+    StageReopened,
+    /// A merge of spilled writes forgets which were rolled back.
+    DeadWritesMerged,
+    /// A concurrent index build does not rely on the rows that it reads.
+    BuildUnchecked,
+    /// The horizon passes a snapshot that is held.
+    HoldPassed,
 }
 
 impl Bug {

@@ -120,6 +120,26 @@ thresholds! {
     ScanChunk,
     /// Rows that a SQL session hands out before its host may do something else.
     RowsPerTurn,
+    /// Keys in one entry of a stage. A transaction with more is staged.
+    StagedKeys,
+    /// Bytes of a block of staged keys.
+    StagedBlockBytes,
+    /// Staged writes that one command folds.
+    FoldedKeys,
+    /// Bytes of a transaction's writes in memory. More go to a temporary file.
+    SpilledWriteBytes,
+    /// Bytes of a spool in memory.
+    SpooledBytes,
+    /// Bytes of a block of a temporary file.
+    SpillBlockBytes,
+    /// Sorted runs that are merged at once.
+    MergedRuns,
+    /// Bytes that an operator of a query keeps in memory (`work_mem`).
+    WorkMemory,
+    /// Rows in one transaction of a concurrent index build.
+    IndexedRows,
+    /// Existing rows that a statement changes before it reserves their spans.
+    ReservedRows,
 }
 
 /// A shrunk value for some thresholds.

@@ -56,7 +56,11 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         | Threshold::NamedKeys
         | Threshold::RowsPerTurn
         | Threshold::JoinedParts => 1..=3,
-        Threshold::ScanChunk => 1..=8,
+        Threshold::ScanChunk | Threshold::ReservedRows => 1..=8,
+        Threshold::StagedKeys | Threshold::FoldedKeys | Threshold::MergedRuns => 2..=4,
+        Threshold::IndexedRows => 4..=16,
+        Threshold::StagedBlockBytes | Threshold::SpillBlockBytes => 1..=200,
+        Threshold::SpilledWriteBytes | Threshold::SpooledBytes | Threshold::WorkMemory => 1..=800,
         Threshold::MergedUpdates | Threshold::BatchedUpdates => 2..=4,
         // The judge expects a session's key to go in one step. It has up to three elements.
         Threshold::RemovedElements => 3..=5,

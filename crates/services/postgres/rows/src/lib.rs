@@ -48,6 +48,7 @@ mod shard_move;
 mod shard_table;
 mod snapshot;
 mod span;
+mod staged_key;
 mod version;
 
 pub use command::{Command, Outcome};
@@ -63,3 +64,4 @@ pub use shard_command::{MovedRow, ShardCommand, StorageCount};
 pub use shard_count::ShardCount;
 pub use shard_table::{Place, Shard, ShardTable};
 pub use span::Span;
+pub use staged_key::{Intent, StagedKey};

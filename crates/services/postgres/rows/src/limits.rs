@@ -51,6 +51,12 @@ pub const MOVES_LEVEL: u32 = 4;
 pub const REFUSED_PARTS_LEVEL: u32 = 4;
 /// The feature level from which lists of changes mark deletions.
 pub const MARKED_DELETIONS_LEVEL: u32 = 5;
+/// The feature level from which large transactions are staged, and snapshots are held.
+pub const STAGES_LEVEL: u32 = 6;
+/// Keys in one entry of a stage. A transaction with more is staged.
+pub const STAGED_KEYS: usize = 2_000;
+/// The same in bytes. A larger row is an entry of its own.
+pub const STAGED_BYTES: usize = 512 << 10;
 /// A step of the collection looks at some records. One that is longer than this counts as several.
 pub const LONG_RECORD_BYTES: usize = 16 << 10;
 /// Deleted rows that have to follow each other for scans to hop over them.

@@ -3,6 +3,7 @@
 //! The catalog, the settings and the clock belong to the session. See `transaction_state` and
 //! `statement_state` for the rest.
 
+mod catalogs;
 mod key_locks;
 mod numbers;
 mod other_changes;
@@ -10,6 +11,7 @@ mod postponed_advisory_locks;
 mod postponed_claims;
 mod query_snapshot;
 mod reliance;
+mod run;
 mod savepoint;
 mod secret_numbers;
 mod session_locks;
@@ -18,10 +20,10 @@ mod sleep;
 mod statement_state;
 mod table_locks;
 mod tables_in_use;
+mod temp_space;
 mod transaction_state;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -29,15 +31,17 @@ use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::{encode_row, is_old};
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
+use transactions::spill::TempSpace;
 use transactions::{Check, Direction, RowView, Transaction};
 
 pub(crate) use self::key_locks::second_lock;
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
+pub(crate) use self::run::Run;
 pub(crate) use self::savepoint::Savepoint;
 use self::secret_numbers::SecretNumbers;
 pub(crate) use self::secret_numbers::SecretPlace;
@@ -47,15 +51,13 @@ use self::shared_locks::SharedLocks;
 use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
-use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
+use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
-use crate::execute::{Lists, Lookups, Meter};
 use crate::limits;
 use crate::locks::{Attempt, Locks, Owner, Strength};
 use crate::notifications::Notifications;
 use crate::outcome::{Fail, Result, refuse};
-use crate::plan::CommonTable;
 use crate::plpgsql::Programs;
 use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
@@ -80,36 +82,6 @@ impl Isolation {
             _ => Self::ReadCommitted,
         }
     }
-}
-
-/// What belongs to one execution of a plan.
-#[derive(Clone, Default)]
-pub(crate) struct Run {
-    pub(crate) parameters: Arc<[Datum]>,
-    /// Rows of the queries around this one, the innermost last.
-    pub(crate) outer: Vec<Row>,
-    /// Rows of WITH queries, and of subqueries that give the same rows each time.
-    pub(crate) results: BTreeMap<usize, Arc<Vec<Row>>>,
-    /// Recursive tables of WITH of which only the beginning is read, so none are kept.
-    pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
-    /// The rows of such subqueries, where others are looked for among them.
-    pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Row>>>,
-    /// What such subqueries give as `array(select …)`.
-    pub(crate) arrays: BTreeMap<usize, Datum>,
-    pub(crate) lists: Lists,
-    pub(crate) lookups: Lookups,
-    pub(crate) meter: Meter,
-    /// Parts of the statement write: no part sees that.
-    pub(crate) sees_earlier: bool,
-    /// It reads in a snapshot of its own, which the transaction's later writes do not change.
-    pub(crate) is_detached: bool,
-    /// Functions of users write, perhaps to tables that the statement reads. So it reads them
-    /// before it calls the functions.
-    pub(crate) collects_first: bool,
-    /// The statement can come to a row a second time, so it remembers those that it writes.
-    pub(crate) notes_written: bool,
-    /// Descriptors that the plan was made from, until the statement relies on them.
-    pub(crate) resolved: Option<Arc<[u32]>>,
 }
 
 /// Its own fields last as long as the session.
@@ -143,6 +115,8 @@ pub(crate) struct Context {
     numbers: Numbers,
     session_locks: SessionLocks,
     pub(crate) work: Work,
+    /// Without its limit: see [`Context::temp_space`].
+    pub(crate) temp_space: TempSpace,
     hidden_rows: u32,
     random_state: u64,
     pub(crate) secrets: SecretNumbers,
@@ -185,6 +159,7 @@ impl Context {
             numbers: Numbers::default(),
             session_locks: SessionLocks::default(),
             work: Work::default(),
+            temp_space: TempSpace::default(),
             hidden_rows: 0,
             random_state: 0,
             secrets: SecretNumbers::new(login.random_key),
@@ -332,73 +307,6 @@ impl Context {
 
     pub(crate) fn has_writes(&self) -> bool {
         self.transaction.rows.as_ref().is_some_and(Transaction::has_writes)
-    }
-
-    /// The current catalog, own changes included.
-    pub(crate) fn catalog(&mut self) -> Result<Arc<Catalog>> {
-        if !self.transaction.catalog_is_current {
-            self.follow_other_changes()?;
-            let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
-            let has_temporary =
-                self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
-            let mut known_root = self.known_root;
-            let transaction = self.transaction()?;
-            let root = known_root.read(transaction, database)?;
-            self.known_catalog =
-                catalog::reload(transaction, database, root, Some(&known), has_temporary)?;
-            self.known_root = known_root;
-            self.transaction.catalog_is_current = true;
-        }
-        Ok(self.known_catalog.clone())
-    }
-
-    /// Has the session use the database that its client named.
-    pub(crate) fn open_database(&mut self) -> Result<()> {
-        let databases = Databases::load(self.transaction()?, Check::Never)?;
-        let found = databases.named(&self.database);
-        let message = format!("database \"{}\" does not exist", self.database);
-        let found = found.ok_or_else(|| Error::new(state::INVALID_DATABASE, message))?;
-        Arc::make_mut(&mut self.known_catalog).database = found;
-        self.settings.begin_with(databases.settings_of(found, &self.user));
-        Ok(())
-    }
-
-    /// Changes descriptors, and locks the tables that this concerns.
-    pub(crate) fn change_catalog<T>(
-        &mut self,
-        change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
-    ) -> Result<T> {
-        self.refuse_if_read_only("DDL")?;
-        let before = self.catalog()?;
-        let mut after = (*before).clone();
-        let result = self.with_numbers(&mut after, change)?;
-        self.refuse_tables_in_use(&before, &after)?;
-        crate::ddl::lock_changed(self, &before, &after)?;
-        let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));
-        self.transaction.table_locks.created.extend(created);
-        self.transaction.catalog_is_changed = true;
-        self.note_own_change(&before, &after)?;
-        catalog::save(self.transaction()?, &before, &mut after)?;
-        self.known_catalog = Arc::new(after);
-        Ok(result)
-    }
-
-    /// The transaction is committed, and the catalog with it.
-    pub(crate) fn keep_catalog(&mut self) {
-        self.temporary_rows.keep_pending(&self.known_catalog);
-        self.transaction.catalog_is_changed = false;
-    }
-
-    /// Must follow whatever takes writes back. Another catalog may get the same version, so neither
-    /// this one nor plans made from it may be used again.
-    fn forget_changed_catalog(&mut self) {
-        if !self.transaction.catalog_is_changed {
-            return;
-        }
-        self.transaction.catalog_is_current = false;
-        let mut stale = (*self.known_catalog).clone();
-        stale.version = u64::MAX;
-        self.known_catalog = Arc::new(stale);
     }
 
     pub(crate) fn forms(&self) -> Forms<'_> {

@@ -7,6 +7,7 @@ use sql_types::error::{Error, state};
 use sql_types::work::Stop;
 use sqlparser::tokenizer::Location;
 use transactions::Unready;
+use transactions::spill::SpillError;
 
 use crate::parser;
 use crate::step::Need;
@@ -70,6 +71,27 @@ impl From<Unready> for Fail {
             .into(),
             Unready::Failed(reason) => Error::new(state::IO_ERROR, reason).into(),
         }
+    }
+}
+
+impl From<SpillError> for Fail {
+    fn from(error: SpillError) -> Self {
+        spill_error(error).into()
+    }
+}
+
+/// What a client is told if a temporary file fails.
+pub fn spill_error(error: SpillError) -> Error {
+    match error {
+        SpillError::DiskFull(reason) => {
+            Error::new(state::DISK_FULL, format!("could not write to a temporary file: {reason}"))
+        }
+        SpillError::OverLimit(bytes) => {
+            let kib = bytes >> 10;
+            let message = format!("temporary file size exceeds temp_file_limit ({kib}kB)");
+            Error::new(state::CONFIGURATION_LIMIT, message)
+        }
+        SpillError::Failed(reason) => Error::new(state::IO_ERROR, reason),
     }
 }
 

@@ -4,6 +4,7 @@
 //! effect yet, and runs again from its beginning.
 
 mod commands;
+mod commit;
 mod errand;
 mod extended;
 mod formats;
@@ -21,7 +22,8 @@ use bytes::Bytes;
 use memory::{Account, Share};
 use sql_types::error::Error;
 use sql_types::work::Interrupter;
-use transactions::RowView;
+use transactions::spill::Scratch;
+use transactions::{Progress, RowView};
 
 use self::errand::Errand;
 use self::portal::Portal;
@@ -136,6 +138,16 @@ impl Session {
     /// Lets the session's functions do more than change tables.
     pub fn set_outside(&mut self, outside: Arc<dyn Outside>) {
         self.context.outside = outside;
+    }
+
+    /// Where the session puts what exceeds its memory. Until then, that stays in memory.
+    pub fn set_scratch(&mut self, scratch: Arc<dyn Scratch>) {
+        self.context.temp_space.scratch = scratch;
+    }
+
+    /// How far its running statement is.
+    pub fn progress(&self) -> Arc<Progress> {
+        Arc::clone(&self.context.temp_space.progress)
     }
 
     /// Says why the session may not write, as of now, if it may not. Whoever may only read locks

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use rows::{Commit, Span, Timestamp};
+use transactions::Bulk;
 
 use crate::Error;
 use crate::locks::LockRequest;
@@ -148,6 +149,10 @@ pub enum Need {
     View,
     /// Send this, and call [`provide_outcome`](crate::Session::provide_outcome).
     Commit(Box<Commit>),
+    /// Stage the bulk of a large transaction, and call
+    /// [`provide_staged`](crate::Session::provide_staged). The next [`Need::Commit`] that is no
+    /// errand's commits it too. If the request ends before, it is discarded.
+    Stage(Box<Bulk>),
     /// End what the last view's rows depend on: the view knows what that is.
     Settle,
     /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).

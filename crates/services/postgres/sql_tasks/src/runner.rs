@@ -322,6 +322,7 @@ impl SessionRunner {
             Need::Thread => self.running.is_apart = true,
             Need::View => self.provide_view(client, session).await,
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
+            Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
             Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,
             Need::Settle => {
                 if let Err(why) = Box::pin(self.settle()).await {

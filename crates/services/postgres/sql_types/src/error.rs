@@ -132,7 +132,9 @@ pub mod state {
     pub const INVALID_COLUMN_REFERENCE: SqlState = SqlState("42P10");
     pub const INVALID_TABLE_DEFINITION: SqlState = SqlState("42P16");
     pub const INDETERMINATE_DATATYPE: SqlState = SqlState("42P18");
+    pub const DISK_FULL: SqlState = SqlState("53100");
     pub const OUT_OF_MEMORY: SqlState = SqlState("53200");
+    pub const CONFIGURATION_LIMIT: SqlState = SqlState("53400");
     pub const PROGRAM_LIMIT: SqlState = SqlState("54000");
     pub const TOO_COMPLEX: SqlState = SqlState("54001");
     pub const NOT_IN_PREREQUISITE_STATE: SqlState = SqlState("55000");

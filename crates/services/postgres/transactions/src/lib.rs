@@ -4,19 +4,23 @@
 //! the host sends. May not know SQL, sockets, clocks or the log.
 #![forbid(unsafe_code)]
 
+mod bulk;
 mod lock_call;
 mod lock_keeper;
 mod lock_table;
 mod long_row;
+mod progress;
 mod read_set;
 mod relief;
 mod reserved_rows;
 mod routes;
 mod row_view;
 mod shard_mover;
+pub mod spill;
 mod transaction;
 mod two_phase_commit;
 
+pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use lock_call::{
     FreedLocks, GUARD_STORAGE, Given, GivenEnd, LockAnswer, LockAsk, LockCall, Patience,
     SessionReport, guard_key, is_advisory,
@@ -24,6 +28,7 @@ pub use lock_call::{
 pub use lock_keeper::{LockKeeper, Locked, Wakes};
 pub use lock_table::{Attempt, LockTable};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
+pub use progress::{Phase, Progress};
 pub use read_set::ReadMark;
 pub use relief::{Changed, Relief, Weights, from, middle, relief, weigh};
 pub use reserved_rows::{ReservationRequests, ReservedRows};

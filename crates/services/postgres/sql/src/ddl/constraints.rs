@@ -220,6 +220,7 @@ fn new_index(
         method: "btree".to_owned(),
         parent: None,
         comment: None,
+        building: false,
         bound: Default::default(),
     })
 }

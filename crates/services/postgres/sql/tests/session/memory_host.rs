@@ -13,7 +13,7 @@ use sql::{
     state,
 };
 use transactions::{
-    Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockTable, Patience, Row, RowView,
+    Bulk, Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockTable, Patience, Row, RowView,
     Unready, Wakes, guard_key,
 };
 
@@ -37,6 +37,22 @@ pub(crate) struct Reads {
     pub(crate) scans: usize,
     /// Those that scans have returned, and one for each get.
     pub(crate) rows: usize,
+}
+
+/// The commit as it would be without a stage.
+fn with_bulk(mut commit: Commit, bulk: Option<Bulk>) -> Commit {
+    let Some(Bulk { keys, ranges }) = bulk else { return commit };
+    commit.reads.extend(ranges);
+    for staged in keys.within(&Span { start: Bytes::new(), end: vec![0xff; 5].into() }) {
+        let rows::StagedKey { key, since, intent } = staged.unwrap();
+        commit.reads.extend(since.map(|since| Read { span: Span::key(&key), since }));
+        match intent {
+            rows::Intent::Put(value) => commit.writes.push(rows::Write { key, value: Some(value) }),
+            rows::Intent::Delete => commit.writes.push(rows::Write { key, value: None }),
+            rows::Intent::Rely => {}
+        }
+    }
+    commit
 }
 
 /// Whether a key lies in a table or index, and not in the catalog.
@@ -312,6 +328,9 @@ pub(crate) struct Client {
     pub(crate) reservations: usize,
     /// How often a statement has given way.
     pub(crate) threads: usize,
+    /// How many of its transactions were staged.
+    pub(crate) stages: usize,
+    staged: Option<Bulk>,
     is_late: bool,
     gives_way_after: Option<usize>,
     obstacles: Arc<Mutex<Obstacles>>,
@@ -400,6 +419,8 @@ impl MemoryHost {
             rival: None,
             reservations: 0,
             threads: 0,
+            stages: 0,
+            staged: None,
             is_late: false,
             gives_way_after: self.gives_way_after,
             obstacles: Arc::default(),
@@ -441,12 +462,18 @@ impl Client {
                     if let Some(rival) = self.rival.take() {
                         rival();
                     }
-                    let outcome = self.store.lock().unwrap().commit(*commit);
+                    let commit = with_bulk(*commit, self.take_staged());
+                    let outcome = self.store.lock().unwrap().commit(commit);
                     self.is_late = self.commits_late;
                     self.session.provide_outcome(match self.loses_outcomes {
                         true => Outcome::Unknown,
                         false => outcome,
                     });
+                }
+                Step::Need(Need::Stage(bulk)) => {
+                    self.staged = Some(*bulk);
+                    self.stages += 1;
+                    self.session.provide_staged(Ok(()));
                 }
                 Step::Need(Need::Thread) => {
                     self.threads += 1;
@@ -464,9 +491,17 @@ impl Client {
                         return None;
                     }
                 }
+                step @ (Step::Done | Step::Failed(_)) => {
+                    self.staged = None;
+                    return Some(step);
+                }
                 step => return Some(step),
             }
         }
+    }
+
+    fn take_staged(&mut self) -> Option<Bulk> {
+        self.staged.take_if(|_| !self.session.is_on_errand())
     }
 
     /// Runs a query that must succeed. Returns its answer, and what it has read.

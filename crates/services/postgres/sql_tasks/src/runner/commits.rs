@@ -76,6 +76,16 @@ impl SessionRunner {
         session.provide_outcome(outcome);
     }
 
+    pub(super) async fn stage(
+        &mut self,
+        _: &mut impl Client,
+        session: &mut Session,
+        _: transactions::Bulk,
+    ) {
+        let error = Error::new(state::PROGRAM_LIMIT, "the transaction is too large");
+        session.provide_staged(Err(Outcome::Refused(error.into())));
+    }
+
     async fn commit_errand(
         &mut self,
         client: &mut impl Client,

@@ -1,0 +1,80 @@
+//! The catalog that a session knows, and its own changes to it.
+
+use std::sync::Arc;
+
+use sql_types::error::{Error, state};
+use transactions::Check;
+
+use super::Context;
+use crate::catalog::databases::Databases;
+use crate::catalog::{self, Catalog};
+use crate::outcome::Result;
+
+impl Context {
+    /// The current catalog, own changes included.
+    pub(crate) fn catalog(&mut self) -> Result<Arc<Catalog>> {
+        if !self.transaction.catalog_is_current {
+            self.follow_other_changes()?;
+            let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
+            let has_temporary =
+                self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
+            let mut known_root = self.known_root;
+            let transaction = self.transaction()?;
+            let root = known_root.read(transaction, database)?;
+            self.known_catalog =
+                catalog::reload(transaction, database, root, Some(&known), has_temporary)?;
+            self.known_root = known_root;
+            self.transaction.catalog_is_current = true;
+        }
+        Ok(self.known_catalog.clone())
+    }
+
+    /// Has the session use the database that its client named.
+    pub(crate) fn open_database(&mut self) -> Result<()> {
+        let databases = Databases::load(self.transaction()?, Check::Never)?;
+        let found = databases.named(&self.database);
+        let message = format!("database \"{}\" does not exist", self.database);
+        let found = found.ok_or_else(|| Error::new(state::INVALID_DATABASE, message))?;
+        Arc::make_mut(&mut self.known_catalog).database = found;
+        self.settings.begin_with(databases.settings_of(found, &self.user));
+        Ok(())
+    }
+
+    /// Changes descriptors, and locks the tables that this concerns.
+    pub(crate) fn change_catalog<T>(
+        &mut self,
+        change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
+    ) -> Result<T> {
+        self.refuse_if_read_only("DDL")?;
+        let before = self.catalog()?;
+        let mut after = (*before).clone();
+        let result = self.with_numbers(&mut after, change)?;
+        self.refuse_tables_in_use(&before, &after)?;
+        crate::ddl::lock_changed(self, &before, &after)?;
+        let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));
+        self.transaction.table_locks.created.extend(created);
+        self.transaction.catalog_is_changed = true;
+        self.note_own_change(&before, &after)?;
+        catalog::save(self.transaction()?, &before, &mut after)?;
+        self.known_catalog = Arc::new(after);
+        Ok(result)
+    }
+
+    /// The transaction is committed, and the catalog with it.
+    pub(crate) fn keep_catalog(&mut self) {
+        self.temporary_rows.keep_pending(&self.known_catalog);
+        self.transaction.catalog_is_changed = false;
+    }
+
+    /// Must follow whatever takes writes back. Another catalog may get the same version, so neither
+    /// this one nor plans made from it may be used again.
+    pub(super) fn forget_changed_catalog(&mut self) {
+        if !self.transaction.catalog_is_changed {
+            return;
+        }
+        self.transaction.catalog_is_current = false;
+        let mut stale = (*self.known_catalog).clone();
+        stale.version = u64::MAX;
+        self.known_catalog = Arc::new(stale);
+    }
+}

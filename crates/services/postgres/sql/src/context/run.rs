@@ -1,0 +1,39 @@
+//! Run: the state of one execution of a plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use sql_types::value::datum::{Datum, Row};
+
+use crate::execute::{Lists, Lookups, Meter};
+use crate::plan::CommonTable;
+
+/// What belongs to one execution of a plan.
+#[derive(Clone, Default)]
+pub(crate) struct Run {
+    pub(crate) parameters: Arc<[Datum]>,
+    /// Rows of the queries around this one, the innermost last.
+    pub(crate) outer: Vec<Row>,
+    /// Rows of WITH queries, and of subqueries that give the same rows each time.
+    pub(crate) results: BTreeMap<usize, Arc<Vec<Row>>>,
+    /// Recursive tables of WITH of which only the beginning is read, so none are kept.
+    pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
+    /// The rows of such subqueries, where others are looked for among them.
+    pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Row>>>,
+    /// What such subqueries give as `array(select …)`.
+    pub(crate) arrays: BTreeMap<usize, Datum>,
+    pub(crate) lists: Lists,
+    pub(crate) lookups: Lookups,
+    pub(crate) meter: Meter,
+    /// Parts of the statement write: no part sees that.
+    pub(crate) sees_earlier: bool,
+    /// It reads in a snapshot of its own, which the transaction's later writes do not change.
+    pub(crate) is_detached: bool,
+    /// Functions of users write, perhaps to tables that the statement reads. So it reads them
+    /// before it calls the functions.
+    pub(crate) collects_first: bool,
+    /// The statement can come to a row a second time, so it remembers those that it writes.
+    pub(crate) notes_written: bool,
+    /// Descriptors that the plan was made from, until the statement relies on them.
+    pub(crate) resolved: Option<Arc<[u32]>>,
+}

@@ -1,0 +1,1 @@
+//! Transactions that exceed their memory.

@@ -1,0 +1,1 @@
+//! Shared snapshots and catalogs, and programs that commit.

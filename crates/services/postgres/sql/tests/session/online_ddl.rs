@@ -1,0 +1,1 @@
+//! Schema changes beside writers, and what dumps need.

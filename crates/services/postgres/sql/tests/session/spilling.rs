@@ -1,0 +1,1 @@
+//! Queries that exceed `work_mem`.
