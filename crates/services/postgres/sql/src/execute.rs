@@ -14,6 +14,7 @@ mod merge;
 mod meter;
 mod recursion;
 mod restart;
+mod row_spool;
 mod scan;
 mod sliding;
 mod sort;
@@ -40,6 +41,7 @@ pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use lookup::Lookups;
 pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::{DetachedQuery, Restartable};
+pub(crate) use row_spool::{DrainedRows, RowSpool, SpooledRows};
 pub(crate) use scan::{read_rows, row_key, stored_row};
 
 pub(crate) trait Cursor: Send {

@@ -3,6 +3,8 @@
 //! Settings that tune PostgreSQL's own machinery are accepted and have no effect. Those that would
 //! change results are obeyed, rejected, or accepted with a warning.
 
+mod kilobytes;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -22,7 +24,8 @@ use crate::planner::PlanChoice;
 /// The version whose catalogs and answers clients find here.
 pub const SERVER_VERSION: &str = "15.18";
 
-/// Name, default and kind. Kinds: `b`ool, `i`nteger or duration, `s`tring, `r`ead-only.
+/// Name, default and kind. Kinds: `b`ool, `i`nteger or duration, `k`ilobytes, `s`tring,
+/// `r`ead-only.
 const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
@@ -93,6 +96,10 @@ pub(crate) struct Settings {
     /// What transactions begin with.
     pub(crate) default_isolation: Isolation,
     pub(crate) default_read_only: bool,
+    /// `work_mem`, in bytes.
+    pub(crate) work_memory: usize,
+    /// In bytes.
+    pub(crate) temp_file_limit: Option<u64>,
     /// One for each of [`TIMEOUTS`].
     timeouts_millis: [u64; TIMEOUTS.len()],
 }
@@ -115,6 +122,8 @@ impl Settings {
             plan_choice: PlanChoice::Cheapest,
             default_isolation: Isolation::default(),
             default_read_only: false,
+            work_memory: 0,
+            temp_file_limit: None,
             timeouts_millis: [0; TIMEOUTS.len()],
         };
         settings.refresh();
@@ -275,9 +284,13 @@ impl Settings {
         let plan_choice = PlanChoice::named(value(PLAN_CHOICE)).unwrap_or(PlanChoice::Cheapest);
         let isolation = Isolation::named(self.get("default_transaction_isolation"));
         let is_read_only = value("default_transaction_read_only") == "on";
+        let [work_memory, temp_file_limit] =
+            ["work_mem", "temp_file_limit"].map(|name| kilobytes::bytes(value(name)));
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
         self.is_replica = is_replica;
+        self.work_memory = work_memory.unwrap_or(0) as usize;
+        self.temp_file_limit = temp_file_limit;
         self.plan_choice = plan_choice;
         self.style = Arc::new(style);
         self.search_path = path;
@@ -336,6 +349,7 @@ fn checked(known: &Known, value: &str, before: &str) -> Result<String, Error> {
         "i" if name != "extra_float_digits" => {
             read_duration(value).map(|_| value.to_owned()).ok_or_else(|| invalid(name, value))
         }
+        "k" => kilobytes::checked(name, value),
         _ => checked_text(name, value, before),
     }
 }

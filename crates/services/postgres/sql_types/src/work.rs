@@ -12,11 +12,14 @@ use memory::{Account, Pool, Share};
 use crate::error::{Error, state};
 use crate::limits::SHORT_TURN;
 use crate::value::datum::Datum;
+use crate::value::json::Json;
 
 /// So many bytes of a value count as one more.
 const BYTES_PER_UNIT: usize = 1 << 10;
 /// What smaller values take is counted once it is taken.
 const LARGE_UNITS: usize = 1 << 10;
+/// What an allocation takes beside its content, with the pointer to it.
+const ALLOCATION_BYTES: usize = 32;
 
 /// Why work ends before it is done.
 #[derive(Debug)]
@@ -239,6 +242,33 @@ pub fn bytes_of(row: &[Datum]) -> usize {
         value => units(value) * BYTES_PER_UNIT,
     };
     size_of_val(row) + row.iter().map(heap).sum::<usize>()
+}
+
+/// What a list of rows takes for this one, with all that lies within its values. It follows from
+/// the values alone, so a value that rows share counts for each.
+pub fn footprint(row: &[Datum]) -> usize {
+    let heap = |value: &Datum| match value {
+        Datum::Text(text) => ALLOCATION_BYTES + text.len(),
+        Datum::Folded(folded) => 2 * (ALLOCATION_BYTES + folded.text.len()),
+        Datum::Bytes(bytes) => ALLOCATION_BYTES + bytes.len(),
+        Datum::Numeric(number) => 2 * ALLOCATION_BYTES + number.units() * BYTES_PER_UNIT,
+        Datum::Json(json) => ALLOCATION_BYTES + json_footprint(json),
+        Datum::Array(array) => 3 * ALLOCATION_BYTES + footprint(&array.values),
+        Datum::Record(record) => 2 * ALLOCATION_BYTES + footprint(&record.values),
+        _ => 0,
+    };
+    ALLOCATION_BYTES + size_of_val(row) + row.iter().map(heap).sum::<usize>()
+}
+
+fn json_footprint(json: &Json) -> usize {
+    let member = |(key, value): &(String, Json)| ALLOCATION_BYTES + key.len() + json_footprint(value);
+    size_of::<Json>()
+        + match json {
+            Json::String(text) => text.len(),
+            Json::Array(items) => items.iter().map(json_footprint).sum(),
+            Json::Object(members) => members.iter().map(member).sum(),
+            _ => 0,
+        }
 }
 
 /// What it costs to look at all of a value.

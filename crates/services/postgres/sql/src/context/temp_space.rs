@@ -9,6 +9,6 @@ impl Context {
     /// For a statement that is about to spill. It first leaves a thread that others wait for.
     pub(crate) fn temp_space(&self) -> Result<TempSpace> {
         self.work.give_way()?;
-        Ok(self.temp_space.clone())
+        Ok(TempSpace { limit: self.settings.temp_file_limit, ..self.temp_space.clone() })
     }
 }

@@ -3,6 +3,8 @@
 //! Invariant: a row can be read without its table's descriptor. So a column that was added later is
 //! missing at the end, and one that was dropped is still there.
 
+mod exact;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,6 +16,8 @@ use super::json::Json;
 use super::numeric::Numeric;
 use crate::error::{Error, state};
 use crate::work::check_memory;
+
+pub use exact::{decode_exact, encode_exact};
 
 const NULL: u8 = 0;
 const FALSE: u8 = 1;
