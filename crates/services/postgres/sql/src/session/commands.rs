@@ -1,5 +1,7 @@
 //! Commands: statements about the session itself, and the way of all others to where they run.
 
+mod index_build;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use sqlparser::ast::{
     SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement, Value,
 };
 
+pub(super) use self::index_build::IndexBuild;
 use super::formats::Formats;
 use super::portal::{Portal, no_rows};
 use super::{Session, missing};
