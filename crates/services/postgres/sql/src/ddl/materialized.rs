@@ -90,6 +90,7 @@ fn refuse_concurrently(context: &Context, view: &Arc<Relation>, with_data: bool)
     }
     let is_enough = |index: &crate::catalog::Index| {
         index.unique
+            && !index.building
             && index.predicate.is_none()
             && index.keys.iter().all(|key| key.column.is_some())
     };

@@ -15,16 +15,16 @@ use bytes::Bytes;
 use rows::Span;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::{Check, Direction};
+use transactions::{Check, Direction, Phase};
 
 use crate::catalog::{
     ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Relation, storage_prefix,
 };
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
-use crate::execute::stored_row;
+use crate::execute::{self, RowSpool, stored_row};
 use crate::outcome::{Fail, Result};
-use crate::plan::Expr;
+use crate::plan::{Expr, Node};
 use crate::temporary;
 use crate::write::TableWriter;
 
@@ -120,6 +120,23 @@ pub(super) fn abandon_all(context: &mut Context, table: &Relation) -> Result<()>
 pub(super) fn has_any_row(context: &mut Context, table: &Relation) -> Result<bool> {
     let span = Span::prefix(&storage_prefix(table.storage));
     Ok(!context.scan(&span, Direction::Ascending, 1, Check::Never)?.is_empty())
+}
+
+/// Inserts the rows of a query, and returns their number.
+pub(super) fn insert_all(
+    context: &mut Context,
+    writer: &TableWriter,
+    query: &Arc<Node>,
+) -> Result<usize> {
+    let rows = RowSpool::default().fill(execute::open(query, context)?.as_mut(), context)?;
+    let (count, mut rows) = (rows.len(), rows.into_rows());
+    context.temp_space.progress.begin(Some(Phase::Writing));
+    while let Some(row) = rows.next_row()? {
+        context.burn(4)?;
+        writer.insert(row, context)?;
+        context.temp_space.progress.add_rows(1);
+    }
+    Ok(count)
 }
 
 /// Copies the primary keys of tables that a new foreign key refers to.
@@ -245,7 +262,7 @@ fn move_row(
 }
 
 /// A row that was there before does not read "new row" in errors.
-fn explained(fail: Fail, table: &Relation) -> Fail {
+pub(super) fn explained(fail: Fail, table: &Relation) -> Fail {
     let Fail::Error(error) = fail else { return fail };
     if error.data_type.is_some() {
         return Fail::Error(error);

@@ -149,9 +149,18 @@ impl TableWriter {
         if context.locks_single_rows() {
             context.lock(key, Strength::Exclusive, true)?;
         }
-        if self.holder(writer, key, context)?.is_none() {
-            return Ok(());
+        match self.holder(writer, key, context)? {
+            None => Ok(()),
+            Some(_) => self.refuse_duplicate(writer, row, context),
         }
+    }
+
+    fn refuse_duplicate(
+        &self,
+        writer: &IndexWriter,
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
         let index = &writer.index;
         let values = writer.values(row, context)?;
         let forms = context.forms();
@@ -234,7 +243,9 @@ impl TableWriter {
                 continue;
             }
             for entry in writer.entries(old, &place, context)? {
-                if writer.varies && context.get(&entry.key, Check::AtCommit)? != Some(place.clone())
+                // A row that the build has not reached may share its value with one that it has.
+                let may_be_others = writer.varies || (writer.index.building && entry.unique);
+                if may_be_others && context.get(&entry.key, Check::AtCommit)? != Some(place.clone())
                 {
                     continue;
                 }
@@ -278,7 +289,7 @@ impl TableWriter {
         }
         for writer in &self.indexes {
             let wanted = indexes.is_empty() || indexes.contains(&writer.index.oid);
-            if !writer.index.unique || !wanted {
+            if !writer.index.unique || writer.index.building || !wanted {
                 continue;
             }
             let Some(entry) = writer.entry(row, &[], context)?.filter(|entry| entry.unique) else {
@@ -291,6 +302,30 @@ impl TableWriter {
             }
         }
         Ok(None)
+    }
+
+    /// Writes a row's entries in an index that writers keep up meanwhile. It takes no locks, so no
+    /// writer waits for it. Returns the number of keys that it has written or read, and their size.
+    pub(crate) fn fill_index(
+        &self,
+        index: u32,
+        key: &Bytes,
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<(usize, usize)> {
+        let (place, mut keys, mut bytes) = (key.slice(STORAGE_BYTES..), 0, 0);
+        for writer in self.secondary().filter(|writer| writer.index.oid == index) {
+            for entry in writer.entries(row, &place, context)? {
+                (keys, bytes) = (keys + 1, bytes + entry.key.len() + place.len());
+                let holder = entry.unique.then(|| self.holder(writer, &entry.key, context));
+                match holder.transpose()?.flatten() {
+                    None => context.transaction()?.put(entry.key, place.clone()),
+                    Some(holder) if holder == key => {}
+                    Some(_) => self.refuse_duplicate(writer, row, context)?,
+                }
+            }
+        }
+        Ok((keys, bytes))
     }
 
     /// Fills an index that is new, or was rebuilt.
