@@ -56,6 +56,9 @@ pub(crate) struct Relation {
     pub(crate) constraints: Vec<Constraint>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) triggers: Vec<Trigger>,
+    /// DISABLE TRIGGER ALL: foreign keys, its own or to it, that writers of this table ignore.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) disabled_references: Vec<u32>,
     /// The query of a view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) query: Option<String>,
@@ -351,6 +354,7 @@ impl Relation {
             indexes: Vec::new(),
             constraints: Vec::new(),
             triggers: Vec::new(),
+            disabled_references: Vec::new(),
             query: None,
             sequence: None,
             options: Vec::new(),
