@@ -14,6 +14,7 @@ mod merge;
 mod meter;
 mod recursion;
 mod restart;
+mod row_queue;
 mod row_spool;
 mod scan;
 mod sliding;
@@ -41,8 +42,9 @@ pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use lookup::Lookups;
 pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::{DetachedQuery, Restartable};
-pub(crate) use row_spool::{DrainedRows, RowSpool, SpooledRows};
-pub(crate) use scan::{read_rows, row_key, stored_row};
+pub(crate) use row_queue::{RowHistory, RowQueue};
+pub(crate) use row_spool::{RowSpool, SpooledRows};
+pub(crate) use scan::{read_rows, row_key, stored_row, visit_rows};
 
 pub(crate) trait Cursor: Send {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>>;
@@ -89,7 +91,7 @@ pub(crate) enum Running {
 pub(crate) enum Rows {
     /// Computed while they are read.
     Cursor(Restartable),
-    Ready(VecDeque<Row>),
+    Ready(RowQueue),
 }
 
 /// The command tag; some count the rows that were read.
@@ -132,7 +134,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
             }
             let rows = match has_effects {
                 true => {
-                    let rows = collect(open(root, context)?.as_mut(), context)?;
+                    let rows = spooled(root, context)?;
                     crate::write::end_statement(context)?;
                     Rows::Ready(rows.into())
                 }
@@ -150,7 +152,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
                 Datum::Record(record) => record.values.clone(),
                 value => vec![value],
             };
-            let rows = Rows::Ready(VecDeque::from([row]));
+            let rows = Rows::Ready(vec![row].into());
             Ok(Running::Rows { columns, rows, tag: Tag::Fixed(tag) })
         }
         kind => {
@@ -167,7 +169,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
     }
 }
 
-/// Reads all rows that are left.
+/// Reads all rows that are left into memory. See [`RowSpool`] for lists that may be long.
 pub(crate) fn collect(cursor: &mut dyn Cursor, context: &mut Context) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     while let Some(row) = cursor.next(context)? {
@@ -175,6 +177,11 @@ pub(crate) fn collect(cursor: &mut dyn Cursor, context: &mut Context) -> Result<
         rows.push(row);
     }
     Ok(rows)
+}
+
+/// All rows of a node. Beyond `work_mem` they lie in a file.
+fn spooled(node: &Arc<Node>, context: &mut Context) -> Result<RowSpool> {
+    RowSpool::for_query(context).fill(open(node, context)?.as_mut(), context)
 }
 
 pub(crate) fn open(node: &Arc<Node>, context: &mut Context) -> Result<Box<dyn Cursor>> {
@@ -192,7 +199,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
             function_scan::open(calls, widths, *ordinality, context)?
         }
         Node::Kept(id) => match context.statement.run.results.get(id).cloned() {
-            Some(rows) => Box::new(Kept { rows, next: 0 }),
+            Some(rows) => Box::new(SpooledRows::new(rows, 0)),
             None => recursion::open_late(*id, context),
         },
         Node::Filter { input, condition } if condition.is_fixed() => {
@@ -211,7 +218,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
             let collects =
                 context.statement.run.collects_first && !is_limited_lock && reads_as_it_goes(input);
             let input = match collects {
-                true => Box::new(Ready(collect(open(input, context)?.as_mut(), context)?.into())),
+                true => Box::new(spooled(input, context)?.into_rows()),
                 false => open_for(input, demand, context)?,
             };
             Box::new(Project { input, node: node.clone() })
@@ -294,18 +301,6 @@ pub(crate) struct Ready(pub(crate) VecDeque<Row>);
 impl Cursor for Ready {
     fn next(&mut self, _: &mut Context) -> Result<Option<Row>> {
         Ok(self.0.pop_front())
-    }
-}
-
-struct Kept {
-    rows: Arc<Vec<Row>>,
-    next: usize,
-}
-
-impl Cursor for Kept {
-    fn next(&mut self, _: &mut Context) -> Result<Option<Row>> {
-        self.next += 1;
-        Ok(self.rows.get(self.next - 1).cloned())
     }
 }
 

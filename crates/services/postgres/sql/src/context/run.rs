@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
-use crate::execute::{Lists, Lookups, Meter};
+use crate::execute::{Lists, Lookups, Meter, RowSpool};
 use crate::plan::CommonTable;
 
 /// What belongs to one execution of a plan.
@@ -15,7 +15,7 @@ pub(crate) struct Run {
     /// Rows of the queries around this one, the innermost last.
     pub(crate) outer: Vec<Row>,
     /// Rows of WITH queries, and of subqueries that give the same rows each time.
-    pub(crate) results: BTreeMap<usize, Arc<Vec<Row>>>,
+    pub(crate) results: BTreeMap<usize, Arc<RowSpool>>,
     /// Recursive tables of WITH of which only the beginning is read, so none are kept.
     pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
     /// The rows of such subqueries, where others are looked for among them.

@@ -7,7 +7,10 @@ use sql_types::value::datum::{Datum, Row};
 
 use super::append::merged;
 use super::recursion::Recursion;
-use super::{Cursor, Demand, Ready, collect, evaluate_all, open as open_node, open_for, writes};
+use super::{
+    Cursor, Demand, Ready, RowSpool, collect, evaluate_all, open as open_node, open_for, spooled,
+    writes,
+};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{CommonTable, CommonTablePlan, Expr, Node, SetOperation};
@@ -101,13 +104,13 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
 }
 
 /// The rows of a table of WITH.
-pub(super) fn common_table(table: &CommonTable, context: &mut Context) -> Result<Vec<Row>> {
+pub(super) fn common_table(table: &CommonTable, context: &mut Context) -> Result<RowSpool> {
     match &table.plan {
-        CommonTablePlan::Once(plan) => collect(open_node(plan, context)?.as_mut(), context),
-        CommonTablePlan::Write(plan) => Ok(writes::run(plan, context)?.rows),
+        CommonTablePlan::Once(plan) => spooled(plan, context),
+        CommonTablePlan::Write(plan) => Ok(writes::run(plan, context)?.rows.into()),
         CommonTablePlan::Recursive { .. } => match Recursion::of(table) {
-            Some(mut rows) => collect(&mut rows, context),
-            None => Ok(Vec::new()),
+            Some(mut rows) => RowSpool::for_query(context).fill(&mut rows, context),
+            None => Ok(RowSpool::default()),
         },
     }
 }

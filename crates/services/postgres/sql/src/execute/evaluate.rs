@@ -11,7 +11,7 @@ use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
 use crate::context::Context;
-use crate::execute::{Demand, collect, lists, open, open_for};
+use crate::execute::{Demand, RowSpool, lists, open_for, spooled};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Call, Comparison, Expr, Quantifier, Signature, Subquery, SubqueryKind};
@@ -244,7 +244,7 @@ fn subquery_rows(
     subquery: &Subquery,
     row: &[Datum],
     context: &mut Context,
-) -> Result<Arc<Vec<Row>>> {
+) -> Result<Arc<RowSpool>> {
     if !subquery.correlated
         && let Some(rows) = context.statement.run.results.get(&subquery.id)
     {
@@ -256,9 +256,9 @@ fn subquery_rows(
             let is_plain = !subquery.correlated && subquery.plan.is_repeatable();
             let demand = if is_plain { Demand::AtMost(1) } else { Demand::About(1) };
             let first = open_for(&subquery.plan, demand, context)?.next(context)?;
-            Ok(Vec::from_iter(first))
+            Ok(Vec::from_iter(first).into())
         }
-        _ => collect(open(&subquery.plan, context)?.as_mut(), context),
+        _ => spooled(&subquery.plan, context),
     });
     let rows = Arc::new(rows?);
     if !subquery.correlated {
@@ -309,14 +309,11 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
         SubqueryKind::Exists => Ok(Datum::Bool(!subquery_rows(subquery, row, context)?.is_empty())),
         SubqueryKind::Scalar => {
             let rows = subquery_rows(subquery, row, context)?;
-            match &rows[..] {
-                [] => Ok(Datum::Null),
-                [only] => Ok(only.first().cloned().unwrap_or_default()),
-                _ => {
-                    let message = "more than one row returned by a subquery used as an expression";
-                    refuse(state::CARDINALITY_VIOLATION, message)
-                }
+            if rows.len() > 1 {
+                let message = "more than one row returned by a subquery used as an expression";
+                return refuse(state::CARDINALITY_VIOLATION, message);
             }
+            rows.rows_from(0).next().map_or(Ok(Datum::Null), first_value)
         }
         SubqueryKind::Array(element) => {
             if let Some(known) = context.statement.run.arrays.get(&subquery.id) {
@@ -324,8 +321,9 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
             }
             let rows = subquery_rows(subquery, row, context)?;
             context.burn(rows.len() / 16)?;
-            let values = rows.iter().map(|row| row.first().cloned().unwrap_or_default());
-            let array = array(*element, values.collect())?;
+            context.work.reserve(rows.len() * size_of::<Datum>())?;
+            let values = rows.rows_from(0).map(first_value);
+            let array = array(*element, values.collect::<Result<_>>()?)?;
             if !subquery.correlated {
                 context.statement.run.arrays.insert(subquery.id, array.clone());
             }
@@ -338,17 +336,27 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
                 && !subquery.correlated
                 && rows.len() > SEARCHED_ROWS
                 && !values.iter().any(Datum::is_null)
-                && let Some(answer) = is_member(&values, subquery.id, &rows, context)
+                && let Some(answer) = is_member(&values, subquery.id, &rows.rows_from(0).collect::<Result<Vec<_>>>()?, context)
             {
                 return Ok(answer);
             }
-            context.burn(rows.len() / 16)?;
-            Ok(quantify(
-                *quantifier,
-                rows.iter().map(|row| compare_rows(*comparison, &values, row)),
-            ))
+            let (decides, mut answer) = (*quantifier == Quantifier::Any, None);
+            for (place, row) in rows.rows_from(0).enumerate() {
+                context.burn(usize::from(place % 16 == 15))?;
+                match compare_rows(*comparison, &values, &row?) {
+                    Datum::Bool(holds) if holds == decides => return Ok(Datum::Bool(decides)),
+                    Datum::Bool(_) => {}
+                    open if values.iter().all(Datum::is_null) => return Ok(open),
+                    open => answer = Some(open),
+                }
+            }
+            Ok(answer.unwrap_or(Datum::Bool(!decides)))
         }
     }
+}
+
+fn first_value(row: Result<Row>) -> Result<Datum> {
+    Ok(row?.into_iter().next().unwrap_or_default())
 }
 
 /// Compares several values at once, as `(a, b) = (c, d)` does.

@@ -48,7 +48,7 @@ impl Recursion {
             if added.is_empty() {
                 return Ok(false);
             }
-            context.statement.run.results.insert(self.id, Arc::new(added));
+            context.statement.run.results.insert(self.id, Arc::new(added.into()));
             let rows = collect(open(&self.step, context)?.as_mut(), context);
             context.statement.run.results.remove(&self.id);
             rows?

@@ -8,7 +8,7 @@
 //! snapshot of its own. One that needs more than tables, the catalog and settings reads all its
 //! rows instead.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::mem::swap;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use rows::Span;
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Row;
 
-use super::{Cursor, open};
+use super::{Cursor, RowQueue, open};
 use crate::catalog::storage_prefix;
 use crate::context::{Context, QuerySnapshot, Run, SecretPlace};
 use crate::functions::{self, Body};
@@ -37,7 +37,7 @@ pub(crate) struct Restartable {
     /// Rows that were taken.
     taken: usize,
     /// Rows that were taken and not used yet.
-    kept: VecDeque<Row>,
+    kept: RowQueue,
     /// So that random numbers are the same again.
     random_state: u64,
     secrets: SecretPlace,
@@ -64,7 +64,7 @@ impl Restartable {
             root: root.clone(),
             cursor: Some(cursor?),
             taken: 0,
-            kept: VecDeque::new(),
+            kept: RowQueue::default(),
             random_state,
             secrets,
             snapshot: None,
@@ -76,7 +76,13 @@ impl Restartable {
     /// Reads so many rows, or all that are left. If it has to wait, it goes on with the next call.
     pub(crate) fn up_to(&mut self, rows: usize, context: &mut Context) -> Result<Vec<Row>> {
         self.fill(rows, context)?;
-        Ok(self.kept.drain(..rows.min(self.kept.len())).collect())
+        self.kept.up_to(rows)
+    }
+
+    /// As [`Self::up_to`], for any number of rows. It also gives those that it has read ahead.
+    pub(crate) fn at_least(&mut self, rows: usize, context: &mut Context) -> Result<RowQueue> {
+        self.fill(rows, context)?;
+        Ok(std::mem::take(&mut self.kept))
     }
 
     /// Whether later statements leave its rows as they are.
@@ -142,7 +148,7 @@ impl Restartable {
         if let Err(Fail::Error(error)) = &result {
             self.error = Some(error.clone());
             if error.code == state::OUT_OF_MEMORY {
-                self.kept = VecDeque::new();
+                self.kept = RowQueue::default();
             }
         }
         result
@@ -172,8 +178,8 @@ impl Restartable {
                 self.has_ended = true;
                 return Ok(());
             };
+            self.kept.push(row, context)?;
             self.taken += 1;
-            self.kept.push_back(row);
         }
         self.cursor = Some(cursor);
         Ok(())
@@ -200,7 +206,7 @@ impl Restartable {
 impl Cursor for Restartable {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         self.fill(1, context)?;
-        Ok(self.kept.pop_front())
+        self.kept.next_row()
     }
 }
 
@@ -218,6 +224,11 @@ impl DetachedQuery {
     /// See [`Restartable::up_to`].
     pub(crate) fn up_to(&mut self, rows: usize, context: &mut Context) -> Result<Vec<Row>> {
         context.in_run(&mut self.run, |context| self.query.up_to(rows, context))
+    }
+
+    /// See [`Restartable::at_least`].
+    pub(crate) fn at_least(&mut self, rows: usize, context: &mut Context) -> Result<RowQueue> {
+        context.in_run(&mut self.run, |context| self.query.at_least(rows, context))
     }
 
     /// See [`Restartable::is_due`].

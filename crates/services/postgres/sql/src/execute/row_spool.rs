@@ -11,7 +11,7 @@ use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
 use transactions::spill::{Records, Spool};
 
-use super::Cursor;
+use super::{Cursor, RowQueue};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -87,11 +87,19 @@ impl RowSpool {
         SpooledRows::new(self, position)
     }
 
+    /// What its rows take in memory.
+    pub(crate) fn memory(&self) -> usize {
+        self.first.iter().map(|row| footprint(row)).sum()
+    }
+
     /// Moves the rows out.
-    pub(crate) fn into_rows(self) -> DrainedRows {
-        let left = self.len();
-        let rest = self.rest.map(|rest| Records::new(rest, 0));
-        DrainedRows { first: self.first.into_iter(), rest, left }
+    pub(crate) fn into_rows(self) -> RowQueue {
+        self.into()
+    }
+
+    /// Removes the rows that are in memory.
+    pub(crate) fn take_first(&mut self) -> Vec<Row> {
+        std::mem::take(&mut self.first)
     }
 }
 
@@ -151,36 +159,5 @@ impl<S: Borrow<RowSpool> + Clone> Iterator for SpooledRows<S> {
 impl Cursor for SpooledRows<Arc<RowSpool>> {
     fn next(&mut self, _: &mut Context) -> Result<Option<Row>> {
         Iterator::next(self).transpose()
-    }
-}
-
-/// Takes the rows out of a spool, in order.
-pub(crate) struct DrainedRows {
-    first: std::vec::IntoIter<Row>,
-    rest: Option<Records<Spool>>,
-    left: usize,
-}
-
-impl DrainedRows {
-    /// How many rows are left.
-    pub(crate) fn len(&self) -> usize {
-        self.left
-    }
-
-    pub(crate) fn next_row(&mut self) -> Result<Option<Row>> {
-        self.left = self.left.saturating_sub(1);
-        if let Some(row) = self.first.next() {
-            return Ok(Some(row));
-        }
-        match self.rest.as_mut().and_then(Iterator::next) {
-            Some(record) => decoded(&record?).map(Some),
-            None => Ok(None),
-        }
-    }
-}
-
-impl Cursor for DrainedRows {
-    fn next(&mut self, _: &mut Context) -> Result<Option<Row>> {
-        self.next_row()
     }
 }

@@ -4,6 +4,7 @@
 //! where the rows lie (`spans`).
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -328,6 +329,22 @@ pub(crate) fn read_rows(
     values: &[Datum],
     context: &mut Context,
 ) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    visit_rows(table, columns, values, context, |row, _| {
+        rows.push(row);
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(rows)
+}
+
+/// Passes the rows of [`read_rows`] one by one. `visit` must not write.
+pub(crate) fn visit_rows(
+    table: &Arc<Relation>,
+    columns: &[usize],
+    values: &[Datum],
+    context: &mut Context,
+    mut visit: impl FnMut(Row, &mut Context) -> Result<ControlFlow<()>>,
+) -> Result<()> {
     let equal = |(&column, value): (&usize, &Datum)| {
         Expr::equal(Expr::Column(column), Expr::Constant(value.clone()))
     };
@@ -342,16 +359,21 @@ pub(crate) fn read_rows(
     let root = plan_without_probes(all.filtered(condition), context)?;
     // Constraints hold for what the statement has written so far, and are no part of its plan.
     let run = std::mem::take(&mut context.statement.run);
-    let rows = context.checked(|context| {
+    let visited = context.checked(|context| {
         let mut cursor = match &*root {
             Node::Scan(_) => table_scan(&root, Check::AtCommit, Demand::All, context)?,
             _ => super::open(&root, context)?,
         };
-        super::collect(cursor.as_mut(), context)
+        while let Some(mut row) = cursor.next(context)? {
+            context.burn(1)?;
+            // The number of the partition follows the key.
+            row.truncate(table.columns.len() + 1);
+            if visit(row, context)?.is_break() {
+                break;
+            }
+        }
+        Ok(())
     });
     context.statement.run = run;
-    let mut rows = rows?;
-    // The number of the partition follows the key.
-    rows.iter_mut().for_each(|row| row.truncate(table.columns.len() + 1));
-    Ok(rows)
+    visited
 }

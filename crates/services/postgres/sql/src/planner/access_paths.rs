@@ -41,7 +41,7 @@ type Numbered<'a> = Vec<(usize, &'a Expr)>;
 pub(super) fn usable_indexes(table: &Relation) -> Vec<Option<Usable>> {
     let usable = |(position, index): (usize, &Index)| {
         let indexed = index.indexed(table).filter(|one| one.dependence != Dependence::Session)?;
-        Some(Usable {
+        (!index.building).then(|| Usable {
             position,
             keys: index.entry_keys(table),
             predicate: indexed.predicate.clone(),

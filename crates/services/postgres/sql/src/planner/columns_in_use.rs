@@ -97,7 +97,7 @@ fn keeps_left_rows(join: &Join) -> bool {
     let named: Vec<usize> = split(&join.condition).into_iter().filter_map(named).collect();
     let is_named = |key: &IndexKey| key.column.is_some_and(|column| named.contains(&column));
     let mut unique = scan.table.indexes.iter().filter(|index| index.unique && index.is_plain());
-    unique.any(|index| index.keys.iter().all(is_named))
+    unique.any(|index| !index.building && index.keys.iter().all(is_named))
 }
 
 fn with<'a>(mut used: Used, exprs: impl IntoIterator<Item = &'a Expr>) -> Used {

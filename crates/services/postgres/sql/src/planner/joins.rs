@@ -338,8 +338,8 @@ impl Planner<'_> {
             };
             let rows = self.rows_in(table.storage)?;
             for (position, index) in table.indexes.iter().enumerate() {
-                if !index.is_plain() || index.is_inverted() || index.keys[0].column != Some(column)
-                {
+                let is_readable = index.is_plain() && !index.is_inverted() && !index.building;
+                if !is_readable || index.keys[0].column != Some(column) {
                     continue;
                 }
                 if index.unique && index.keys.len() == 1 {

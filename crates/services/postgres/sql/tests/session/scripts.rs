@@ -6,7 +6,10 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use mutants::Threshold;
+
 use crate::memory_host::MemoryHost;
+use crate::spilling::spill_early;
 
 /// Runs a script, and returns all answers.
 fn run(script: &str, mut host: MemoryHost) -> String {
@@ -56,14 +59,17 @@ fn answers_are_the_same_if_every_read_has_to_wait() {
 }
 
 /// Trap: a statement that leaves its thread begins again, and must not do anything twice.
+/// Queries and writes also spill here: at their first row, or after a few.
 #[test]
-fn answers_are_the_same_if_every_statement_gives_way() {
-    for work in [0, 3, 25] {
+fn answers_are_the_same_if_every_statement_gives_way_or_spills() {
+    for (work, work_memory) in [(0, Some(0)), (3, None), (25, Some(700))] {
+        let shrunk = work_memory.map(spill_early);
         check_all(|| {
             let mut host = MemoryHost::default();
             host.gives_way_after = Some(work);
             host
         });
+        assert!(shrunk.is_none_or(|shrunk| shrunk.crossings()[&Threshold::WorkMemory] > 100));
     }
 }
 

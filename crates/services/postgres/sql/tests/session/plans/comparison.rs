@@ -1,4 +1,5 @@
 //! Comparison: generated queries give the same rows under the plain, the cheapest and seeded plans.
+//! Every third seed spills.
 //!
 //! `cargo xtask deep plans` makes a long run. Each seed makes its own tables, so
 //! `cargo test -p sql --test session -- generated_queries queries=1 seed=7` repeats a failure.
@@ -9,6 +10,7 @@ use mutants::{Assertions, Bug, plant};
 
 use super::generator::{Generator, NUMBER, Query};
 use crate::memory_host::{Client, MemoryHost};
+use crate::spilling::spill_early;
 
 const QUERIES_PER_SEED: usize = 16;
 const SEEDED_PLANS: usize = 5;
@@ -57,6 +59,7 @@ fn argument(name: &str) -> Option<usize> {
 fn compare(seeds: Range<usize>) -> Result<Counts, String> {
     let mut counts = Counts::default();
     for seed in seeds {
+        let _shrunk = (seed % 3 == 2).then(|| spill_early(seed % 4 * 400));
         let mut world = World::new(seed);
         world
             .check(&mut counts)
