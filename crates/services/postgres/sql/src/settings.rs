@@ -30,6 +30,8 @@ const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
+const SIMILARITY: &str = "pg_trgm.similarity_threshold";
+
 const PLAN_CHOICE: &str = "quorate.plan";
 
 /// Settings that hosts ask for several times a statement.
@@ -96,6 +98,8 @@ pub(crate) struct Settings {
     /// What transactions begin with.
     pub(crate) default_isolation: Isolation,
     pub(crate) default_read_only: bool,
+    /// From which similarity on two texts are alike for `%`.
+    pub(crate) similarity_threshold: f64,
     /// `work_mem`, in bytes.
     pub(crate) work_memory: usize,
     /// In bytes.
@@ -122,6 +126,7 @@ impl Settings {
             plan_choice: PlanChoice::Cheapest,
             default_isolation: Isolation::default(),
             default_read_only: false,
+            similarity_threshold: 0.0,
             work_memory: 0,
             temp_file_limit: None,
             timeouts_millis: [0; TIMEOUTS.len()],
@@ -286,9 +291,11 @@ impl Settings {
         let is_read_only = value("default_transaction_read_only") == "on";
         let [work_memory, temp_file_limit] =
             ["work_mem", "temp_file_limit"].map(|name| kilobytes::bytes(value(name)));
+        let similarity_threshold = value(SIMILARITY).trim().parse().unwrap_or(0.0);
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
         self.is_replica = is_replica;
+        self.similarity_threshold = similarity_threshold;
         self.work_memory = work_memory.unwrap_or(0) as usize;
         self.temp_file_limit = temp_file_limit;
         self.plan_choice = plan_choice;
@@ -385,6 +392,7 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
             ["postgres", "postgres_verbose", "sql_standard", "iso_8601"].contains(&lower.as_str())
         }
         "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
+        SIMILARITY => lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
         PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
         "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
         "default_transaction_isolation" | "transaction_isolation" => {

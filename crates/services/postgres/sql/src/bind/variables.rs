@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid, relation_of_rows};
-use sql_types::value::datum::Row;
 use sqlparser::ast;
 
 use super::{Binder, Typed};
+use crate::execute::RowSpool;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, OutputColumn};
@@ -40,7 +40,7 @@ pub(crate) struct GivenTable {
     /// Under which its rows are kept while a statement runs.
     pub(crate) id: usize,
     pub(crate) columns: Vec<OutputColumn>,
-    pub(crate) rows: Arc<Vec<Row>>,
+    pub(crate) rows: Arc<RowSpool>,
 }
 
 #[derive(Clone, Debug)]

@@ -103,6 +103,12 @@ impl RowSpool {
     }
 }
 
+impl std::fmt::Debug for RowSpool {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "{} rows", self.len())
+    }
+}
+
 /// Rows that are in memory already stay there.
 impl From<Vec<Row>> for RowSpool {
     fn from(first: Vec<Row>) -> Self {
