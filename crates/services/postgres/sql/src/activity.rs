@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use transactions::Progress;
+
 /// What one session does. Times are in microseconds since 1970.
 #[derive(Clone, Debug)]
 pub struct Activity {
@@ -23,13 +25,15 @@ pub struct Activity {
     pub waits: bool,
     /// The beginning of the running or last statement.
     pub text: Arc<str>,
+    /// `None` if it is hidden.
+    pub progress: Option<Arc<Progress>>,
 }
 
 impl Activity {
     /// Keeps what everybody may know.
     pub fn hide(&mut self) {
         self.text = Arc::from("<insufficient privilege>");
-        self.client = None;
+        (self.client, self.progress) = (None, None);
     }
 }
 

@@ -3,15 +3,19 @@
 //! Invariant: between two calls of [`Session::next`] nothing runs. A statement that waits has no
 //! effect yet, and runs again from its beginning.
 
+mod catalog_cache;
 mod commands;
 mod commit;
 mod errand;
+mod exported_snapshot;
 mod extended;
 mod formats;
 mod portal;
 mod shapes;
 mod transaction_block;
 
+pub(crate) use catalog_cache::CatalogCache;
+pub use catalog_cache::SharedCatalogs;
 pub(crate) use commands::{answer, setting_value};
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,12 +24,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use memory::{Account, Share};
+use rows::Timestamp;
 use sql_types::error::Error;
 use sql_types::work::Interrupter;
 use transactions::spill::Scratch;
 use transactions::{Progress, RowView};
 
 use self::errand::Errand;
+use self::exported_snapshot::ImportedView;
 use self::portal::Portal;
 use self::transaction_block::Block;
 use crate::context::Context;
@@ -99,6 +105,10 @@ pub struct Session {
     attempts: u32,
     /// The query that runs has further statements.
     is_one_of_several: bool,
+    /// The host's answer to [`Need::Snapshot`].
+    imported: Option<Box<ImportedView>>,
+    /// The timestamp of the open transaction's first view.
+    first_view: Option<Timestamp>,
 }
 
 impl Session {
@@ -132,6 +142,8 @@ impl Session {
             copy_input: VecDeque::new(),
             attempts: 0,
             is_one_of_several: false,
+            imported: None,
+            first_view: None,
         })
     }
 
@@ -325,8 +337,16 @@ impl Session {
     pub fn provide_view(&mut self, view: Arc<dyn RowView>) {
         match &mut self.errand {
             Some(errand) => errand.provide_view(view),
-            None => self.context.provide_view(view),
+            None => {
+                self.first_view.get_or_insert_with(|| view.timestamp());
+                self.context.provide_view(view);
+            }
         }
+    }
+
+    /// The open transaction's reads, cursors and commit need no versions from before this.
+    pub fn oldest_snapshot(&self) -> Option<Timestamp> {
+        self.first_view
     }
 
     /// Answers [`Need::Commit`].
@@ -405,6 +425,7 @@ impl Session {
     }
 
     fn end_task(&mut self, task: Task) {
+        self.context.temp_space.progress.begin(None);
         if let Task::Extended(request) = task {
             self.answered = Some(request);
         }
@@ -496,10 +517,12 @@ impl Session {
     /// Ends the request with an error, and the transaction unless BEGIN has opened it.
     fn fail(&mut self, error: Error) {
         self.task = None;
+        self.context.temp_space.progress.begin(None);
         self.copy_input.clear();
         self.context.sequences.end_statement();
         self.context.end_session_locks();
         self.context.end_attempts(true);
+        self.imported = None;
         self.hand_out_notices();
         match &mut self.block {
             Some(block) if block.explicit => self.fail_block(),

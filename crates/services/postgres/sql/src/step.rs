@@ -147,6 +147,8 @@ pub struct ShardMove {
 pub enum Need {
     /// Make a linearizable read, and call [`provide_view`](crate::Session::provide_view).
     View,
+    /// Read as of this timestamp, and call [`provide_snapshot`](crate::Session::provide_snapshot).
+    Snapshot(Timestamp),
     /// Send this, and call [`provide_outcome`](crate::Session::provide_outcome).
     Commit(Box<Commit>),
     /// Stage the bulk of a large transaction, and call

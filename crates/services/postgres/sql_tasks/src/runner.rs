@@ -321,6 +321,7 @@ impl SessionRunner {
         match need {
             Need::Thread => self.running.is_apart = true,
             Need::View => self.provide_view(client, session).await,
+            Need::Snapshot(_) => session.provide_snapshot(Ok(None)),
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
             Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,

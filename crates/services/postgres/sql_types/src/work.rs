@@ -261,7 +261,8 @@ pub fn footprint(row: &[Datum]) -> usize {
 }
 
 fn json_footprint(json: &Json) -> usize {
-    let member = |(key, value): &(String, Json)| ALLOCATION_BYTES + key.len() + json_footprint(value);
+    let member =
+        |(key, value): &(String, Json)| ALLOCATION_BYTES + key.len() + json_footprint(value);
     size_of::<Json>()
         + match json {
             Json::String(text) => text.len(),

@@ -68,7 +68,7 @@ impl Connection {
         let written = Share::new(self.shared.written(&memory));
         session.set_memory(Account::new(memory, most), written);
         let (shared, user) = (Arc::clone(&self.shared), login.user.clone());
-        self.show_login(&user);
+        self.show_login(&user, &session);
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
         let outside = OutsideTables { node, caller, shared, user, session: number, inbox };
         session.set_outside(Arc::new(outside));

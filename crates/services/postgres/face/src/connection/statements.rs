@@ -12,7 +12,7 @@ const VERB_BYTES: usize = 16;
 
 impl Connection {
     /// From now on the session is listed.
-    pub(super) fn show_login(&self, user: &str) {
+    pub(super) fn show_login(&self, user: &str, session: &Session) {
         let now = now_micros();
         let activity = Activity {
             process_id: self.registration.process_id,
@@ -27,6 +27,7 @@ impl Connection {
             state: "idle",
             waits: false,
             text: Arc::from(""),
+            progress: Some(session.progress()),
         };
         self.registration.show(|shown| *shown = Some(activity));
     }

@@ -12,13 +12,14 @@ use sql_types::error::{Error, state};
 use sql_types::value::bits::is_bits;
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
-use transactions::{Check, Direction, RowView, Transaction};
+use transactions::{Check, Direction, Row, RowView, Transaction};
 
 use super::databases::DEFAULT_DATABASE;
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
 };
 use crate::outcome::{Fail, Result, refuse};
+use crate::session::CatalogCache;
 use crate::temporary;
 
 /// The first four bytes of a key name the storage that the row lies in.
@@ -183,15 +184,15 @@ pub(super) fn damaged(reason: impl std::fmt::Display) -> Fail {
 /// Reads the catalog of a database, without temporary relations.
 pub(crate) fn load(transaction: &mut Transaction, database: u32) -> Result<Arc<Catalog>> {
     let root = KnownRoot::default().read(transaction, database)?;
-    reload(transaction, database, root, None, false)
+    CatalogCache::default().read(transaction, database, root)
 }
 
 /// Reads the catalog that has this root, unless `known` is still current.
 pub(crate) fn reload(
     transaction: &mut Transaction,
-    database: u32,
+    cache: &mut CatalogCache,
     root: Root,
-    known: Option<&Arc<Catalog>>,
+    known: &Arc<Catalog>,
     has_temporary: bool,
 ) -> Result<Arc<Catalog>> {
     let own = match has_temporary {
@@ -202,29 +203,89 @@ pub(crate) fn reload(
         Some(value) => serde_json::from_slice(&value).map_err(damaged)?,
         None => TemporaryRoot::default(),
     };
-    let is_current = |known: &&Arc<Catalog>| {
-        (known.version, known.temporary_version) == (root.version, own.version)
-    };
-    if let Some(known) = known.filter(is_current) {
+    if (known.version, known.temporary_version) == (root.version, own.version) {
         return Ok(known.clone());
     }
-    let mut catalog = Catalog { database, ..Catalog::default() };
-    (catalog.version, catalog.next_oid) = (root.version, root.next_oid);
+    if own.version == 0 {
+        return cache.read(transaction, known.database, root);
+    }
+    let temporary = read_span(transaction, temporary::descriptors())?;
+    let mut catalog = cache.read(transaction, known.database, root)?.unshared();
     (catalog.temporary_version, catalog.next_temporary) = (own.version, own.next_oid);
-    let public = Schema {
-        oid: PUBLIC,
-        name: "public".to_owned(),
-        comment: Some("standard public schema".to_owned()),
-    };
-    if !root.lacks_public {
-        catalog.schemas.insert(PUBLIC, public);
-    }
-    super::system::add_schemas(&mut catalog);
-    load_span(transaction, descriptors(database), &mut catalog)?;
-    if own.version > 0 {
-        load_span(transaction, temporary::descriptors(), &mut catalog)?;
-    }
+    temporary.iter().try_for_each(|(_, value)| catalog.add_stored(value))?;
+    cache.is_shared = false;
     Ok(Arc::new(catalog))
+}
+
+impl Catalog {
+    /// What a database has before its descriptors are added.
+    pub(crate) fn empty(database: u32, root: Root) -> Self {
+        let (version, next_oid) = (root.version, root.next_oid);
+        let mut catalog = Self { database, version, next_oid, ..Self::default() };
+        if !root.lacks_public {
+            let comment = Some("standard public schema".to_owned());
+            let public = Schema { oid: PUBLIC, name: "public".to_owned(), comment };
+            catalog.schemas.insert(PUBLIC, public);
+        }
+        super::system::add_schemas(&mut catalog);
+        catalog
+    }
+
+    /// The descriptors of a database as the transaction sees them, by their numbers.
+    pub(crate) fn stored_descriptors(
+        transaction: &mut Transaction,
+        database: u32,
+    ) -> Result<BTreeMap<u32, Bytes>> {
+        let numbered = |(key, value): Row| match key.last_chunk() {
+            Some(number) => Ok((u32::from_be_bytes(*number), value)),
+            None => Err(damaged("its key is too short")),
+        };
+        read_span(transaction, descriptors(database))?.into_iter().map(numbered).collect()
+    }
+
+    pub(crate) fn add_stored(&mut self, descriptor: &[u8]) -> Result<()> {
+        match serde_json::from_slice(descriptor).map_err(damaged)? {
+            Descriptor::Schema(schema) => _ = self.schemas.insert(schema.oid, schema),
+            Descriptor::Relation(relation) => self.put_relation(relation),
+            Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
+            Descriptor::Routine(entry) => _ = self.routines.insert(entry.oid, Arc::new(entry)),
+            Descriptor::Extension(entry) => _ = self.extensions.insert(entry.oid, entry),
+            Descriptor::Domain(entry) => _ = self.domains.insert(entry.oid, Arc::new(entry)),
+        }
+        Ok(())
+    }
+
+    /// Adds what has this number in another catalog.
+    pub(crate) fn add_from(&mut self, other: &Self, oid: u32) {
+        fn add<T: Clone>(to: &mut BTreeMap<u32, T>, from: &BTreeMap<u32, T>, oid: u32) {
+            to.extend(from.get(&oid).map(|entry| (oid, entry.clone())));
+        }
+        if let Some(relation) = other.relations.get(&oid) {
+            self.names.insert((relation.schema, relation.name.clone()), oid);
+            self.relations.insert(oid, unbound(relation));
+            return;
+        }
+        add(&mut self.schemas, &other.schemas, oid);
+        add(&mut self.enums, &other.enums, oid);
+        add(&mut self.routines, &other.routines, oid);
+        add(&mut self.extensions, &other.extensions, oid);
+        add(&mut self.domains, &other.domains, oid);
+    }
+
+    /// A copy that shares no bound expressions with this one.
+    pub(crate) fn unshared(&self) -> Self {
+        let mut copy = self.clone();
+        copy.relations.values_mut().for_each(|relation| *relation = unbound(relation));
+        copy
+    }
+}
+
+/// The relation for another catalog, where the names in its indexes may mean something else.
+fn unbound(relation: &Arc<Relation>) -> Arc<Relation> {
+    match relation.indexes.iter().all(Index::is_plain) {
+        true => relation.clone(),
+        false => Arc::new(Relation::clone(relation)),
+    }
 }
 
 /// How a sequence counts in the transaction's view. Its commit relies on that.
@@ -269,35 +330,15 @@ pub(crate) fn changed_descriptors(before: &Catalog, after: &Catalog) -> Vec<Byte
     shared.filter_map(|(_, descriptor)| descriptor.as_ref().map(encode)).collect()
 }
 
-fn load_span(transaction: &mut Transaction, mut span: Span, catalog: &mut Catalog) -> Result<()> {
-    let chunk = Threshold::CatalogChunk.of(LOAD_CHUNK);
+fn read_span(transaction: &mut Transaction, mut span: Span) -> Result<Vec<Row>> {
+    let (chunk, mut all) = (Threshold::CatalogChunk.of(LOAD_CHUNK), Vec::new());
     loop {
         let rows = transaction.scan(&span, Direction::Ascending, chunk, Check::Never)?;
-        for (_, value) in &rows {
-            match serde_json::from_slice(value).map_err(damaged)? {
-                Descriptor::Schema(schema) => {
-                    catalog.schemas.insert(schema.oid, schema);
-                }
-                Descriptor::Relation(relation) => catalog.put_relation(relation),
-                Descriptor::Enum(entry) => {
-                    catalog.enums.insert(entry.oid, Arc::new(entry));
-                }
-                Descriptor::Routine(routine) => {
-                    catalog.routines.insert(routine.oid, Arc::new(routine));
-                }
-                Descriptor::Extension(extension) => {
-                    catalog.extensions.insert(extension.oid, extension);
-                }
-                Descriptor::Domain(domain) => {
-                    catalog.domains.insert(domain.oid, Arc::new(domain));
-                }
-            }
-        }
-        match rows.last() {
-            Some((key, _)) if Threshold::CatalogChunk.crossed_if(rows.len() == chunk) => {
-                span.start = Span::key(key).end;
-            }
-            _ => return Ok(()),
+        let is_full = Threshold::CatalogChunk.crossed_if(rows.len() == chunk);
+        all.extend(rows);
+        match all.last() {
+            Some((key, _)) if is_full => span.start = Span::key(key).end,
+            _ => return Ok(all),
         }
     }
 }

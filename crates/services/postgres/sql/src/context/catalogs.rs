@@ -7,8 +7,10 @@ use transactions::Check;
 
 use super::Context;
 use crate::catalog::databases::Databases;
-use crate::catalog::{self, Catalog};
-use crate::outcome::Result;
+use crate::catalog::{self, Catalog, Relation};
+use crate::outcome::{Fail, Result};
+use crate::session::CatalogCache;
+use crate::settings::Settings;
 
 impl Context {
     /// The current catalog, own changes included.
@@ -21,12 +23,36 @@ impl Context {
             let mut known_root = self.known_root;
             let transaction = self.transaction()?;
             let root = known_root.read(transaction, database)?;
-            self.known_catalog =
-                catalog::reload(transaction, database, root, Some(&known), has_temporary)?;
+            let cache = &mut CatalogCache::default();
+            self.known_catalog = catalog::reload(transaction, cache, root, &known, has_temporary)?;
             self.known_root = known_root;
             self.transaction.catalog_is_current = true;
         }
         Ok(self.known_catalog.clone())
+    }
+
+    /// Binds a stored expression of a table in the same way for all sessions, which share the
+    /// result. `None` if the expression is wrong.
+    pub(crate) fn bind_for_all<T>(
+        &mut self,
+        table: &Relation,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<Option<T>> {
+        /// Classes of errors that come from the session's situation, such as a cancel request.
+        const PASSING: [&str; 7] = ["40", "53", "54", "55", "57", "58", "72"];
+        let mut settings = Settings::new(&self.user);
+        // Old expressions name the functions of users without a schema.
+        let schema = self.catalog()?.schema_name(table.schema).to_owned();
+        settings.search_path = Arc::from(["public".to_owned(), schema]);
+        let own = std::mem::replace(&mut self.settings, settings);
+        let bound = bind(self);
+        self.settings = own;
+        match bound {
+            Err(Fail::Error(error)) if !PASSING.iter().any(|one| error.code.0.starts_with(one)) => {
+                Ok(None)
+            }
+            bound => bound.map(Some),
+        }
     }
 
     /// Has the session use the database that its client named.

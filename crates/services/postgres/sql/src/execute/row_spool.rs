@@ -155,10 +155,12 @@ impl<S: Borrow<RowSpool> + Clone> Iterator for SpooledRows<S> {
             return Some(Ok(row.clone()));
         }
         let open = || Records::new(Rest(self.spool.clone()), position - spool.first.len());
-        Some(self.rest.get_or_insert_with(open).next()?.map_or_else(
-            |error| Err(error.into()),
-            |record| decoded(&record),
-        ))
+        Some(
+            self.rest
+                .get_or_insert_with(open)
+                .next()?
+                .map_or_else(|error| Err(error.into()), |record| decoded(&record)),
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! Functions that read the session's clock or wait, and its random numbers, which follow from it.
+//! Functions that read the session's clocks or wait, and its random numbers, which follow from it.
 
 use sql_types::error::state;
 use sql_types::value::data_type::oid::*;
@@ -24,6 +24,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::text(""))
     })
     .volatile(),
+    function("pg_export_snapshot", &[], TEXT, |c, _, _| Ok(Datum::text(c.export_snapshot()?)))
+        .volatile(),
     function("random", &[], FLOAT8, |c, _, _| Ok(Datum::Float(c.random()))).volatile(),
     function("setseed", &[FLOAT8], VOID, |c, a, _| {
         let seed = a[0].as_float();

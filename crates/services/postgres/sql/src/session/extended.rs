@@ -25,7 +25,7 @@ impl Session {
             Request::Query { .. } => Ok(true),
             Request::Connect => {
                 self.context.open_database()?;
-                self.context.end_transaction();
+                self.end_transaction();
                 Ok(true)
             }
             Request::Parse { statement, text, parameter_types } => {

@@ -283,7 +283,9 @@ impl Session {
                 self.finish_due_cursors()?;
             }
         }
-        self.open_block(false).statements += 1;
+        let block = self.open_block(false);
+        block.statements += 1;
+        block.has_queried |= command.is_planned();
         match keeps_view {
             true => self.context.begin_statement_in_view(),
             false => self.context.begin_statement(),

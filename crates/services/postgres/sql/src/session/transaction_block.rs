@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sqlparser::ast::{
-    Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
+    Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
 };
 
 use super::Session;
@@ -20,6 +20,8 @@ pub(super) struct Block {
     pub(super) failed: bool,
     /// How many have begun in it.
     pub(super) statements: u32,
+    /// One of them was a query or wrote rows.
+    pub(super) has_queried: bool,
     savepoints: Vec<NamedSavepoint>,
     /// What ROLLBACK returns to.
     settings_before: Settings,
@@ -68,6 +70,7 @@ impl Session {
                 explicit,
                 failed: false,
                 statements: 0,
+                has_queried: false,
                 savepoints: Vec::new(),
                 settings_before: context.settings.clone(),
                 temporary_before: context.temporary.clone(),
@@ -138,6 +141,10 @@ impl Session {
                 block.savepoints.truncate(at);
                 self.context.set_lock_depth(at);
                 "RELEASE"
+            }
+            Statement::Set(Set::SetTransaction { snapshot: Some(identifier), .. }) => {
+                self.import_snapshot(&identifier.value.clone().into_string().unwrap_or_default())?;
+                "SET"
             }
             _ => return Ok(None),
         };
@@ -239,11 +246,16 @@ impl Session {
         }
     }
 
+    pub(super) fn end_transaction(&mut self) {
+        self.first_view = None;
+        self.context.end_transaction();
+    }
+
     pub(super) fn end_block(&mut self) {
         self.context.end_listens(true);
         self.portals.retain(|_, portal| portal.held);
         self.portals.values_mut().for_each(|portal| portal.kept = true);
-        self.context.end_transaction();
+        self.end_transaction();
         if let Some(block) = self.block.take() {
             self.replace_settings(block.lasting_settings);
         }
@@ -254,7 +266,7 @@ impl Session {
         self.committing = false;
         self.outcome = None;
         self.context.end_listens(false);
-        self.context.end_transaction();
+        self.end_transaction();
         if let Some(block) = self.block.take() {
             if !Arc::ptr_eq(&self.context.temporary, &block.temporary_before) {
                 self.context.temporary = block.temporary_before;
@@ -294,6 +306,11 @@ impl Session {
 }
 
 impl Block {
+    /// Whether it is too late to choose its snapshot.
+    pub(super) fn has_begun_work(&self) -> bool {
+        self.has_queried || !self.savepoints.is_empty()
+    }
+
     fn savepoint_named(&self, name: &str) -> Result<usize> {
         let found = self.savepoints.iter().rposition(|savepoint| savepoint.name == name);
         found.ok_or_else(|| {

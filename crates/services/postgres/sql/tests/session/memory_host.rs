@@ -453,6 +453,12 @@ impl Client {
                         self.store.lock().unwrap().touch_all();
                     }
                 }
+                Step::Need(Need::Snapshot(at)) => {
+                    let is_reached = at.0 <= self.store.lock().unwrap().clock;
+                    let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
+                    let view: Arc<dyn RowView> = Arc::new(View { store, at, obstacles });
+                    self.session.provide_snapshot(Ok(is_reached.then_some(view)));
+                }
                 Step::Need(Need::Settle) => {
                     let mut obstacles = self.obstacles.lock().unwrap();
                     let met = obstacles.met.take().expect("a read has met something");

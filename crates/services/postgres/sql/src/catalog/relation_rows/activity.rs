@@ -45,6 +45,22 @@ pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) 
     }
 }
 
+/// Of `quorate_progress`: the sessions that are in a long phase, or have temporary files.
+pub(super) fn progress(context: &Context, table: &mut Table) {
+    for session in context.activity() {
+        let Some(progress) = &session.progress else { continue };
+        let (phase, bytes) = (progress.phase(), progress.temporary_bytes());
+        if phase.is_some() || bytes > 0 {
+            table.add(&[
+                ("pid", Datum::Int(i64::from(session.process_id))),
+                ("phase", phase.map_or(Datum::Null, |phase| Datum::text(phase.name()))),
+                ("rows_done", count(progress.rows())),
+                ("scratch_bytes", count(bytes)),
+            ]);
+        }
+    }
+}
+
 /// Of `pg_locks`: the advisory locks that the sessions of this node hold.
 pub(super) fn locks(context: &Context, catalog: &Catalog, table: &mut Table) {
     for session in context.activity() {
