@@ -105,6 +105,8 @@ pub struct Session {
     attempts: u32,
     /// The query that runs has further statements.
     is_one_of_several: bool,
+    /// The statement that runs builds indexes, in several transactions.
+    index_build: Option<Box<commands::IndexBuild>>,
     /// The host's answer to [`Need::Snapshot`].
     imported: Option<Box<ImportedView>>,
     /// The timestamp of the open transaction's first view.
@@ -142,6 +144,7 @@ impl Session {
             copy_input: VecDeque::new(),
             attempts: 0,
             is_one_of_several: false,
+            index_build: None,
             imported: None,
             first_view: None,
         })
@@ -522,7 +525,7 @@ impl Session {
         self.context.sequences.end_statement();
         self.context.end_session_locks();
         self.context.end_attempts(true);
-        self.imported = None;
+        (self.index_build, self.imported) = (None, None);
         self.hand_out_notices();
         match &mut self.block {
             Some(block) if block.explicit => self.fail_block(),

@@ -180,6 +180,13 @@ impl Session {
             }
             Some(_) => {}
         }
+        if self.index_build.is_some() {
+            if !self.end_build_step()? {
+                (portal.running, portal.begun) = (None, false);
+                return Ok(false);
+            }
+            portal.committed = true;
+        }
         let implicit = self.block.as_ref().is_some_and(|block| !block.explicit) || self.committing;
         if ends_transaction && implicit && !portal.committed && is_settled(portal) {
             // A statement that has its transaction for itself can be repeated, unless it would need
