@@ -202,9 +202,6 @@ impl Session {
             Set::SetNames { charset_name, collation_name: _ } => {
                 self.change_setting("client_encoding", Some(charset_name.value.clone()), false)
             }
-            Set::SetTransaction { snapshot: Some(_), .. } => {
-                Err(Error::unsupported("SET TRANSACTION SNAPSHOT").into())
-            }
             Set::SetTransaction { modes, session: false, snapshot: None } => {
                 self.set_transaction_modes(modes)
             }
@@ -514,7 +511,7 @@ impl Session {
 }
 
 fn fetched(cursor: &mut OpenCursor, motion: Motion, moves: bool) -> Running {
-    let rows = VecDeque::from(cursor.go(motion));
+    let rows = cursor.go(motion);
     match moves {
         true => Running::Complete(format!("MOVE {}", rows.len())),
         false => {
@@ -541,7 +538,7 @@ pub(super) fn text_columns(names: &[&str]) -> Arc<[OutputColumn]> {
 
 pub(crate) fn answer(names: &[&str], rows: VecDeque<Row>, tag: &str) -> Running {
     let tag = Tag::Fixed(tag.to_owned());
-    Running::Rows { columns: text_columns(names), rows: Rows::Ready(rows), tag }
+    Running::Rows { columns: text_columns(names), rows: Rows::Ready(rows.into()), tag }
 }
 
 /// The value of SET TIME ZONE: a name, an interval, or hours east of Greenwich.
