@@ -61,6 +61,7 @@ use crate::outcome::{Fail, Result, refuse};
 use crate::plpgsql::Programs;
 use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
+use crate::session::CatalogCache;
 use crate::settings::Settings;
 use crate::step::{Need, Notice};
 use crate::temporary::{self, TemporaryRows};
@@ -109,6 +110,7 @@ pub(crate) struct Context {
     /// Loaded, and perhaps no longer current: see [`Context::catalog`].
     pub(crate) known_catalog: Arc<Catalog>,
     known_root: KnownRoot,
+    pub(crate) catalog_cache: CatalogCache,
     locks: Arc<dyn Locks>,
     owner: Owner,
     shared_locks: SharedLocks,
@@ -153,6 +155,7 @@ impl Context {
             temporary_rows: TemporaryRows::default(),
             known_catalog: Arc::new(catalog),
             known_root: KnownRoot::default(),
+            catalog_cache: CatalogCache::default(),
             locks,
             owner: Owner(login.session),
             shared_locks: SharedLocks::default(),

@@ -19,7 +19,7 @@ use crate::catalog::{
     Constraint, ConstraintKind, ForeignKey, ReferentialAction, Relation, TriggerEvent,
     storage_prefix,
 };
-use crate::context::{Context, TableUse};
+use crate::context::{Context, TableMode, TableUse};
 use crate::execute::{read_rows, row_key};
 use crate::limits;
 use crate::locks::Strength;
@@ -107,6 +107,9 @@ impl TableWriter {
             return Ok(());
         }
         for constraint in &self.references {
+            if self.table.disabled_references.contains(&constraint.oid) {
+                continue;
+            }
             let key = foreign_key(constraint);
             let values = chosen(new, &key.columns);
             if old.is_some_and(|old| chosen(old, &key.columns) == values) {
@@ -149,7 +152,13 @@ impl TableWriter {
             if !values.iter().any(Datum::is_null) {
                 let (table, constraint) = (self.table.clone(), constraint.clone());
                 let kind = CheckKind::Proves;
+                let referred = foreign_key(&constraint).table;
+                let mark = context.transaction()?.read_mark();
                 run(&DeferredCheck { table, constraint, values, kind }, context)?;
+                if context.holds_table(referred, TableMode::Share) {
+                    // The lock relies on all its rows at once.
+                    context.transaction()?.forget_reads_since(mark);
+                }
             }
         }
         Ok(())
@@ -165,6 +174,9 @@ impl TableWriter {
             return Ok(());
         }
         for Referring { table, constraint, columns } in &self.referring {
+            if self.table.disabled_references.contains(&constraint.oid) {
+                continue;
+            }
             let values = chosen(old, columns);
             let new = new.map(|new| chosen(new, columns));
             if new.as_ref() == Some(&values) || values.iter().any(Datum::is_null) {

@@ -114,6 +114,7 @@ impl Triggers {
         let tables = [(&trigger.old_table, rows.old), (&trigger.new_table, rows.new)];
         let named = tables.into_iter().enumerate().filter_map(|(place, (name, rows))| {
             let (name, columns) = (name.clone()?, columns.clone());
+            let rows = Arc::new(crate::execute::RowSpool::from((*rows).clone()));
             Some(GivenTable { name, id: usize::MAX - place, columns, rows })
         });
         named.collect()
