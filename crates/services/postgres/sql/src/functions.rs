@@ -32,6 +32,7 @@ use sql_types::value::data_type::{
 use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 
+pub(crate) use extension::trigrams as word_trigrams;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 
 use crate::catalog::procedures;

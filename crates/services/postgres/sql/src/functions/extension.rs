@@ -10,16 +10,16 @@ use sql_types::value::datum::Datum;
 
 use super::{Function, function};
 
-/// From which similarity on two texts are alike for `%`.
-const SIMILAR: f64 = 0.3;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function("similarity", &[TEXT, TEXT], FLOAT4, |_, a, _| {
         Ok(Datum::Float(f64::from(similarity(a[0].as_text(), a[1].as_text()) as f32)))
     }),
-    function("%", &[TEXT, TEXT], BOOL, |_, a, _| {
-        Ok(Datum::Bool(similarity(a[0].as_text(), a[1].as_text()) >= SIMILAR))
-    }),
+    function("%", &[TEXT, TEXT], BOOL, |c, a, _| {
+        let similarity = similarity(a[0].as_text(), a[1].as_text());
+        Ok(Datum::Bool(similarity >= c.settings.similarity_threshold))
+    })
+    .stable(),
     function("show_trgm", &[TEXT], 1009, |_, a, _| {
         let found = trigrams(a[0].as_text()).into_iter();
         Ok(Datum::array(TEXT, found.map(|three| Datum::text(String::from_iter(three))).collect()))
@@ -55,7 +55,7 @@ fn of_name(arguments: &[Datum], version: u8, digest: fn(&[u8]) -> Vec<u8>) -> Da
 }
 
 /// Of each word in small letters, with two blanks before and one after it.
-fn trigrams(text: &str) -> BTreeSet<[char; 3]> {
+pub(crate) fn trigrams(text: &str) -> BTreeSet<[char; 3]> {
     let small = text.to_lowercase();
     let words =
         small.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());

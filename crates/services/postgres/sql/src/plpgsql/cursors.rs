@@ -14,7 +14,7 @@ use super::code::{Destination, Source, Step};
 use super::embedded::Wanted;
 use super::frame::{Frame, convert};
 use crate::context::Context;
-use crate::execute::DetachedQuery;
+use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Result, refuse};
 use crate::parser::Motion;
 use crate::plan::OutputColumn;
@@ -24,7 +24,7 @@ pub(crate) type Cursors = Arc<BTreeMap<String, OpenCursor>>;
 #[derive(Clone)]
 pub(crate) struct OpenCursor {
     pub(crate) columns: Arc<[OutputColumn]>,
-    rows: Arc<Vec<Row>>,
+    rows: RowHistory,
     /// The row that it stands on, from 1 on; 0 before the first one.
     at: usize,
     /// The query of a program, while it may have more rows. A portal keeps its own.
@@ -35,7 +35,7 @@ pub(crate) struct OpenCursor {
 /// So all copies share it, with the rows that it has given.
 struct Rest {
     query: DetachedQuery,
-    rows: Arc<Vec<Row>>,
+    rows: RowHistory,
 }
 
 fn lock(rest: &Mutex<Rest>) -> MutexGuard<'_, Rest> {
@@ -44,16 +44,18 @@ fn lock(rest: &Mutex<Rest>) -> MutexGuard<'_, Rest> {
 
 impl OpenCursor {
     pub(crate) fn new(columns: Arc<[OutputColumn]>, rows: Vec<Row>) -> Self {
-        Self { columns, rows: Arc::new(rows), at: 0, rest: None }
+        let mut cursor = Self { columns, rows: RowHistory::default(), at: 0, rest: None };
+        cursor.extend(rows.into());
+        cursor
     }
 
-    pub(crate) fn rows(&self) -> &[Row] {
+    pub(crate) fn rows(&self) -> &RowHistory {
         &self.rows
     }
 
     /// Adds rows of its query that were not read so far.
-    pub(crate) fn extend(&mut self, rows: impl IntoIterator<Item = Row>) {
-        Arc::make_mut(&mut self.rows).extend(rows);
+    pub(crate) fn extend(&mut self, rows: RowQueue) {
+        self.rows.extend(rows);
     }
 
     /// How many more rows of its query a move needs, if there are so many.
@@ -77,11 +79,11 @@ impl OpenCursor {
         let Some(shared) = self.rest.clone() else { return Ok(()) };
         let (mut rest, known) = (lock(&shared), self.rows.len());
         let count = known.saturating_add(lacking.max(known)).saturating_sub(rest.rows.len());
-        let read = rest.query.up_to(count, context)?;
+        let read = rest.query.at_least(count, context)?;
         if read.len() < count {
             self.rest = None;
         }
-        Arc::make_mut(&mut rest.rows).extend(read);
+        rest.rows.extend(read);
         self.rows = rest.rows.clone();
         Ok(())
     }
@@ -110,26 +112,27 @@ impl OpenCursor {
     }
 
     /// The rows that FETCH returns.
-    pub(crate) fn go(&mut self, motion: Motion) -> Vec<Row> {
-        let length = self.rows.len();
+    pub(crate) fn go(&mut self, motion: Motion) -> RowQueue {
         let (from, to) = (self.at, self.place_after(motion));
         self.at = to;
         match motion {
-            Motion::Forward(count) if count != Some(0) => {
-                self.rows[from.min(length)..to.min(length)].to_vec()
-            }
+            Motion::Forward(count) if count != Some(0) => self.rows.forward(from..to),
             Motion::Backward(count) if count != Some(0) => {
-                let end = from.max(1) - 1;
-                self.rows[(to.max(1) - 1).min(end)..end].iter().rev().cloned().collect()
+                self.rows.backward(to.saturating_sub(1)..from.saturating_sub(1))
             }
-            _ => to.checked_sub(1).and_then(|at| self.rows.get(at)).cloned().into_iter().collect(),
+            _ => self.current(),
         }
     }
 
-    fn move_to(&mut self, place: i64) -> Option<Row> {
+    fn move_to(&mut self, place: i64) -> Result<Option<Row>> {
         let end = self.rows.len() + 1;
         self.at = usize::try_from(place).unwrap_or(0).min(end);
-        self.at.checked_sub(1).and_then(|at| self.rows.get(at).cloned())
+        self.current().next_row()
+    }
+
+    /// The row that it stands on, if any.
+    fn current(&self) -> RowQueue {
+        self.rows.forward(self.at.saturating_sub(1)..self.at)
     }
 }
 
@@ -229,7 +232,7 @@ impl Frame {
             true => moved,
             false => at + moved,
         };
-        let (row, columns) = (cursor.move_to(place), cursor.columns.clone());
+        let (row, columns) = (cursor.move_to(place)?, cursor.columns.clone());
         self.set_found(row.is_some());
         match into {
             Some(into) => self.store(into, &columns, row, context),

@@ -262,7 +262,9 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
     context.nested(run, |context| match execute::start(plan, context)? {
         Running::Rows { columns, rows, .. } => {
             let answer = match rows {
-                Rows::Ready(rows) => Answer { rows: rows.into(), ..Answer::default() },
+                Rows::Ready(mut rows) => {
+                    Answer { rows: rows.up_to(usize::MAX)?, ..Answer::default() }
+                }
                 Rows::Cursor(query) => read(query, wanted, context)?,
             };
             Ok(Answer { columns: Some(columns), count: answer.rows.len(), ..answer })

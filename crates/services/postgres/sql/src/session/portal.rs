@@ -1,14 +1,13 @@
 //! Portal: a statement with its parameters, and how far its rows were handed out.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use mutants::Threshold;
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
-use sql_types::work::{bytes_of, check_written};
+use sql_types::work::check_written;
 use sqlparser::ast::Statement;
 
 use super::formats::Formats;
@@ -16,7 +15,7 @@ use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
 use crate::context::Run;
-use crate::execute::{self, Cursor, Restartable, Rows, Running, Tag};
+use crate::execute::{self, Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
@@ -96,10 +95,8 @@ impl Portal {
         if let Some(bytes) = self.held_bytes {
             return bytes;
         }
-        let rows: usize =
-            self.rows_mut().map_or(0, |rows| rows.iter().map(|row| bytes_of(row)).sum());
-        let passed = self.cursor.iter().flat_map(OpenCursor::rows).map(|row| bytes_of(row));
-        let bytes = rows + passed.sum::<usize>();
+        let ready = self.rows_mut().map_or(0, |rows| rows.memory());
+        let bytes = ready + self.cursor.as_ref().map_or(0, |cursor| cursor.rows().memory());
         *self.held_bytes.insert(bytes)
     }
 
@@ -128,7 +125,7 @@ impl Portal {
         }
     }
 
-    fn rows_mut(&mut self) -> Option<&mut VecDeque<Row>> {
+    fn rows_mut(&mut self) -> Option<&mut RowQueue> {
         match &mut self.running {
             Some(Running::Rows { rows: Rows::Ready(rows), .. }) => Some(rows),
             _ => None,
@@ -346,7 +343,7 @@ impl Session {
         let Some(columns) = portal.columns() else { return Ok(()) };
         let ready = portal.rows_mut().map(std::mem::take);
         let cursor = portal.cursor.get_or_insert_with(|| OpenCursor::new(columns, Vec::new()));
-        cursor.extend(ready.into_iter().flatten());
+        cursor.extend(ready.unwrap_or_default());
         match (cursor.lacks(motion), cursor.rows().len()) {
             (0, _) => Ok(()),
             (lacking, known) => self.read_ahead(portal, lacking.max(known)),
@@ -358,13 +355,13 @@ impl Session {
         let Some(Running::Rows { rows, .. }) = &mut portal.running else { return Ok(()) };
         let Rows::Cursor(query) = rows else { return Ok(()) };
         let mut read =
-            self.context.in_run(&mut portal.run, |context| query.up_to(count, context))?;
+            self.context.in_run(&mut portal.run, |context| query.at_least(count, context))?;
         let has_ended = read.len() < count;
         if let Some(cursor) = &mut portal.cursor {
             cursor.extend(std::mem::take(&mut read));
         }
         if has_ended {
-            *rows = Rows::Ready(read.into());
+            *rows = Rows::Ready(read);
         }
         Ok(())
     }
@@ -425,15 +422,15 @@ impl Session {
             let row = match rows {
                 // After FETCH or MOVE, the cursor has the rows.
                 Rows::Ready(rows) => match &mut portal.cursor {
-                    Some(cursor) => cursor.go(Motion::Forward(Some(1))).pop(),
-                    None => rows.pop_front(),
+                    Some(cursor) => cursor.go(Motion::Forward(Some(1))).next_row()?,
+                    None => rows.next_row()?,
                 },
                 Rows::Cursor(cursor) => {
                     let row =
                         self.context.in_run(&mut portal.run, |context| cursor.next(context))?;
                     if row.is_none() {
                         // Nothing is left to settle before the next statement or the commit.
-                        *rows = Rows::Ready(VecDeque::new());
+                        *rows = Rows::Ready(RowQueue::default());
                     }
                     row
                 }
