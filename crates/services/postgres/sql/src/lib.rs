@@ -87,7 +87,7 @@ pub use effects::{Outside, StoredStart, WorkflowStart};
 pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use outcome::spill_error;
 pub use related_tables::{Family, families};
-pub use session::{Login, Session};
+pub use session::{Login, Session, SharedCatalogs};
 pub use settings::{SERVER_VERSION, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter};

@@ -4,7 +4,7 @@ use super::scope::Scope;
 use super::{Binder, Dependence, Typed};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
-use crate::outcome::{Fail, Result};
+use crate::outcome::Result;
 use crate::parser::parse_expression;
 use crate::plan::Expr;
 use crate::plan::indexed::Indexed;
@@ -26,12 +26,7 @@ pub(crate) fn typed_over(
 /// Binds the expressions and predicates of a table's indexes, once for each version of it.
 pub(crate) fn bind_indexes(context: &mut Context, table: &Relation) -> Result<()> {
     for index in table.indexes.iter().filter(|index| !index.is_plain() && !index.bound.is_set()) {
-        let indexed = match indexed(context, table, index) {
-            Ok(indexed) => Some(indexed),
-            Err(Fail::Error(_)) => None,
-            Err(pause) => return Err(pause),
-        };
-        index.bound.set(indexed);
+        index.bound.set(context.bind_for_all(table, |context| indexed(context, table, index))?);
     }
     Ok(())
 }
