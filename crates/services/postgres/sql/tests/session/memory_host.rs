@@ -324,6 +324,8 @@ pub(crate) struct Client {
     pub(crate) loses_outcomes: bool,
     /// What others do just before its next commit.
     pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
+    /// So many of its commits come before that.
+    pub(crate) rival_delay: usize,
     /// How often it has asked for one.
     pub(crate) reservations: usize,
     /// How often a statement has given way.
@@ -417,6 +419,7 @@ impl MemoryHost {
             overtakings: 0,
             loses_outcomes: false,
             rival: None,
+            rival_delay: 0,
             reservations: 0,
             threads: 0,
             stages: 0,
@@ -465,7 +468,9 @@ impl Client {
                     obstacles.settled.insert(met);
                 }
                 Step::Need(Need::Commit(commit)) => {
-                    if let Some(rival) = self.rival.take() {
+                    if self.rival_delay > 0 {
+                        self.rival_delay -= 1;
+                    } else if let Some(rival) = self.rival.take() {
                         rival();
                     }
                     let commit = with_bulk(*commit, self.take_staged());
