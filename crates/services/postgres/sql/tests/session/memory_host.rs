@@ -310,7 +310,7 @@ pub(crate) struct MemoryHost {
 
 /// One client.
 pub(crate) struct Client {
-    session: Session,
+    pub(crate) session: Session,
     store: Arc<Mutex<Store>>,
     locks: Arc<SharedLocks>,
     number: u64,
