@@ -332,6 +332,10 @@ pub(crate) struct Client {
     pub(crate) threads: usize,
     /// How many of its transactions were staged.
     pub(crate) stages: usize,
+    /// What happens while its next stage is logged, and what becomes of that.
+    pub(crate) while_staging: Option<Box<dyn FnOnce() -> Result<(), Outcome> + Send>>,
+    /// What it has asked to reserve last.
+    pub(crate) reserved: Vec<Span>,
     staged: Option<Bulk>,
     is_late: bool,
     gives_way_after: Option<usize>,
@@ -423,6 +427,8 @@ impl MemoryHost {
             reservations: 0,
             threads: 0,
             stages: 0,
+            while_staging: None,
+            reserved: Vec::new(),
             staged: None,
             is_late: false,
             gives_way_after: self.gives_way_after,
@@ -482,9 +488,10 @@ impl Client {
                     });
                 }
                 Step::Need(Need::Stage(bulk)) => {
-                    self.staged = Some(*bulk);
+                    let staged = self.while_staging.take().map_or(Ok(()), |meanwhile| meanwhile());
+                    self.staged = staged.is_ok().then_some(*bulk);
                     self.stages += 1;
-                    self.session.provide_staged(Ok(()));
+                    self.session.provide_staged(staged);
                 }
                 Step::Need(Need::Thread) => {
                     self.threads += 1;
@@ -492,7 +499,9 @@ impl Client {
                 }
                 Step::Need(Need::Sleep { .. }) => {}
                 // As if the reservation were lost.
-                Step::Need(Need::Reserve(_)) => self.reservations += 1,
+                Step::Need(Need::Reserve(spans)) => {
+                    (self.reservations, self.reserved) = (self.reservations + 1, spans);
+                }
                 Step::Need(Need::LocalLock(_)) => return None,
                 Step::Need(Need::ClusterLocks(request)) => {
                     let answer = self.locks.ask(self.number, &request);
