@@ -121,7 +121,7 @@ fn of_rows() {
     };
     let commit = |writes| Command::Commit(Commit { writes, ..Commit::default() });
     let read = Read { span: Span::key(&"t2b".into()), since: Timestamp(3) };
-    let held = Commit { reads: vec![read], writes: vec![write("t2a", None)], parts: None };
+    let held = Commit { reads: vec![read], writes: vec![write("t2a", None)], ..Commit::default() };
     let participants = vec![OWN, OTHER];
     let commands = vec![
         commit(vec![write("t1a", Some("one")), write("t2a", Some("two")), write("t2b", Some(""))]),

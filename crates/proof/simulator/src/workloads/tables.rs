@@ -158,7 +158,7 @@ fn mark_of(command: &rows::Command) -> Mark {
     match command {
         rows::Command::Commit(commit) if adds_to_a_backlog(commit) => Mark::CommittedBacklog,
         rows::Command::Commit(_) => Mark::CommittedRows,
-        rows::Command::Part { .. } => Mark::CommittedPart,
+        rows::Command::Part { .. } | rows::Command::Stage(_) => Mark::CommittedPart,
         rows::Command::MoveHorizon(_) => Mark::CommittedHorizon,
         rows::Command::Prepare { .. } => Mark::CommittedPreparation,
         rows::Command::Decide { .. } => Mark::CommittedDecision,

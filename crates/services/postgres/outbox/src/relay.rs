@@ -449,7 +449,7 @@ impl Relay {
         let reads = vec![Read { span: Span::key(&key), since: reader.clock() }];
         let mut writes = vec![Write { key, value: Some(round.encode()) }];
         writes.extend(changes);
-        Errand::Record(rows::Command::Commit(Commit { reads, writes, parts: None }))
+        Errand::Record(rows::Command::Commit(Commit { reads, writes, ..Commit::default() }))
     }
 }
 

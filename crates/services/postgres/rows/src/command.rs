@@ -1,11 +1,12 @@
 //! The commands of a group of rows, and their answers. docs/internals/formats.md lists their
 //! numbers.
 
-use crate::commit::{Commit, Holder, Parts, Read, Timestamp, Write};
-use crate::limits::LEVEL_4_STORAGE;
+use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
+use crate::limits::{LEVEL_4_STORAGE, STAGES_LEVEL};
 use crate::reservations::Reservation;
 use crate::shard_command::ShardCommand;
 use crate::span::Span;
+use crate::stages::{StageCommand, StageHolder};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use store::codec::{
@@ -52,6 +53,7 @@ pub enum Command {
     /// Later commits get later timestamps than this, so that readers can read at this one.
     Advance(Timestamp),
     Shard(ShardCommand),
+    Stage(StageCommand),
 }
 
 const COMMIT: u8 = 80;
@@ -77,7 +79,7 @@ pub enum Outcome {
     Done,
     /// The part is prepared. The transaction commits at this timestamp or later.
     Prepared(Timestamp),
-    /// The transaction is decided: it does not take place.
+    /// The transaction is decided, or its stage is gone: it does not take place.
     Aborted,
     /// Another transaction holds some of these rows until it is resolved. Nothing was written.
     Held(Holder),
@@ -85,6 +87,10 @@ pub enum Outcome {
     Elsewhere,
     /// Another transaction has reserved some of these rows. Nothing was written.
     Reserved(Reservation),
+    /// The stage of another transaction holds some of these rows. Nothing was written.
+    Staged(StageHolder),
+    /// The group has too many stages for a further one.
+    Crowded,
 }
 
 const COMMITTED: u8 = 1;
@@ -97,6 +103,11 @@ const ABORTED: u8 = 7;
 const HELD: u8 = 8;
 const ELSEWHERE: u8 = 9;
 const RESERVED: u8 = 10;
+const STAGED: u8 = 11;
+const CROWDED: u8 = 12;
+
+const HAS_PARTS: u8 = 1;
+const HAS_STAGE: u8 = 2;
 
 impl Outcome {
     pub(crate) fn encode(&self) -> Bytes {
@@ -128,6 +139,13 @@ impl Outcome {
                 out.put_u32(group.0);
                 out.put_u64(renewed.0);
             }
+            Outcome::Staged(StageHolder { transaction, group, began }) => {
+                out.put_u8(STAGED);
+                out.put_u128(*transaction);
+                out.put_u32(group.0);
+                out.put_u64(*began);
+            }
+            Outcome::Crowded => out.put_u8(CROWDED),
         }
         out.freeze()
     }
@@ -153,6 +171,12 @@ impl Outcome {
                 group: GroupId(get_u32(input)?),
                 renewed: Timestamp(get_u64(input)?),
             }),
+            STAGED => Outcome::Staged(StageHolder {
+                transaction: get_u128(input)?,
+                group: GroupId(get_u32(input)?),
+                began: get_u64(input)?,
+            }),
+            CROWDED => Outcome::Crowded,
             _ => return Err(DecodeError("its answer is unknown")),
         };
         if bytes.is_empty() { Ok(outcome) } else { Err(DecodeError("bytes follow its end")) }
@@ -173,23 +197,29 @@ pub(crate) fn put_list<T>(out: &mut BytesMut, items: &[T], mut put: impl FnMut(&
 }
 
 fn get_commit(input: &mut Bytes) -> Result<Commit, DecodeError> {
-    Ok(Commit {
-        reads: get_list(input, get_read)?,
-        writes: get_writes(input)?,
-        parts: match get_flags(input, 1)? {
-            0 => None,
-            _ => Some(Parts { transaction: get_u128(input)?, count: get_u32(input)? }),
-        },
-    })
+    let (reads, writes) = (get_list(input, get_read)?, get_writes(input)?);
+    let flags = get_flags(input, HAS_PARTS | HAS_STAGE)?;
+    let mut commit = Commit { reads, writes, ..Commit::default() };
+    if flags & HAS_PARTS != 0 {
+        commit.parts = Some(Parts { transaction: get_u128(input)?, count: get_u32(input)? });
+    }
+    if flags & HAS_STAGE != 0 {
+        commit.stage = Some(Staged { transaction: get_u128(input)?, entries: get_u32(input)? });
+    }
+    Ok(commit)
 }
 
-fn put_commit(out: &mut BytesMut, Commit { reads, writes, parts }: &Commit) {
+fn put_commit(out: &mut BytesMut, Commit { reads, writes, parts, stage }: &Commit) {
     put_list(out, reads, put_read);
     put_writes(out, writes);
-    out.put_u8(parts.is_some().into());
+    out.put_u8(parts.map_or(0, |_| HAS_PARTS) | stage.map_or(0, |_| HAS_STAGE));
     if let Some(Parts { transaction, count }) = parts {
         out.put_u128(*transaction);
         out.put_u32(*count);
+    }
+    if let Some(Staged { transaction, entries }) = stage {
+        out.put_u128(*transaction);
+        out.put_u32(*entries);
     }
 }
 
@@ -265,6 +295,9 @@ impl Command {
             }
             FORGET => Command::Forget(get_list(input, get_u128)?),
             ADVANCE => Command::Advance(Timestamp(get_u64(input)?)),
+            code if StageCommand::CODES.contains(&code) => {
+                Command::Stage(StageCommand::decode(code, input)?)
+            }
             code => Command::Shard(ShardCommand::decode(code, input)?),
         };
         if bytes.is_empty() { Ok(command) } else { Err(DecodeError("bytes follow its end")) }
@@ -315,6 +348,7 @@ impl Proposable for Command {
                 out.put_u64(clock.0);
             }
             Command::Shard(command) => command.encode(out),
+            Command::Stage(command) => command.encode(out),
         }
     }
 
@@ -326,6 +360,7 @@ impl Proposable for Command {
                 Command::Part { writes, .. } => writes.iter().map(Write::weight).sum(),
                 Command::Forget(transactions) => 16 * transactions.len(),
                 Command::Shard(command) => command.weight(),
+                Command::Stage(command) => command.weight(),
                 _ => 0,
             }
     }
@@ -335,9 +370,10 @@ impl Proposable for Command {
         // A transaction that only deletes frees space once the horizon has passed it.
         let takes_space = match self {
             Command::Commit(commit) | Command::Prepare { commit, .. } => {
-                commit.parts.is_some() || !deletes(&commit.writes)
+                commit.parts.is_some_and(|parts| parts.count > 0) || !deletes(&commit.writes)
             }
             Command::Part { .. } => true,
+            Command::Stage(command) => command.takes_space(),
             Command::Shard(ShardCommand::Arrive { .. } | ShardCommand::Reserve { .. }) => true,
             // What is prepared can always be resolved.
             _ => false,
@@ -345,6 +381,9 @@ impl Proposable for Command {
         let is_leaders = matches!(self, Command::MoveHorizon(_));
         let feature_level = match self {
             Command::Shard(command) => command.feature_level(),
+            Command::Stage(_)
+            | Command::Commit(Commit { stage: Some(_), .. })
+            | Command::Prepare { commit: Commit { stage: Some(_), .. }, .. } => STAGES_LEVEL,
             Command::Commit(commit) | Command::Prepare { commit, .. } => level_of(&commit.writes),
             Command::Part { writes, .. } => level_of(writes),
             _ => 3,
@@ -395,6 +434,8 @@ mod tests {
             Outcome::Held(holder),
             Outcome::Elsewhere,
             Outcome::Reserved(Reservation { transaction: 9, group: decided_in, renewed: at }),
+            Outcome::Staged(StageHolder { transaction: 9, group: decided_in, began: 3 }),
+            Outcome::Crowded,
         ];
         for answer in answers {
             let bytes = answer.encode();

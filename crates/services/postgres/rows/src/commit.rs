@@ -60,6 +60,8 @@ pub struct Commit {
     pub writes: Vec<Write>,
     /// Writes that were logged before, because one command cannot hold them all.
     pub parts: Option<Parts>,
+    /// Keys that were checked and stored before.
+    pub stage: Option<Staged>,
 }
 
 impl Commit {
@@ -84,4 +86,12 @@ pub struct Parts {
     pub transaction: u128,
     /// Their numbers begin at 0.
     pub count: u32,
+}
+
+/// Names the stage of a large transaction in one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Staged {
+    pub transaction: u128,
+    /// How many entries it has.
+    pub entries: u32,
 }

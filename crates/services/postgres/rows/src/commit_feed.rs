@@ -6,15 +6,14 @@
 
 use crate::collection::read_changes;
 use crate::commit::Timestamp;
-use crate::key_layout::{self, NOW};
+use crate::key_layout;
 use crate::limits::STORAGE_BYTES;
-use crate::reader::Reader;
+use crate::reader::{Direction, Reader};
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeMap;
-use std::ops::Bound;
-use store::{PREFIX_LENGTH, StoreFailure, as_slices};
+use store::{StoreFailure, as_slices};
 
 /// A place in the order of commits. The rows of one commit are ordered by their keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,14 +67,14 @@ impl Reader {
         Ok(Feed { rows: rows.into_iter().collect(), next })
     }
 
-    /// Reads whole commits until there are enough rows.
+    /// Reads whole commits until there are enough rows, but only the beginning of a large one.
     fn feed_of_changes(
         &self,
         storage: u32,
         after: &FeedPosition,
         (settled, limit_bytes): (Timestamp, usize),
     ) -> Result<Part, StoreFailure> {
-        let (mut rows, mut bytes) = (BTreeMap::new(), 0);
+        let mut first = FirstRows::new(limit_bytes.saturating_mul(2));
         let since = Timestamp(after.at.0.saturating_sub(1));
         let bounds = key_layout::changes_after(self.view.layout(), since);
         let (from, to) = as_slices(&bounds);
@@ -87,24 +86,23 @@ impl Reader {
             if at > settled {
                 break;
             }
-            if at > last && bytes >= limit_bytes {
-                return Ok((rows, false));
+            if at > last && (first.bytes >= limit_bytes || first.first_dropped.is_some()) {
+                return Ok((first.rows, false));
             }
             last = at;
             let own = changes.into_iter().filter(|one| one.key.starts_with(&storage.to_be_bytes()));
             for key in own.map(|change| change.key) {
                 let position = FeedPosition { at, key };
-                if position <= *after {
+                if position <= *after || first.is_behind(&position) {
                     continue;
                 }
                 let newest = self.newest(&position.key)?.filter(|newest| newest.at == at);
                 if let Some(value) = newest.and_then(|newest| newest.value) {
-                    bytes += weight(&value);
-                    rows.insert(position, value);
+                    first.add(position, value);
                 }
             }
         }
-        Ok((rows, true))
+        Ok(first.into_part())
     }
 
     /// Looks at all rows, and keeps the first ones.
@@ -114,32 +112,51 @@ impl Reader {
         after: &FeedPosition,
         (settled, limit_bytes): (Timestamp, usize),
     ) -> Result<Part, StoreFailure> {
-        let (mut rows, mut bytes) = (BTreeMap::new(), 0);
-        // The next part begins behind this one's last row, so no row may follow a dropped one.
-        let mut first_dropped: Option<FeedPosition> = None;
-        let (layout, all) = (self.view.layout(), Span::prefix(&storage.to_be_bytes()));
-        let (first, last) = (layout.key(NOW, &all.start), layout.key(NOW, &all.end));
-        let bounds = (Bound::Included(first), Bound::Excluded(last));
-        let (from, to) = as_slices(&bounds);
-        for pair in self.view.snapshot().scan(from, to) {
-            let (key, record) = pair?;
-            let version = self.version(record)?;
-            let position = FeedPosition { at: version.at, key: key.slice(PREFIX_LENGTH..) };
+        let mut first = FirstRows::new(limit_bytes);
+        let all = Span::prefix(&storage.to_be_bytes());
+        for pair in self.newest_versions(&all, Direction::Ascending) {
+            let (key, version) = pair?;
+            let position = FeedPosition { at: version.at, key };
             let Some(value) = version.value else { continue };
-            let is_behind = first_dropped.as_ref().is_some_and(|dropped| position > *dropped)
-                && !planted(Bug::FeedSkipsRows);
-            if position <= *after || position.at > settled || is_behind {
-                continue;
-            }
-            bytes += weight(&value);
-            rows.insert(position, value);
-            while bytes > limit_bytes && rows.len() > 1 {
-                let (position, value) = rows.pop_last().expect("there are several rows");
-                bytes -= weight(&value);
-                first_dropped = Some(position);
+            let is_behind = first.is_behind(&position) && !planted(Bug::FeedSkipsRows);
+            if position > *after && position.at <= settled && !is_behind {
+                first.add(position, value);
             }
         }
-        Ok((rows, first_dropped.is_none()))
+        Ok(first.into_part())
+    }
+}
+
+/// The first of some rows that come in any order.
+struct FirstRows {
+    rows: BTreeMap<FeedPosition, Bytes>,
+    bytes: usize,
+    limit_bytes: usize,
+    first_dropped: Option<FeedPosition>,
+}
+
+impl FirstRows {
+    fn new(limit_bytes: usize) -> FirstRows {
+        FirstRows { rows: BTreeMap::new(), bytes: 0, limit_bytes, first_dropped: None }
+    }
+
+    /// The next part begins behind this one's last row, so no row may follow a dropped one.
+    fn is_behind(&self, position: &FeedPosition) -> bool {
+        self.first_dropped.as_ref().is_some_and(|dropped| position > dropped)
+    }
+
+    fn add(&mut self, position: FeedPosition, value: Bytes) {
+        self.bytes += weight(&value);
+        self.rows.insert(position, value);
+        while self.bytes > self.limit_bytes && self.rows.len() > 1 {
+            let (position, value) = self.rows.pop_last().expect("there are several rows");
+            self.bytes -= weight(&value);
+            self.first_dropped = Some(position);
+        }
+    }
+
+    fn into_part(self) -> Part {
+        (self.rows, self.first_dropped.is_none())
     }
 }
 

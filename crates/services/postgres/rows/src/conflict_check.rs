@@ -7,14 +7,16 @@
 
 use crate::commit::{Read, Timestamp};
 use crate::limits::{CHECKED_BYTES, MOVES_LEVEL, RECENT_BYTES, RECENT_CHANGES};
+use crate::reader::Reader;
 use crate::span::Span;
+use crate::stages::{Blocks, is_among_layers};
 use crate::version::Version;
 use crate::{collection, key_layout};
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use store::{Batch, EngineSnapshot, Stop, as_slices};
+use store::{Batch, EngineSnapshot, Layout, Stop, StoreFailure, as_slices};
 
 /// The last changes of the group.
 #[derive(Debug)]
@@ -40,6 +42,11 @@ impl RecentChanges {
     /// Knows no change until `clock`.
     pub(crate) fn from(clock: Timestamp) -> RecentChanges {
         RecentChanges { after: clock, rows: BTreeMap::new(), order: VecDeque::new(), bytes: 0 }
+    }
+
+    /// Rows were changed at this timestamp that it does not learn of.
+    pub(crate) fn forget_until(&mut self, at: Timestamp) {
+        self.after = self.after.max(at);
     }
 
     /// The key is copied, since it may be a part of a large log entry.
@@ -165,7 +172,7 @@ pub(crate) fn has_conflict(
 fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
     if batch.feature_level < MOVES_LEVEL {
         // Rows may have moved over a list of changes, and older members look at nothing else.
-        return is_among_changes(batch, reads);
+        return Ok(is_among_changes(&batch.overlay, batch.layout, reads)?);
     }
     let mut read_bytes = 0;
     for Piece { start, end, since } in &reads.0 {
@@ -179,25 +186,59 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
                 return Ok(true);
             }
             if Threshold::CheckedBytes.is_exceeded(read_bytes, CHECKED_BYTES) {
-                return is_among_changes(batch, reads);
+                return Ok(is_among_changes(&batch.overlay, batch.layout, reads)?);
             }
         }
     }
     Ok(false)
 }
 
-fn is_among_changes(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
+fn is_among_changes(
+    state: &dyn EngineSnapshot,
+    layout: Layout,
+    reads: &ReadPieces,
+) -> Result<bool, StoreFailure> {
     let Some(since) = reads.0.iter().map(|piece| piece.since).min() else { return Ok(false) };
-    let bounds = key_layout::changes_after(batch.layout, since);
+    let corrupt =
+        |_| StoreFailure::CorruptState { group: layout.group, record: "a list of changes" };
+    let bounds = key_layout::changes_after(layout, since);
     let (from, to) = as_slices(&bounds);
-    for pair in batch.overlay.scan(from, to) {
+    for pair in state.scan(from, to) {
         let (key, record) = pair?;
-        let (at, changes) = collection::read_changes(&key, record)?;
+        let (at, changes) = collection::read_changes(&key, record).map_err(corrupt)?;
         if changes.iter().any(|change| reads.miss(&change.key, at)) {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+impl Reader {
+    /// Checks reads as a commit would, and moves their timestamps up to now. The commit then looks
+    /// at the last changes only, and keeps nobody waiting. Returns whether all are unchanged.
+    ///
+    /// A read that is too old, or whose rows are not all here, is left to the commit.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn renew(&self, reads: &mut [Read]) -> Result<bool, StoreFailure> {
+        let shards = self.shards()?;
+        let is_checked = |read: &Read| {
+            let is_here = shards.is_empty() || shards.has(&read.span);
+            is_here && !read.span.is_empty() && read.since >= self.horizon()
+        };
+        let checked: Vec<&Read> = reads.iter().filter(|read| is_checked(read)).collect();
+        let (state, layout) = (self.view.snapshot(), self.view.layout());
+        if is_among_layers(Blocks::of_view(&self.view), self.heads()?, reads)?
+            || is_among_changes(state, layout, &ReadPieces::of(&checked))?
+        {
+            return Ok(false);
+        }
+        for read in reads.iter_mut().filter(|read| is_checked(read)) {
+            read.since = read.since.max(self.settled(&read.span)?);
+        }
+        Ok(true)
+    }
 }
 
 #[cfg(test)]

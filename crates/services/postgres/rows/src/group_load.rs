@@ -2,7 +2,7 @@
 
 use crate::collection::read_changes;
 use crate::key_layout::{self, COUNTS, NOW, changed_at};
-use crate::limits::STORAGE_BYTES;
+use crate::limits::{SAMPLED_CHANGES_MAX, STORAGE_BYTES};
 use crate::reader::Reader;
 use crate::row_counts::RowCount;
 use crate::span::Span;
@@ -47,7 +47,7 @@ impl Reader {
         let (mut transactions, mut last, mut read): (Vec<Vec<Bytes>>, _, _) = (Vec::new(), None, 0);
         for pair in self.view.snapshot().scan_back(from, to) {
             let (key, record) = pair?;
-            if read >= rows && changed_at(&key) != last {
+            if read >= rows && (changed_at(&key) != last || read >= SAMPLED_CHANGES_MAX) {
                 break;
             }
             let changes = read_changes(&key, record);

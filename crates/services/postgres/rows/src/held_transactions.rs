@@ -67,14 +67,14 @@ impl Held {
     }
 }
 
-fn put_holder(out: &mut BytesMut, holder: &Holder, prepared: Timestamp) {
+pub(crate) fn put_holder(out: &mut BytesMut, holder: &Holder, prepared: Timestamp) {
     out.put_u128(holder.transaction);
     out.put_u64(holder.start.0);
     out.put_u32(holder.decided_in.0);
     out.put_u64(prepared.0);
 }
 
-fn get_holder(input: &mut Bytes) -> Result<(Holder, Timestamp), DecodeError> {
+pub(crate) fn get_holder(input: &mut Bytes) -> Result<(Holder, Timestamp), DecodeError> {
     let holder = Holder {
         transaction: get_u128(input)?,
         start: Timestamp(get_u64(input)?),
@@ -143,6 +143,10 @@ impl HeldTransactions {
 
     pub(crate) fn len(&self) -> usize {
         self.all.len()
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Held> {
+        self.all.values()
     }
 
     pub(crate) fn prepared_after(&self, timestamp: Timestamp) -> Vec<u128> {

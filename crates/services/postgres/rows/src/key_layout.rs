@@ -26,6 +26,10 @@ pub(crate) const DECISIONS: u8 = 10;
 pub(crate) const SHARDS: u8 = 11;
 /// Transaction → the rows that it has reserved.
 pub(crate) const RESERVATIONS: u8 = 12;
+/// Transaction → the head of its stage.
+pub(crate) const STAGES: u8 = 13;
+/// Transaction, lane, last key → a block of staged keys.
+pub(crate) const STAGED: u8 = 14;
 
 /// Length of a transaction's number in a key.
 pub(crate) const TRANSACTION_BYTES: usize = 16;
@@ -163,6 +167,18 @@ pub(crate) fn shard(layout: Layout, start: &[u8]) -> Bytes {
 
 pub(crate) fn reservation(layout: Layout, transaction: u128) -> Bytes {
     layout.key(RESERVATIONS, &transaction.to_be_bytes())
+}
+
+pub(crate) fn stage(layout: Layout, transaction: u128) -> Bytes {
+    layout.key(STAGES, &transaction.to_be_bytes())
+}
+
+pub(crate) fn staged(layout: Layout, transaction: u128, lane: u8, key: &[u8]) -> Bytes {
+    let mut out = layout.prefix(STAGED, TRANSACTION_BYTES + 1 + key.len());
+    out.put_u128(transaction);
+    out.put_u8(lane);
+    out.put_slice(key);
+    out.freeze()
 }
 
 /// All lists of changes of one timestamp.

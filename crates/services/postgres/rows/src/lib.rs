@@ -18,6 +18,8 @@
 //! A still sees 5 after B has committed, because it reads a snapshot. Its commit would undo B's
 //! change, so it is refused, and A repeats it on a new snapshot. `testscripts` has more of these.
 //!
+//! A large transaction is staged first, in many entries (`stages`).
+//!
 //! This crate does not know SQL, consensus, the log, a clock, a specific engine or other state
 //! machines. Not here: the buffer of an open transaction (`transactions`).
 #![forbid(unsafe_code)]
@@ -49,10 +51,11 @@ mod shard_table;
 mod snapshot;
 mod span;
 mod staged_key;
+mod stages;
 mod version;
 
 pub use command::{Command, Outcome};
-pub use commit::{Commit, Holder, Parts, Read, Timestamp, Write, is_shared};
+pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_shared};
 pub use commit_feed::{Feed, FeedPosition};
 pub use deleted_runs::DeletedRuns;
 pub use reader::{Committed, Direction, ReadError, Reader, Row};
@@ -65,3 +68,4 @@ pub use shard_count::ShardCount;
 pub use shard_table::{Place, Shard, ShardTable};
 pub use span::Span;
 pub use staged_key::{Intent, StagedKey};
+pub use stages::{StageCommand, StageEntry, StageHolder, StageState, StageStatus};

@@ -57,6 +57,14 @@ pub const STAGES_LEVEL: u32 = 6;
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.
 pub const STAGED_BYTES: usize = 512 << 10;
+/// Staged keys lie in blocks of about this size. A look for one key reads its whole block.
+pub const STAGED_BLOCK_BYTES: usize = 16 << 10;
+/// Most stages of a group, folded or not. Further ones wait.
+pub const STAGES_MAX: usize = 16;
+/// Most changed rows that a move catches up with. After more, it copies all rows again.
+pub const MOVED_CHANGES_MAX: usize = 500_000;
+/// A sample of the last changes ends within a transaction after so many rows.
+pub const SAMPLED_CHANGES_MAX: usize = 100_000;
 /// A step of the collection looks at some records. One that is longer than this counts as several.
 pub const LONG_RECORD_BYTES: usize = 16 << 10;
 /// Deleted rows that have to follow each other for scans to hop over them.

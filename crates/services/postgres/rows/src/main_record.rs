@@ -1,12 +1,12 @@
 //! The machine's main record: its clocks, and what readers have to look for.
 
-use crate::command::get_list;
+use crate::command::{get_list, put_list};
 use crate::commit::Timestamp;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::BTreeMap;
 use store::DecodeError;
-use store::codec::{get_u32, get_u64, put_count};
+use store::codec::{get_u32, get_u64, get_u128, put_count};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MainRecord {
@@ -27,6 +27,8 @@ pub(crate) struct MainRecord {
     /// For each participant: the last commit whose decision was forgotten here, because all
     /// participants knew it.
     pub(crate) forgotten: BTreeMap<GroupId, Timestamp>,
+    /// The transactions that have stages. An empty list is not stored, as before feature level 6.
+    pub(crate) stages: Vec<u128>,
 }
 
 impl MainRecord {
@@ -44,6 +46,7 @@ impl MainRecord {
             places: get_u32(input)?,
             groups: get_list(input, |input| get_u32(input).map(GroupId))?,
             forgotten: get_timestamps(input)?,
+            stages: if input.is_empty() { Vec::new() } else { get_list(input, get_u128)? },
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -60,6 +63,9 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
+        if !self.stages.is_empty() {
+            put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
+        }
         out.freeze()
     }
 }

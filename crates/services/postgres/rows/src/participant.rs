@@ -16,6 +16,7 @@ use crate::commit::{Commit, Holder, Timestamp};
 use crate::held_transactions::Held;
 use crate::key_layout;
 use crate::row_machine::{RowMachine, drop_parts};
+use crate::stages::StageState;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use mutants::{Bug, planted};
@@ -108,7 +109,7 @@ impl RowMachine {
             return Ok(Outcome::Aborted);
         }
         let reads = commit.reads.iter().map(|read| read.span.clone()).collect();
-        let start = commit.start();
+        let (start, stage) = (commit.start(), commit.stage);
         let writes = match self.check(batch, commit, &participants)? {
             Ok(writes) => writes,
             Err(refused) => return Ok(refused),
@@ -118,6 +119,9 @@ impl RowMachine {
         let lists = writes.len() as u32;
         let held = Held { holder, prepared, participants, reads, lists };
         self.held.hold(batch, held, &writes);
+        if let Some(stage) = stage {
+            self.stages.set_state(batch, stage.transaction, StageState::Prepared(holder, prepared));
+        }
         Ok(Outcome::Prepared(prepared))
     }
 
@@ -165,6 +169,12 @@ impl RowMachine {
         let decided_in = self.held.get(transaction).map(|held| held.holder.decided_in);
         let Some(lists) = self.held.release(batch, transaction)? else { return Ok(()) };
         batch.hash.note("resolved", &transaction.to_be_bytes());
+        match (self.stages.prepared_by(transaction), at) {
+            (Some(stage), Some(at)) => self.commit_stage(batch, stage, at),
+            // It has held its keys throughout, so another attempt can use it.
+            (Some(stage), None) => self.stages.set_state(batch, stage, StageState::Open),
+            (None, _) => {}
+        }
         let Some(at) = at else { return Ok(()) };
         if !planted(Bug::ResolvedWithoutClock) {
             // Also where it has only read: who writes these rows now comes after it.
@@ -179,7 +189,7 @@ impl RowMachine {
         }
         // A transaction of this group alone may have the same timestamp.
         let part = self.next_part(batch, at)?;
-        self.write(batch, (at, part), lists.into_iter().flatten())
+        self.write(batch, (at, part), lists)
     }
 
     pub(crate) fn forget(&mut self, batch: &mut Batch, transactions: &[u128]) -> Result<(), Stop> {

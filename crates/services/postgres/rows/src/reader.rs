@@ -9,12 +9,13 @@ use crate::participant::Decision;
 use crate::row_counts::RowCount;
 use crate::shard_table::ShardTable;
 use crate::span::Span;
+use crate::stages::Stages;
 use crate::version::Version;
 use bytes::{Buf, Bytes};
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use store::{DecodeError, Engine, PREFIX_LENGTH, StateView, StoreFailure, as_slices};
 
 /// The order in which rows are read.
@@ -64,6 +65,7 @@ pub struct Committed {
 pub struct Reader {
     pub(crate) view: StateView,
     main: MainRecord,
+    stages: OnceLock<Stages>,
 }
 
 impl Reader {
@@ -82,7 +84,19 @@ impl Reader {
     pub fn of(view: StateView) -> Result<Reader, StoreFailure> {
         let main = MainRecord::decode(view.own_record().clone());
         let main = main.map_err(|_| view.corrupt("the main record of its rows"))?;
-        Ok(Reader { view, main })
+        Ok(Reader { view, main, stages: OnceLock::new() })
+    }
+
+    pub(crate) fn has_stages(&self) -> bool {
+        !self.main.stages.is_empty()
+    }
+
+    pub(crate) fn heads(&self) -> Result<&Stages, StoreFailure> {
+        if let Some(stages) = self.stages.get() {
+            return Ok(stages);
+        }
+        let stages = Stages::open(&self.view, &self.main.stages)?;
+        Ok(self.stages.get_or_init(|| stages))
     }
 
     /// A row whose value cannot be read, which only its user knows. The node must stop.
@@ -137,7 +151,8 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn settled(&self, rows: &Span) -> Result<Timestamp, StoreFailure> {
-        let mut settled = self.main.clock;
+        let unfolded = self.first_unfolded(rows)?;
+        let mut settled = unfolded.map_or(self.main.clock, |at| Timestamp(at.0 - 1));
         for held in self.held_rows(rows) {
             let (_, prepared) = held?;
             settled = settled.min(Timestamp(prepared.0 - 1));
@@ -259,7 +274,7 @@ impl Reader {
         {
             return Ok(prepared);
         }
-        Ok(self.newest(key)?.map_or(Timestamp(0), |version| version.at))
+        Ok(self.newest_at(key, Timestamp(u64::MAX))?.map_or(Timestamp(0), |version| version.at))
     }
 
     /// A transaction that will write to this span, and can commit at `at` or before.
@@ -292,7 +307,14 @@ impl Reader {
             self.view.snapshot().scan(from, to)
         });
         let decode = |record| decode_row(record).map_err(|_| self.view.corrupt("a held row"));
-        pairs.into_iter().flatten().map(move |pair| decode(pair?.1))
+        let staged = match self.main.held > 0 && self.has_stages() {
+            true => self.prepared_stages(span).map_or_else(
+                |failure| vec![Err(failure)],
+                |prepared| prepared.into_iter().map(Ok).collect(),
+            ),
+            false => Vec::new(),
+        };
+        staged.into_iter().chain(pairs.into_iter().flatten().map(move |pair| decode(pair?.1)))
     }
 
     fn check_held(&self, span: &Span, at: Timestamp) -> Result<(), ReadError> {
@@ -311,7 +333,7 @@ impl Reader {
         if self.main.held > 0 {
             self.check_held(&Span::key(&Bytes::copy_from_slice(key)), at)?;
         }
-        match self.newest(key)? {
+        match self.newest_at(key, at)? {
             Some(version) => Ok(self.seen(key, version, at)?),
             None => Ok(None),
         }
@@ -329,16 +351,25 @@ impl Reader {
         at: Timestamp,
     ) -> Result<Vec<Row>, ReadError> {
         self.checked_scan(span, direction, limit, at, |span| {
-            let seen = |pair: Result<(Bytes, Version), StoreFailure>| {
-                let (key, newest) = pair?;
-                Ok(self.seen(&key, newest, at)?.map(|value| (key, value)))
-            };
-            let rows = self.newest_versions(span, direction).map(seen);
-            rows.filter_map(Result::transpose).take(limit).collect()
+            self.first_rows(self.newest_versions(span, direction), limit, at)
         })
     }
 
-    /// The rows that `scan` finds in a span, if they can be read at the timestamp.
+    fn first_rows(
+        &self,
+        versions: impl Iterator<Item = Result<(Bytes, Version), StoreFailure>>,
+        limit: usize,
+        at: Timestamp,
+    ) -> Result<Vec<Row>, StoreFailure> {
+        let seen = |pair: Result<(Bytes, Version), StoreFailure>| {
+            let (key, newest) = pair?;
+            Ok(self.seen(&key, newest, at)?.map(|value| (key, value)))
+        };
+        versions.map(seen).filter_map(Result::transpose).take(limit).collect()
+    }
+
+    /// The rows of a span, if they can be read at the timestamp. `scan` finds them, unless some lie
+    /// in a stage.
     pub(crate) fn checked_scan(
         &self,
         span: &Span,
@@ -352,7 +383,10 @@ impl Reader {
         if span.is_empty() || limit == 0 {
             return Ok(Vec::new());
         }
-        let rows = scan(&span)?;
+        let rows = match self.is_layered(&span, at)? {
+            true => self.first_rows(self.layered_versions(&span, direction, at)?, limit, at)?,
+            false => scan(&span)?,
+        };
         if self.main.held > 0 {
             let last = rows.last().filter(|_| rows.len() == limit).map(|(key, _)| key.clone());
             self.check_held(&read_until(span, last, direction), at)?;
@@ -390,7 +424,7 @@ impl Reader {
         let key = key_layout::counts(self.view.layout(), storage.to_be_bytes());
         let record = self.view.snapshot().get(&key)?;
         let count = record.map_or(Ok(RowCount::default()), RowCount::decode);
-        count.map_err(|_| self.view.corrupt("a count of rows"))
+        self.with_unfolded(storage, count.map_err(|_| self.view.corrupt("a count of rows"))?)
     }
 
     fn check(&self, at: Timestamp) -> Result<(), ReadError> {
@@ -414,7 +448,7 @@ impl Reader {
 
     /// The size of a row's value at a timestamp, whatever is prepared.
     pub(crate) fn size_at(&self, key: &[u8], at: Timestamp) -> Result<Option<usize>, StoreFailure> {
-        let Some(newest) = self.newest(key)? else { return Ok(None) };
+        let Some(newest) = self.newest_at(key, at)? else { return Ok(None) };
         Ok(self.seen(key, newest, at)?.map(|value| value.len()))
     }
 

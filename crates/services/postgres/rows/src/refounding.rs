@@ -193,6 +193,7 @@ impl RowMachine {
             self.shards.set(batch, span, *place);
             self.main.places += 1;
         }
+        self.stages.discard_after(batch, refounding.until);
         if let Some(until) = refounding.until {
             self.go_back(batch, until)?;
         }

@@ -102,6 +102,12 @@ impl Reservations {
         writes.find_map(holder)
     }
 
+    /// Each reserved span with its transaction.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Span, u128)> {
+        let span = |start: &Bytes, end: &Bytes| Span { start: start.clone(), end: end.clone() };
+        self.spans.iter().map(move |(start, (end, holder))| (span(start, end), *holder))
+    }
+
     /// Another transaction that has reserved some of these rows.
     fn overlapping(&self, own: u128, span: &Span) -> Option<u128> {
         let until = (Bound::Unbounded, Bound::Excluded(&span.end[..]));

@@ -10,7 +10,9 @@ use crate::conflict_check::{RecentChanges, has_conflict};
 use crate::held_transactions::HeldTransactions;
 use crate::horizon_clock::HorizonClock;
 use crate::key_layout;
-use crate::limits::{CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, RETENTION};
+use crate::limits::{
+    CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, RETENTION, STORAGE_BYTES,
+};
 use crate::main_record::MainRecord;
 use crate::refounding::Refounding;
 use crate::reservations::Reservations;
@@ -18,6 +20,7 @@ use crate::row_counts::{RowCounts, storage_of};
 use crate::shard_table::ShardTable;
 use crate::snapshot::{Parts as SnapshotRecords, Sink};
 use crate::span::Span;
+use crate::stages::{Blocks, Stages, is_among_layers};
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
@@ -68,6 +71,7 @@ impl MachineKind for RowKind {
         let main = main.map_err(|_| view.corrupt("the main record of its rows"))?;
         Ok(Box::new(RowMachine {
             recent: RecentChanges::from(main.clock),
+            stages: Stages::open(view, &main.stages)?,
             main,
             counts: RowCounts::open(view)?,
             held: HeldTransactions::open(view)?,
@@ -128,19 +132,30 @@ pub(crate) struct RowMachine {
     pub(crate) held: HeldTransactions,
     pub(crate) shards: ShardTable,
     pub(crate) reservations: Reservations,
+    pub(crate) stages: Stages,
     /// The clock that the leader's side was told last.
     told: Option<Timestamp>,
     pub(crate) collection: Collection,
 }
 
+/// Gathers the changes of one timestamp.
+pub(crate) struct VersionWriter {
+    at: Timestamp,
+    /// The number of the next list of changes.
+    part: u32,
+    changes: Vec<Change>,
+    storages: BTreeSet<[u8; STORAGE_BYTES]>,
+}
+
 impl RowMachine {
     fn commit(&mut self, batch: &mut Batch, commit: Commit) -> Result<Outcome, Stop> {
-        let (start, parts) = (commit.start(), commit.parts);
+        let (start, parts, stage) = (commit.start(), commit.parts, commit.stage);
         match self.check(batch, commit, &[])? {
             Ok(writes) => {
                 parts.iter().for_each(|parts| self.reservations.end(batch, parts.transaction));
                 let at = self.next_timestamp(start);
-                self.write(batch, (at, 0), writes.into_iter().flatten())?;
+                self.write(batch, (at, 0), writes)?;
+                stage.iter().for_each(|stage| self.commit_stage(batch, stage.transaction, at));
                 Ok(Outcome::Committed(at))
             }
             Err(refused) => {
@@ -158,7 +173,7 @@ impl RowMachine {
         commit: Commit,
         participants: &[GroupId],
     ) -> Result<Result<Vec<Vec<Write>>, Outcome>, Stop> {
-        let Commit { reads, writes, parts } = commit;
+        let Commit { reads, writes, parts, stage } = commit;
         let number = parts.map(|parts| parts.transaction);
         if reads.iter().any(|Read { since, .. }| *since < self.main.horizon) {
             return Ok(Err(Outcome::TooOld));
@@ -186,7 +201,10 @@ impl RowMachine {
         if !self.is_own(&reads, writes(), participants) {
             return Ok(Err(Outcome::Elsewhere));
         }
-        if has_conflict(batch, &self.recent, &reads)? {
+        let has_stages = !self.stages.is_empty();
+        if has_conflict(batch, &self.recent, &reads)?
+            || (has_stages && is_among_layers(Blocks::of_batch(batch), &self.stages, &reads)?)
+        {
             return Ok(Err(Outcome::Changed));
         }
         if let Some(holder) = self.held.meets(&reads, writes()) {
@@ -194,6 +212,14 @@ impl RowMachine {
         }
         if let Some(other) = self.reservations.meets(writes(), number) {
             return Ok(Err(self.reserved_by(batch, other)));
+        }
+        if has_stages && let Some(refused) = self.meets_stage(batch, stage, &reads, writes())? {
+            return Ok(Err(refused));
+        }
+        if let Some(stage) = stage
+            && let Some(refused) = self.check_stage(batch, stage, number)?
+        {
+            return Ok(Err(refused));
         }
         used.into_iter().for_each(|key| batch.overlay.delete(key));
         Ok(Ok(lists))
@@ -233,46 +259,72 @@ impl RowMachine {
     pub(crate) fn write(
         &mut self,
         batch: &mut Batch,
-        (at, mut part): (Timestamp, u32),
-        writes: impl Iterator<Item = Write>,
+        (at, part): (Timestamp, u32),
+        lists: Vec<Vec<Write>>,
     ) -> Result<(), Stop> {
-        batch.hash.note("commit", &at.0.to_be_bytes());
-        let (mut changes, mut storages) = (Vec::new(), BTreeSet::new());
-        for Write { key, value } in writes {
-            let now = key_layout::now(batch.layout, &key);
-            let before = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
-            let size_before =
-                before.as_ref().and_then(|before| before.value.as_ref()).map(Bytes::len);
-            if is_shared(&key) {
-                // Also where the row is not: a group that joined later never had it.
-                self.main.shared = self.main.shared.max(at);
-            } else if size_before.is_none() && value.is_none() {
-                continue;
-            }
-            batch.hash.note("row", &key);
-            batch.hash.absorb_bytes(value.as_deref().unwrap_or_default());
-            batch.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
-            self.counts.change(&key, size_before, value.as_ref().map(Bytes::len));
-            storages.insert(storage_of(&key));
-            let replaced = before.as_ref().map_or(Timestamp(0), |before| before.at);
-            if let Some(before) = before {
-                let past = key_layout::past(batch.layout, &key, before.at);
-                batch.overlay.put(past, before.encode());
-            }
-            let (replaced_another, may_be_deleted) = (replaced > Timestamp(0), value.is_none());
-            batch.overlay.put(now, Version { at, value, replaced_another }.encode());
-            self.recent.add(at, &key);
-            changes.push(Change { key, replaced, may_be_deleted });
-            if Threshold::ChangesPerPart.is_reached(changes.len(), CHANGES_PER_PART) {
-                self.put_changes(batch, (at, part), &mut changes);
-                part += 1;
-            }
+        if !self.stages.is_empty() {
+            lists.iter().try_for_each(|writes| self.fold_keys(batch, at, writes))?;
         }
+        let mut writer = self.writer(batch, (at, part));
+        for write in lists.into_iter().flatten() {
+            let now = key_layout::now(batch.layout, &write.key);
+            let before = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
+            if !changes_nothing(&write, before.as_ref()) {
+                self.recent.add(at, &write.key);
+            }
+            self.put_version(batch, &mut writer, now, write, before);
+        }
+        self.finish(batch, writer);
+        Ok(())
+    }
+
+    pub(crate) fn writer(&self, batch: &mut Batch, (at, part): (Timestamp, u32)) -> VersionWriter {
+        batch.hash.note("commit", &at.0.to_be_bytes());
+        VersionWriter { at, part, changes: Vec::new(), storages: BTreeSet::new() }
+    }
+
+    /// Replaces the newest version of a row, which lies at `now`.
+    pub(crate) fn put_version(
+        &mut self,
+        batch: &mut Batch,
+        writer: &mut VersionWriter,
+        now: Bytes,
+        write: Write,
+        before: Option<Version>,
+    ) {
+        if changes_nothing(&write, before.as_ref()) {
+            return;
+        }
+        let (Write { key, value }, at) = (write, writer.at);
+        if is_shared(&key) {
+            self.main.shared = self.main.shared.max(at);
+        }
+        batch.hash.note("row", &key);
+        batch.hash.absorb_bytes(value.as_deref().unwrap_or_default());
+        batch.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        let size_before = before.as_ref().and_then(Version::size);
+        self.counts.change(&key, size_before, value.as_ref().map(Bytes::len));
+        writer.storages.insert(storage_of(&key));
+        let replaced = before.as_ref().map_or(Timestamp(0), |before| before.at);
+        if let Some(before) = before {
+            let past = key_layout::past(batch.layout, &key, before.at);
+            batch.overlay.put(past, before.encode());
+        }
+        let (replaced_another, may_be_deleted) = (replaced > Timestamp(0), value.is_none());
+        batch.overlay.put(now, Version { at, value, replaced_another }.encode());
+        writer.changes.push(Change { key, replaced, may_be_deleted });
+        if Threshold::ChangesPerPart.is_reached(writer.changes.len(), CHANGES_PER_PART) {
+            self.put_changes(batch, (at, writer.part), &mut writer.changes);
+            writer.part += 1;
+        }
+    }
+
+    pub(crate) fn finish(&mut self, batch: &mut Batch, writer: VersionWriter) {
+        let VersionWriter { at, part, mut changes, storages } = writer;
         if !changes.is_empty() {
             self.put_changes(batch, (at, part), &mut changes);
         }
         storages.into_iter().for_each(|storage| self.counts.write(batch, storage));
-        Ok(())
     }
 
     pub(crate) fn put_changes(
@@ -297,6 +349,12 @@ impl RowMachine {
         batch.bytes += record.len();
         batch.overlay.put(key, record.freeze());
     }
+}
+
+/// Whether it deletes a row that is not there. That counts for a shared row: a group that joined
+/// later never had it.
+fn changes_nothing(write: &Write, before: Option<&Version>) -> bool {
+    write.value.is_none() && before.and_then(Version::size).is_none() && !is_shared(&write.key)
 }
 
 /// Drops the parts of a refused transaction. Another attempt logs its own.
@@ -354,6 +412,11 @@ impl Machine for RowMachine {
                 Outcome::Done
             }
             Command::Shard(command) => self.shard(batch, command)?,
+            Command::Stage(command) => {
+                let outcome = self.stage(batch, command)?;
+                self.main.stages = self.stages.transactions();
+                outcome
+            }
         };
         self.main.held = self.held.len() as u32;
         Ok(Parcel::new(outcome))
@@ -381,7 +444,7 @@ impl Machine for RowMachine {
         layout: Layout,
         budget: usize,
     ) -> Result<Option<WriteBatch>, StoreFailure> {
-        let (state, horizon) = ((state, layout), self.main.horizon);
+        let (state, horizon) = ((state, layout), self.stages.collectable(self.main.horizon));
         let removed = self.collection.step(state, horizon, &self.shards, budget)?;
         Ok((!removed.changes.is_empty()).then_some(removed))
     }

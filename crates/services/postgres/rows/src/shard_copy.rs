@@ -3,7 +3,7 @@
 use crate::collection::read_changes;
 use crate::commit::Timestamp;
 use crate::key_layout::{self, NOW};
-use crate::limits::CLEARED_AT_ONCE;
+use crate::limits::{CLEARED_AT_ONCE, MOVED_CHANGES_MAX};
 use crate::reader::Reader;
 use crate::row_counts::{RowCount, storage_of};
 use crate::shard_command::{MovedRow, StorageCount};
@@ -96,7 +96,8 @@ impl Reader {
         Ok(Some(MovedRow { key, versions }))
     }
 
-    /// The rows of a span that were changed after a timestamp.
+    /// The rows of a span that were changed after a timestamp. More than [`MOVED_CHANGES_MAX`] are
+    /// not all.
     ///
     /// # Errors
     /// If the engine fails.
@@ -111,6 +112,9 @@ impl Reader {
             keys.extend(
                 changes.into_iter().map(|change| change.key).filter(|key| span.contains(key)),
             );
+            if keys.len() > MOVED_CHANGES_MAX {
+                break;
+            }
         }
         Ok(keys)
     }

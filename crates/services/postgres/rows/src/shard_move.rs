@@ -56,9 +56,20 @@ impl RowMachine {
                 self.main.horizon = self.main.horizon.max(at);
                 batch.hash.note("begun", &at.0.to_be_bytes());
             }
-            ShardCommand::Expect { span, id } => return Ok(self.expect(batch, &span, id)),
+            ShardCommand::Expect { span, id } => {
+                // After a restore, a group may fold rows that turned out not to be its own.
+                return Ok(match self.stage_in(batch, &span)? {
+                    Some(_) => Outcome::Elsewhere,
+                    None => self.expect(batch, &span, id),
+                });
+            }
             ShardCommand::Arrive { id, rows } => return self.arrive(batch, id, rows),
-            ShardCommand::Depart { span, to } => return Ok(self.depart(batch, &span, to)),
+            ShardCommand::Depart { span, to } => {
+                return Ok(match self.stage_in(batch, &span)? {
+                    Some(stage) => Outcome::Staged(stage),
+                    None => self.depart(batch, &span, to),
+                });
+            }
             ShardCommand::Clear { span, id } => return self.clear(batch, &span, id),
             ShardCommand::Own { span, id, since, clock, horizon, counts } => {
                 if self.shards.had_after(&span, since) {

@@ -4,13 +4,14 @@ use crate::collection::read_changes;
 use crate::command::get_writes;
 use crate::held_transactions::{Held, decode_row};
 use crate::key_layout::{
-    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, NOW, PARTS, PAST, RESERVATIONS, SHARDS,
-    is_first_list,
+    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, NOW, PARTS, PAST, RESERVATIONS, SHARDS, STAGED,
+    STAGES, is_first_list,
 };
 use crate::participant::Decision;
 use crate::reservations;
 use crate::row_counts::RowCount;
 use crate::shard_table;
+use crate::stages::Head;
 use crate::version::Version;
 use bytes::Bytes;
 use store::SnapshotPart::Space;
@@ -32,6 +33,8 @@ const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: DECISIONS, tag: 47 },
         Space { space: SHARDS, tag: 48 },
         Space { space: RESERVATIONS, tag: 49 },
+        Space { space: STAGES, tag: 50 },
+        Space { space: STAGED, tag: 51 },
     ],
     before_sessions: 0,
     check,
@@ -78,7 +81,8 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         CHANGES => name == 12,
         COUNTS => name == 4,
         PARTS | HELD => name == 20,
-        DECISIONS | RESERVATIONS => name == 16,
+        DECISIONS | RESERVATIONS | STAGES => name == 16,
+        STAGED => name > 16,
         _ => true,
     };
     if !is_long_enough {
@@ -92,7 +96,8 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
             get_writes(&mut record).map(drop)
         }
         HELD if is_first_list(key) => Held::decode(record).map(drop),
-        HELD => get_writes(&mut record).map(drop),
+        STAGES => Head::decode(record).map(drop),
+        HELD | STAGED => get_writes(&mut record).map(drop),
         HELD_ROWS => decode_row(record).map(drop),
         DECISIONS => Decision::decode(record).map(drop),
         SHARDS => shard_table::decode(record).map(drop),

@@ -18,6 +18,11 @@ pub(crate) struct Version {
 }
 
 impl Version {
+    /// Of its value; `None` for a deletion.
+    pub(crate) fn size(&self) -> Option<usize> {
+        self.value.as_ref().map(Bytes::len)
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(9 + self.value.as_ref().map_or(0, Bytes::len));
         out.put_u64(self.at.0);

@@ -135,7 +135,7 @@ async fn raise_guards(
         Write { key: guard_key(*member), value: Some(guard.to_be_bytes().to_vec().into()) }
     };
     let writes = members.iter().map(write).collect();
-    let commit = Commit { reads, writes, parts: None };
+    let commit = Commit { reads, writes, ..Commit::default() };
     match host.write(first, Command::Commit(commit)).await {
         Ok(Outcome::Committed(_)) => {
             members.iter().for_each(|member| *guards.entry(*member).or_default() += 1);

@@ -37,7 +37,7 @@ impl Tables {
             let commit = Commit {
                 reads: vec![Read { span: Span::key(&LAST_NUMBER), since: view.timestamp() }],
                 writes: vec![Write { key: LAST_NUMBER, value }],
-                parts: None,
+                ..Commit::default()
             };
             match self.commit(host, &attempts, commit).await {
                 Ending::Committed(_) => return Ok(next),

@@ -370,7 +370,7 @@ impl Transaction {
         if planted(Bug::ReadsRenewed) {
             reads.iter_mut().for_each(|read| read.since = self.view.timestamp());
         }
-        Commit { reads, writes, parts: None }
+        Commit { reads, writes, ..Commit::default() }
     }
 
     fn write(&mut self, key: Bytes, value: Option<Bytes>) {

@@ -230,7 +230,7 @@ fn mark_of(obstacle: Obstacle) -> Option<Mark> {
         Obstacle::Held(..) => Some(Mark::RowsHeld),
         Obstacle::Moving(_) => Some(Mark::RowsMoving),
         Obstacle::Silent(_) => Some(Mark::GroupSilent),
-        Obstacle::OutOfReach | Obstacle::Reserved(_) => None,
+        Obstacle::OutOfReach | Obstacle::Reserved(_) | Obstacle::Staged(_) => None,
     }
 }
 

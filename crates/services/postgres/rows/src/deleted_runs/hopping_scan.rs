@@ -220,9 +220,9 @@ impl<'a> HoppingScan<'a> {
         Ok(Some(Changes { after, rows }))
     }
 
-    /// Tells later scans, unless a prepared transaction may still write there at this timestamp.
+    /// Tells later scans, unless rows may still be written or folded there at this timestamp.
     fn keep(&self, span: &Span, runs: &[Run]) -> Result<(), StoreFailure> {
-        if self.reader.holder(span, self.at)?.is_none() {
+        if self.reader.holder(span, self.at)?.is_none() && !self.reader.is_layered(span, self.at)? {
             self.known.replace(self.reader, span, runs, self.at);
         }
         Ok(())

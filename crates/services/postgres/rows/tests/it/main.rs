@@ -10,5 +10,6 @@ mod participants;
 mod refounding;
 mod reservations;
 mod scripts;
+mod stages;
 mod support;
 mod transactions;

@@ -8,7 +8,7 @@ const OTHER: GroupId = GroupId(17);
 const OWN: GroupId = GroupId(16);
 
 fn prepare(transaction: u128, reads: Vec<Read>, writes: Vec<Write>) -> Command {
-    let commit = Commit { reads, writes, parts: None };
+    let commit = Commit { reads, writes, ..Commit::default() };
     Command::Prepare { transaction, decided_in: OWN, participants: vec![OWN, OTHER], commit }
 }
 

@@ -57,7 +57,7 @@ fn a_holder_is_refused_for_a_change_and_keeps_its_reservation() {
     group.commit(vec![], vec![write(&row, Some(1))]);
     reserve(&mut group, 7, vec![Span::key(&row)]);
     let parts = Some(Parts { transaction: 7, count: 0 });
-    let stale = Commit { reads: vec![read(Span::key(&row), 0)], writes: vec![], parts };
+    let stale = Commit { reads: vec![read(Span::key(&row), 0)], parts, ..Commit::default() };
     assert_eq!(group.enter(&Command::Commit(stale)), Outcome::Changed);
     assert_eq!(group.commit(vec![], vec![write(&row, Some(2))]), reserved(7, 2));
 }

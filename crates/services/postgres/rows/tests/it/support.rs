@@ -80,7 +80,7 @@ impl Group {
     }
 
     pub(crate) fn commit(&mut self, reads: Vec<Read>, writes: Vec<Write>) -> Outcome {
-        self.enter(&Command::Commit(Commit { reads, writes, parts: None }))
+        self.enter(&Command::Commit(Commit { reads, writes, ..Commit::default() }))
     }
 
     pub(crate) fn reader(&self) -> Reader {

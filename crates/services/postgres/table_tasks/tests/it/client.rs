@@ -38,7 +38,7 @@ pub(crate) fn addition(rows: &[Bytes], (since, numbers): &Numbers) -> Commit {
         Write { key: key.clone(), value: Some(value) }
     };
     let writes = rows.iter().zip(numbers).map(write).collect();
-    Commit { reads: rows.iter().map(read).collect(), writes, parts: None }
+    Commit { reads: rows.iter().map(read).collect(), writes, ..Commit::default() }
 }
 
 fn number(value: Option<Bytes>) -> u64 {

@@ -21,7 +21,7 @@ fn read(text: &str, since: u64) -> Read {
 }
 
 fn parts() -> BTreeMap<GroupId, Commit> {
-    let commit = |reads, writes| Commit { reads, writes, parts: None };
+    let commit = |reads, writes| Commit { reads, writes, ..Commit::default() };
     let first = commit(vec![read("a", 5)], vec![]);
     [(FIRST, first), (SECOND, commit(vec![read("b", 4)], vec![write("b")]))].into()
 }
@@ -92,7 +92,7 @@ fn the_older_transaction_waits_and_the_younger_lets_go() {
 fn shared_rows_are_written_everywhere_and_checked_where_the_transaction_writes() {
     let definition = || write("\0\0\0\x01t");
     let shared = Read { span: Span::key(&definition().key), since: Timestamp(3) };
-    let commit = |writes| Commit { reads: vec![shared.clone()], writes, parts: None };
+    let commit = |writes| Commit { reads: vec![shared.clone()], writes, ..Commit::default() };
     let routes = Routes::only(FIRST);
     assert_eq!(routes.of(b"x"), Route::In(FIRST));
     let parts = routes.split(commit(vec![write("x")]));

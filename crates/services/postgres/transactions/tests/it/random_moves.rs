@@ -144,7 +144,7 @@ impl World {
         let read = self.read_before(owner, &row);
         let has_changed = self.history.has_changed(&read);
         let writes = vec![Write { key: row.clone(), value: value.clone() }];
-        let commit = Commit { reads: vec![read], writes, parts: None };
+        let commit = Commit { reads: vec![read], writes, ..Commit::default() };
         // Some of the rows may be on their way.
         let Ok(parts) = routes.split(commit) else { return };
         let outcome = match parts.first_key_value() {
@@ -325,7 +325,7 @@ impl World {
                     self.deliver(which);
                 }
             }
-            Errand::Wait => {}
+            Errand::Wait | Errand::Pause => {}
             Errand::Done => {
                 self.tally.moves += 1;
                 return false;

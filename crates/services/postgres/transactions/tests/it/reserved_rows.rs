@@ -31,8 +31,11 @@ fn a_large_update_ends_after_few_attempts() {
         let others = group.enter(&Command::Commit(other));
 
         let rows = (0..9_000).map(|row| Read { span: Span::key(&change(row).key), since });
-        let mut update =
-            Commit { reads: rows.collect(), writes: (0..9).map(change).collect(), parts: None };
+        let mut update = Commit {
+            reads: rows.collect(),
+            writes: (0..9).map(change).collect(),
+            ..Commit::default()
+        };
         reserved.claim(&mut update);
         let reads = update.reads.clone();
         let outcome = group.enter(&Command::Commit(update));
