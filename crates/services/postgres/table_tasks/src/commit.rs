@@ -1,7 +1,8 @@
 //! Commit: sends a transaction to the groups whose rows it has read or written.
 //!
 //! Within one group, that is one entry of its log. Over several groups it is a two-phase commit
-//! (`transactions`), of which the client waits for the decision only.
+//! (`transactions`), of which the client waits for the decision only. A large transaction is
+//! staged first (`staging`).
 
 use crate::attempts::Attempts;
 use crate::limits::{
@@ -12,13 +13,14 @@ use crate::{Tables, lock};
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use replica::RequestError;
-use rows::{Command, Commit, Outcome, Parts, Timestamp, Write};
+use rows::{Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use store::Proposal;
 use tasks::join::{UnderWay, all};
 use tasks::{Host, SharedHost};
+use transactions::spill::SpillError;
 use transactions::{TwoPhaseCommit, Verdict};
 
 /// How a commit has ended.
@@ -42,8 +44,27 @@ pub enum Refused {
     TooOld,
     /// A group did not take it.
     By(RequestError),
+    /// Its temporary files cannot be read.
+    Spill(SpillError),
     /// One sentence.
     Because(String),
+}
+
+/// What a transaction may have to wait for long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blocker {
+    Reservation(Reservation),
+    /// That of another transaction.
+    Stage(StageHolder),
+    /// Others have taken its own stage for dead.
+    LostStage,
+}
+
+/// A transaction that has written nothing, and can be sent again.
+#[derive(Debug)]
+pub struct Blocked {
+    pub commit: Commit,
+    pub by: Blocker,
 }
 
 /// Transactions over several groups that were decided here.
@@ -66,18 +87,20 @@ enum Unfinished {
     Wait(Obstacle),
     /// The rows are elsewhere now.
     Moved,
+    /// Others have taken it for dead.
+    Aborted,
 }
 
-/// What a commit does that meets the reservation of another transaction.
+/// What a commit does that meets a [`Blocker`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum IfReserved {
+pub(crate) enum IfBlocked {
     Wait,
     Return,
 }
 
 /// How far a transaction had come when a request failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum Step {
     /// Nothing can take effect.
     Parts,
     Commit,
@@ -87,30 +110,30 @@ impl Tables {
     /// Commits a transaction. If another one came first, the next attempt of its statement may
     /// reserve what this one has read.
     pub async fn commit(&self, host: &SharedHost, attempts: &Attempts, commit: Commit) -> Ending {
-        let ending = self.commit_or(host, attempts, commit, IfReserved::Wait).await;
+        let ending = self.commit_or(host, attempts, (commit, &[]), IfBlocked::Wait).await;
         ending.unwrap_or_else(|_| unreachable!("it has waited"))
     }
 
     /// As [`Tables::commit`], for a caller that has its own way to wait for locked tables.
     ///
     /// # Errors
-    /// The transaction itself, if it has met a reservation. Nothing was written.
-    pub async fn commit_unless_reserved(
+    /// It has met a reservation or a stage.
+    pub async fn commit_unless_blocked(
         &self,
         host: &SharedHost,
         attempts: &Attempts,
         commit: Commit,
-    ) -> Result<Ending, Commit> {
-        self.commit_or(host, attempts, commit, IfReserved::Return).await
+    ) -> Result<Ending, Blocked> {
+        self.commit_or(host, attempts, (commit, &[]), IfBlocked::Return).await
     }
 
-    async fn commit_or(
+    pub(crate) async fn commit_or(
         &self,
         host: &SharedHost,
         attempts: &Attempts,
-        commit: Commit,
-        if_reserved: IfReserved,
-    ) -> Result<Ending, Commit> {
+        (commit, stages): (Commit, &[(GroupId, Staged)]),
+        if_blocked: IfBlocked,
+    ) -> Result<Ending, Blocked> {
         let weight = commit.weight();
         if weight > TRANSACTION_BYTES_MAX {
             return Ok(Ending::Refused(Refused::TooLarge(weight)));
@@ -121,44 +144,48 @@ impl Tables {
             Some(Command::Commit(commit)) => commit,
             _ => unreachable!("it is a commit"),
         };
-        let give_up = host.now().after(CLUSTER_TIMEOUT);
+        let blocked = |by| Err(Blocked { commit: content().clone(), by });
+        let is_small = weight <= self.part_bytes && stages.is_empty();
+        let mut give_up = host.now().after(CLUSTER_TIMEOUT);
         loop {
             let Some(routes) = self.routes() else {
                 return Ok(refused("the tables were never read"));
             };
             let attempt = match routes.groups() {
-                [only] if weight <= self.part_bytes && !attempts.are_reserving() => {
+                [only] if is_small && !attempts.are_reserving() => {
                     in_one_group(&**host, *only, whole.clone()).await
                 }
-                _ => match routes.split(content().clone()) {
-                    Ok(parts) if parts.len() == 1 => {
-                        let (group, part) = parts.into_iter().next().expect("there is one");
-                        match self.in_parts(&**host, attempts, (group, part)).await {
-                            Ok(part) => {
-                                let command = Command::Commit(part).into();
-                                in_one_group(&**host, group, command).await
-                            }
-                            Err(error) => Err(failed(error, Stage::Parts)),
-                        }
-                    }
-                    Ok(parts) => self.in_several_groups(host, attempts, parts).await,
+                _ => match routes.split_staged(content().clone(), stages) {
+                    Ok(parts) => self.in_groups(host, attempts, parts).await,
                     Err(group) => Err(Unfinished::Wait(Obstacle::Moving(group))),
                 },
             };
             let waited = match attempt {
                 Ok(timestamp) => return Ok(Ending::Committed(timestamp)),
-                Err(Unfinished::Ending(Ending::Conflict)) => {
+                Err(Unfinished::Aborted) if !stages.is_empty() => {
+                    return blocked(Blocker::LostStage);
+                }
+                Err(Unfinished::Aborted | Unfinished::Ending(Ending::Conflict)) => {
                     attempts.on_refusal(content());
                     return Ok(Ending::Conflict);
                 }
                 Err(Unfinished::Ending(ending)) => return Ok(ending),
                 Err(Unfinished::Wait(Obstacle::Reserved(other))) => {
                     self.give_back(host, attempts).await;
-                    if if_reserved == IfReserved::Return {
-                        return Err(content().clone());
+                    if if_blocked == IfBlocked::Return {
+                        return blocked(Blocker::Reservation(other));
                     }
                     let left = give_up.since(host.now());
                     host.within(left, self.outwait(&**host, other)).await.unwrap_or(Ok(()))
+                }
+                Err(Unfinished::Wait(Obstacle::Staged(other))) => {
+                    self.give_back(host, attempts).await;
+                    if if_blocked == IfBlocked::Return {
+                        return blocked(Blocker::Stage(other));
+                    }
+                    let waited = self.outwait_stage(&**host, other).await;
+                    give_up = host.now().after(CLUSTER_TIMEOUT);
+                    waited
                 }
                 Err(Unfinished::Wait(obstacle)) => self.settle(&**host, obstacle).await,
                 Err(Unfinished::Moved) => Ok(()),
@@ -175,6 +202,21 @@ impl Tables {
         }
     }
 
+    async fn in_groups(
+        &self,
+        host: &SharedHost,
+        attempts: &Attempts,
+        parts: BTreeMap<GroupId, Commit>,
+    ) -> Result<Timestamp, Unfinished> {
+        if parts.len() > 1 {
+            return self.in_several_groups(host, attempts, parts).await;
+        }
+        let (group, part) = parts.into_iter().next().expect("there is one");
+        let part = self.in_parts(&**host, attempts, (group, part)).await;
+        let command = Command::Commit(part.map_err(|error| failed(error, Step::Parts))?);
+        in_one_group(&**host, group, command.into()).await
+    }
+
     async fn in_several_groups(
         &self,
         host: &SharedHost,
@@ -184,7 +226,7 @@ impl Tables {
         let mut small = BTreeMap::new();
         for (group, part) in parts {
             let part = self.in_parts(&**host, attempts, (group, part)).await;
-            small.insert(group, part.map_err(|error| failed(error, Stage::Parts))?);
+            small.insert(group, part.map_err(|error| failed(error, Step::Parts))?);
         }
         let mut commit = TwoPhaseCommit::new(host.random(), small);
         let mut lost = RequestError::TimedOut;
@@ -216,19 +258,15 @@ impl Tables {
             Some(Verdict::Behind(group, holder)) => {
                 Err(Unfinished::Wait(Obstacle::Held(group, holder)))
             }
-            Some(Verdict::Refused(Outcome::Elsewhere)) => Err(Unfinished::Moved),
-            Some(Verdict::Refused(Outcome::Reserved(reservation))) => {
-                Err(Unfinished::Wait(Obstacle::Reserved(reservation)))
-            }
-            Some(Verdict::Refused(outcome)) => Err(Unfinished::Ending(refusal(outcome))),
-            Some(Verdict::Lost) => Err(failed(lost, Stage::Parts)),
-            Some(Verdict::Unknown) => Err(failed(lost, Stage::Commit)),
+            Some(Verdict::Refused(outcome)) => Err(unfinished(outcome)),
+            Some(Verdict::Lost) => Err(failed(lost, Step::Parts)),
+            Some(Verdict::Unknown) => Err(failed(lost, Step::Commit)),
             // It waited in vain for another transaction.
             None => Err(Unfinished::Ending(Ending::Conflict)),
         }
     }
 
-    /// Logs the writes of a large transaction ahead of their commit, which then only names them.
+    /// Logs many writes that are not staged ahead of their commit, which then only names them.
     async fn in_parts(
         &self,
         host: &dyn Host,
@@ -253,7 +291,7 @@ impl Tables {
             sent?;
         }
         let parts = Some(Parts { transaction, count });
-        Ok(Commit { reads: commit.reads, writes: Vec::new(), parts })
+        Ok(Commit { reads: commit.reads, writes: Vec::new(), parts, stage: commit.stage })
     }
 
     /// Learns where rows are now.
@@ -277,12 +315,8 @@ async fn in_one_group(
     match answer {
         Ok(Outcome::Committed(timestamp)) => Ok(timestamp),
         Ok(Outcome::Held(holder)) => Err(Unfinished::Wait(Obstacle::Held(group, holder))),
-        Ok(Outcome::Elsewhere) => Err(Unfinished::Moved),
-        Ok(Outcome::Reserved(reservation)) => {
-            Err(Unfinished::Wait(Obstacle::Reserved(reservation)))
-        }
-        Ok(outcome) => Err(Unfinished::Ending(refusal(outcome))),
-        Err(error) => Err(failed(error, Stage::Commit)),
+        Ok(outcome) => Err(unfinished(outcome)),
+        Err(error) => Err(failed(error, Step::Commit)),
     }
 }
 
@@ -336,8 +370,18 @@ impl Finished {
     }
 }
 
+fn unfinished(outcome: Outcome) -> Unfinished {
+    match outcome {
+        Outcome::Elsewhere => Unfinished::Moved,
+        Outcome::Aborted => Unfinished::Aborted,
+        Outcome::Reserved(other) => Unfinished::Wait(Obstacle::Reserved(other)),
+        Outcome::Staged(other) => Unfinished::Wait(Obstacle::Staged(other)),
+        outcome => Unfinished::Ending(refusal(outcome)),
+    }
+}
+
 /// What a group's refusal means for the client.
-fn refusal(outcome: Outcome) -> Ending {
+pub(crate) fn refusal(outcome: Outcome) -> Ending {
     match outcome {
         Outcome::Changed => Ending::Conflict,
         Outcome::KeyTooLong => Ending::Refused(Refused::KeyTooLong),
@@ -345,14 +389,14 @@ fn refusal(outcome: Outcome) -> Ending {
     }
 }
 
-fn refused(why: impl Into<String>) -> Ending {
+pub(crate) fn refused(why: impl Into<String>) -> Ending {
     Ending::Refused(Refused::Because(why.into()))
 }
 
-fn failed(error: RequestError, stage: Stage) -> Unfinished {
+fn failed(error: RequestError, step: Step) -> Unfinished {
     Unfinished::Ending(match error {
         RequestError::TimedOut | RequestError::OutcomeUnknown | RequestError::Stopping
-            if stage == Stage::Commit =>
+            if step == Step::Commit =>
         {
             Ending::Unknown
         }

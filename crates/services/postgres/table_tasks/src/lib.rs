@@ -20,19 +20,22 @@ mod settlement;
 mod shard_moves;
 mod silent_groups;
 mod snapshot_view;
+mod stage_care;
+mod staging;
 mod table_reservations;
 mod undelivered;
 mod workflow_starts;
 
 pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
-pub use commit::{Ending, Refused};
+pub use commit::{Blocked, Blocker, Ending, Refused};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
 pub use outbox::{Notification, last_rounds};
 pub use settlement::{MetObstacle, Obstacle};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
+pub use staging::{Staging, Unstaged};
 pub use undelivered::{Undelivered, UndeliveredCounts};
 
 use crate::limits::{CLUSTER_TIMEOUT, COPY_TIMEOUT, OPENING_INTERVAL, PART_BYTES};
@@ -65,6 +68,8 @@ pub struct Tables {
     decided: Mutex<Option<u128>>,
     /// The last statement whose reservation was ended because it gave no sign of life.
     dead: Mutex<Option<u128>>,
+    /// The groups whose stages this member is folding.
+    folding: Mutex<BTreeSet<GroupId>>,
     /// What the sessions of this member have locked for all nodes.
     locks: locks::MemberLocks,
     /// The locks of all members, if this one leads.
@@ -153,6 +158,7 @@ impl Tables {
             finished: Finished::default(),
             decided: Mutex::default(),
             dead: Mutex::default(),
+            folding: Mutex::default(),
             locks: locks::MemberLocks::default(),
             keeper: lock_leader::Keeper::default(),
             undelivered: Undelivered::default(),

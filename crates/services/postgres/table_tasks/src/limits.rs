@@ -3,7 +3,8 @@
 use std::time::Duration;
 pub(crate) use tasks::limits::{CLUSTER_TIMEOUT, OPENING_INTERVAL};
 
-/// Largest transaction, in bytes of keys and values.
+/// Most bytes of keys and values that a transaction does not stage: its definitions and sequences,
+/// or all of it below feature level 6.
 pub const TRANSACTION_BYTES_MAX: usize = 64 << 20;
 /// Larger transactions are logged in parts of about this size.
 pub(crate) const PART_BYTES: usize = 1 << 20;
@@ -47,6 +48,15 @@ pub(crate) const SIGN_PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) const RESERVED_MAX: Duration = Duration::from_secs(20);
 /// How long a statement waits for the reservations of others before it runs without its own.
 pub(crate) const RESERVING_PATIENCE: Duration = Duration::from_secs(10);
+
+/// After how long without a sign of life others discard a stage. An election takes less.
+pub(crate) const STAGE_PATIENCE: Duration = Duration::from_secs(10);
+/// Pause before a transaction asks again whether a group has room for its stage.
+pub(crate) const CROWDED_INTERVAL: Duration = Duration::from_millis(20);
+/// Longest pause between two entries of a stage or of its folding.
+pub(crate) const REST_MAX: Duration = Duration::from_millis(50);
+/// How often an entry of a stage is sent again that got no answer.
+pub(crate) const STAGE_RESENDS: u32 = 1;
 
 /// The feature level from which members call each other about locks.
 pub(crate) const LOCKS_LEVEL: u32 = 4;

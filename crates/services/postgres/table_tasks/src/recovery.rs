@@ -1,5 +1,5 @@
-//! Recovery: finishes what dead members and clients have left behind: transactions over several
-//! groups, and moves of rows.
+//! Recovery: finishes what dead members and clients have left behind: stages, transactions over
+//! several groups, and moves of rows.
 //!
 //! Transactions that meet such a transaction end it. Recovery finds those that none meets. It runs
 //! at every member, for the groups that the member leads. What it finds twice was left alone for a
@@ -7,6 +7,7 @@
 
 use crate::limits::{CARE_INTERVAL, COPY_PATIENCE, MOVE_PATIENCE};
 use crate::settlement::resolve;
+use crate::stage_care::OrphanedStages;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::GroupId;
@@ -67,11 +68,14 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     // How often each was found, one time after the other.
     let mut seen: BTreeMap<Trace, u32> = BTreeMap::new();
     let busy: Arc<Mutex<BTreeSet<Line>>> = Arc::default();
+    let mut stages = OrphanedStages::default();
     loop {
         host.pause(CARE_INTERVAL).await;
         tables.newest.close();
-        // Only a cluster with several groups has such transactions, and each member knows them.
-        let Ok(Some(routes)) = tables.known(&*host) else { continue };
+        let known = tables.known(&*host);
+        stages.look(&host, &tables);
+        // Only a cluster with several groups has the others, and each member knows them.
+        let Ok(Some(routes)) = known else { continue };
         let groups = routes.groups().to_vec();
         let led = groups.iter().copied().filter(|group| host.leads(*group).is_some());
         let led: Vec<GroupId> = led.collect();

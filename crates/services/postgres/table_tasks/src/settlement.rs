@@ -6,7 +6,7 @@
 use crate::limits::{DISTANT_INTERVAL, PATIENCE, SHARD_INTERVAL};
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
-use rows::{Command, Holder, Outcome, Reader, Reservation, Timestamp};
+use rows::{Command, Holder, Outcome, Reader, Reservation, StageHolder, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,6 +21,8 @@ pub enum Obstacle {
     Held(GroupId, Holder),
     /// A statement has reserved rows that the transaction writes.
     Reserved(Reservation),
+    /// A large transaction has staged rows that this one writes.
+    Staged(StageHolder),
     /// The rows have not arrived in this group.
     Moving(GroupId),
     /// The group does not answer.
@@ -45,6 +47,7 @@ impl Tables {
             }
             Obstacle::Held(group, holder) => self.outlast(host, group, holder).await,
             Obstacle::Reserved(reservation) => self.outwait(host, reservation).await,
+            Obstacle::Staged(stage) => self.outwait_stage(host, stage).await,
             Obstacle::Moving(group) => {
                 host.pause(SHARD_INTERVAL).await;
                 host.barrier(group).await.map_err(|error| unread(&error))

@@ -136,6 +136,10 @@ impl Tables {
                 Ok(())
             }
             Errand::Settle(group, holder) => self.outlast(host, group, holder).await,
+            Errand::Pause => {
+                host.pause(RETRY_INTERVAL).await;
+                Ok(())
+            }
             Errand::Wait => {
                 for group in mover.groups() {
                     host.barrier(group).await.map_err(|error| unread(&error))?;

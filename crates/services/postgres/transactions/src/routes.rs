@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{Commit, Place, Read, ShardTable, Span, Write, is_shared};
+use rows::{Commit, Place, Read, ShardTable, Span, Staged, Write, is_shared};
 
 /// Where a row is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +79,12 @@ impl Routes {
         self.pieces.values().filter(|route| **route == Route::In(group)).count()
     }
 
+    /// All rows, in pieces that lie in one group each.
+    #[must_use]
+    pub fn all(&self) -> Vec<(Span, Route)> {
+        self.cut(&Span { start: Bytes::new(), end: END })
+    }
+
     /// Cuts a span at the borders between groups.
     #[must_use]
     pub fn cut(&self, span: &Span) -> Vec<(Span, Route)> {
@@ -101,12 +107,25 @@ impl Routes {
     /// The part of a transaction that each group has to check and write. Fails with the group that
     /// some of its rows are moving to.
     pub fn split(&self, commit: Commit) -> Result<BTreeMap<GroupId, Commit>, GroupId> {
+        self.split_staged(commit, &[])
+    }
+
+    /// The same for a transaction that has stages in some groups.
+    pub fn split_staged(
+        &self,
+        commit: Commit,
+        stages: &[(GroupId, Staged)],
+    ) -> Result<BTreeMap<GroupId, Commit>, GroupId> {
         let first = self.groups[0];
-        if self.groups.len() == 1 {
-            return Ok([(first, commit)].into());
+        if self.groups.len() == 1 && stages.iter().all(|(group, _)| *group == first) {
+            let stage = stages.first().map(|(_, stage)| *stage);
+            return Ok([(first, Commit { stage, ..commit })].into());
         }
         let start = commit.start();
         let mut parts: BTreeMap<GroupId, Commit> = BTreeMap::new();
+        for (group, stage) in stages {
+            parts.entry(*group).or_default().stage = Some(*stage);
+        }
         let group = |route| match route {
             Route::In(group) => Ok(group),
             Route::MovingTo(group) => Err(group),

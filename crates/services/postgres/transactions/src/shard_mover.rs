@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, Threshold, planted};
-use rows::limits::MOVES_LEVEL;
+use rows::limits::{MOVED_CHANGES_MAX, MOVES_LEVEL};
 use rows::{
     Command, Holder, MovedRow, Outcome, Place, Reader, ShardCommand, ShardCount, Span, Timestamp,
 };
@@ -41,6 +41,8 @@ pub enum Errand {
     /// A reader is older than one before. The mover looks again once the readers of its groups are
     /// up to date.
     Wait,
+    /// A large transaction has some of the rows. The mover looks again after a while.
+    Pause,
     Done,
     /// The move cannot go on, for this reason.
     Failed(&'static str),
@@ -164,6 +166,9 @@ impl ShardMover {
         let [first, old, new] = readers;
         // What was not answered is sent again.
         (self.then, self.sent) = (None, 0);
+        if !self.has_departed && old.stage_in(&self.span)?.is_some() {
+            return Ok(Errand::Pause);
+        }
         if self.needs_changes() && old.horizon() > self.known_until() {
             // The old group has forgotten what has changed since. It would again as long as a
             // transaction may commit before its horizon.
@@ -173,6 +178,10 @@ impl ShardMover {
             self.begin_again();
         }
         loop {
+            if self.changed.len() > MOVED_CHANGES_MAX {
+                // These are not all.
+                self.begin_again();
+            }
             if let Some(errand) = self.deliver() {
                 return Ok(errand);
             }
@@ -479,6 +488,8 @@ impl ShardMover {
                 self.cargo.drain(..self.sent);
                 self.stage = self.then.take().unwrap_or(self.stage.clone());
             }
+            // The mover finds the stage when it looks next.
+            (Outcome::Staged(_), _) => {}
             (_, Stage::Join | Stage::Begin { .. } | Stage::Look | Stage::Expect) => {
                 self.failure = Some(TAKEN);
             }

@@ -44,7 +44,8 @@ impl TwoPhaseCommit {
     /// # Panics
     /// If there are no parts.
     pub fn new(transaction: u128, parts: BTreeMap<GroupId, Commit>) -> TwoPhaseCommit {
-        let writes = |part: &Commit| !part.writes.is_empty() || part.parts.is_some();
+        let writes =
+            |part: &Commit| !part.writes.is_empty() || part.parts.is_some() || part.stage.is_some();
         let writer = parts.iter().find(|(_, part)| writes(part));
         let (decided_in, _) = writer.or(parts.first_key_value()).expect("there is a part");
         TwoPhaseCommit {
@@ -98,7 +99,7 @@ impl TwoPhaseCommit {
             self.verdict = Some(match answer {
                 Some(Outcome::Committed(at)) => Verdict::Committed(at),
                 // Another transaction has waited for it and had it aborted.
-                Some(_) => Verdict::Refused(Outcome::Changed),
+                Some(_) => Verdict::Refused(Outcome::Aborted),
                 None => Verdict::Unknown,
             });
             return;
@@ -112,7 +113,6 @@ impl TwoPhaseCommit {
                 self.asked.remove(&group);
                 match refused {
                     Outcome::Held(holder) => Verdict::Behind(group, holder),
-                    Outcome::Aborted => Verdict::Refused(Outcome::Changed),
                     refused => Verdict::Refused(refused),
                 }
             }

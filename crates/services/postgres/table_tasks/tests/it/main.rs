@@ -12,4 +12,5 @@ mod moves;
 mod reads;
 mod reservations;
 mod slot;
+mod stages;
 mod table_reservations;

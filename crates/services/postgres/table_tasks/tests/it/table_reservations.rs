@@ -30,7 +30,7 @@ fn is_reserved(cluster: &mut Cluster, row: &Bytes) -> bool {
     cluster.run(async move {
         let commit = addition(&rows, &client.read(&rows).await);
         let attempts = Attempts::new(client.host.random());
-        client.tables.commit_unless_reserved(&client.host, &attempts, commit).await.is_err()
+        client.tables.commit_unless_blocked(&client.host, &attempts, commit).await.is_err()
     })
 }
 
