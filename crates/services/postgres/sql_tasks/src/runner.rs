@@ -6,6 +6,7 @@
 //! (`commits`), and waits for locks (`waits`).
 
 mod commits;
+mod large_commits;
 mod waits;
 
 use crate::client::{Client, Right, Turn};

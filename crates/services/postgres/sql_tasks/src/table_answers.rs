@@ -48,6 +48,7 @@ fn refusal(refused: Refused) -> Error {
             };
             Error::new(code, format!("the transaction was not committed: {error}"))
         }
+        Refused::Spill(error) => sql::spill_error(error),
         Refused::Because(why) => Error::new(TOO_BUSY, why),
     }
 }

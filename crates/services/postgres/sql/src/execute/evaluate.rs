@@ -336,7 +336,12 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
                 && !subquery.correlated
                 && rows.len() > SEARCHED_ROWS
                 && !values.iter().any(Datum::is_null)
-                && let Some(answer) = is_member(&values, subquery.id, &rows.rows_from(0).collect::<Result<Vec<_>>>()?, context)
+                && let Some(answer) = is_member(
+                    &values,
+                    subquery.id,
+                    &rows.rows_from(0).collect::<Result<Vec<_>>>()?,
+                    context,
+                )
             {
                 return Ok(answer);
             }

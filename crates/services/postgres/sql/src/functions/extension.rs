@@ -10,7 +10,6 @@ use sql_types::value::datum::Datum;
 
 use super::{Function, function};
 
-
 pub(super) static FUNCTIONS: &[Function] = &[
     function("similarity", &[TEXT, TEXT], FLOAT4, |_, a, _| {
         Ok(Datum::Float(f64::from(similarity(a[0].as_text(), a[1].as_text()) as f32)))

@@ -13,7 +13,9 @@ use bytes::Bytes;
 use rows::{Commit, Span, Timestamp};
 use sql::{CommitKind, Error, Outcome, Session, state};
 use std::sync::Arc;
-use table_tasks::{Attempts, LockEnding, LockWish, is_notification};
+use table_tasks::{
+    Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging, is_notification,
+};
 use tasks::SharedHost;
 use transactions::Patience;
 
@@ -26,17 +28,25 @@ pub(super) struct Commits {
     refusals: u32,
     /// Locks of tables that it shares at the leader.
     shared: Vec<Bytes>,
+    /// The bulk of a large transaction, until its commit.
+    pub(super) staging: Option<Staging>,
 }
 
 /// Why a session has stopped waiting for tables.
-enum NotShared {
+pub(super) enum NotShared {
     Deadlock,
     Interrupted(Box<Error>),
 }
 
 impl Commits {
     pub(super) fn new(host: &SharedHost) -> Commits {
-        Commits { attempts: fresh(host), errands: fresh(host), refusals: 0, shared: Vec::new() }
+        Commits {
+            attempts: fresh(host),
+            errands: fresh(host),
+            refusals: 0,
+            shared: Vec::new(),
+            staging: None,
+        }
     }
 
     pub(super) fn attempts_of(&self, session: &Session) -> Arc<Attempts> {
@@ -60,7 +70,12 @@ impl SessionRunner {
             CommitKind::Databases => Right::WriteAllDatabases,
             CommitKind::Transaction | CommitKind::Numbers => Right::Write,
         };
-        let notifies = commit.writes.iter().any(|write| is_notification(&write.key));
+        if !session.is_on_errand() && !session.commits_stage() {
+            self.commits.staging = None;
+        }
+        let notifies = commit.writes.iter().any(|write| is_notification(&write.key))
+            || (session.commits_stage()
+                && self.commits.staging.as_ref().is_some_and(Staging::notifies));
         let outcome = match client.check_right(right) {
             Ok(()) if session.is_on_errand() => self.commit_errand(client, session, commit).await,
             Ok(()) => self.commit_transaction(client, session, commit).await,
@@ -74,16 +89,6 @@ impl SessionRunner {
             }
         }
         session.provide_outcome(outcome);
-    }
-
-    pub(super) async fn stage(
-        &mut self,
-        _: &mut impl Client,
-        session: &mut Session,
-        _: transactions::Bulk,
-    ) {
-        let error = Error::new(state::PROGRAM_LIMIT, "the transaction is too large");
-        session.provide_staged(Err(Outcome::Refused(error.into())));
     }
 
     async fn commit_errand(
@@ -105,9 +110,21 @@ impl SessionRunner {
         session: &mut Session,
         commit: Commit,
     ) -> Outcome {
-        let outcome = self.send(client, session, commit).await;
+        let outcome = match session.commits_stage() {
+            true => Box::pin(self.commit_staged(client, session, commit)).await,
+            false => self.send(client, session, commit).await,
+        };
+        self.after_transaction(client, session, outcome).await
+    }
+
+    pub(super) async fn after_transaction(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+        outcome: Outcome,
+    ) -> Outcome {
         if outcome != Outcome::Conflict {
-            self.unshare_tables();
+            self.end_commits();
             return outcome;
         }
         self.commits.refusals += 1;
@@ -135,11 +152,21 @@ impl SessionRunner {
             true => commit.writes.iter().map(|write| write.key.clone()).collect(),
             false => session.used_table_locks(),
         };
-        for _ in 0..DEADLOCK_LOOKS {
-            commit = match tables.commit_unless_reserved(&self.host, &attempts, commit).await {
-                Ok(ending) => return table_answers::outcome(ending),
-                Err(commit) => commit,
-            };
+        let mut looks = 0;
+        while looks < DEADLOCK_LOOKS {
+            let by;
+            Blocked { commit, by } =
+                match tables.commit_unless_blocked(&self.host, &attempts, commit).await {
+                    Ok(ending) => return table_answers::outcome(ending),
+                    Err(blocked) => blocked,
+                };
+            if let Blocker::Stage(stage) = by {
+                match Box::pin(self.outwait(client, session, Obstacle::Staged(stage))).await {
+                    Ok(()) => continue,
+                    Err(refused) => return refused,
+                }
+            }
+            looks += 1;
             let locks = locks(session, &commit);
             match self.share_tables(client, session, locks).await {
                 // What is still reserved belongs to a statement, or to a node that is gone.
@@ -162,7 +189,7 @@ impl SessionRunner {
     }
 
     /// Waits until no other transaction has one of these locks of tables alone, and keeps it so.
-    async fn share_tables(
+    pub(super) async fn share_tables(
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
@@ -247,11 +274,12 @@ impl SessionRunner {
         }
     }
 
-    /// The request has ended. What it has reserved or shared is free again, but for locked tables.
+    /// The request, or one of its transactions, has ended. What it has reserved, shared or staged is
+    /// free again, but for locked tables.
     pub(super) fn end_commits(&mut self) {
         self.unshare_tables();
         let commits = &mut self.commits;
-        commits.refusals = 0;
+        (commits.refusals, commits.staging) = (0, None);
         if commits.attempts.have_tables() {
             commits.attempts.end_statement();
         } else if commits.attempts.are_used() {

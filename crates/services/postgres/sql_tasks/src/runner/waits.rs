@@ -31,6 +31,11 @@ impl Limits {
         let gives_up_at = session.timeout(Timeout::Lock).map(|limit| since.after(limit));
         Limits { interrupter: session.interrupter(), gives_up_at }
     }
+
+    /// For a wait that is none for a lock.
+    pub(super) fn of_work(session: &Session) -> Limits {
+        Limits { interrupter: session.interrupter(), gives_up_at: None }
+    }
 }
 
 impl SessionRunner {
@@ -52,7 +57,7 @@ impl SessionRunner {
     }
 
     pub(super) async fn sleep(&self, client: &mut impl Client, session: &mut Session, micros: u64) {
-        let limits = Limits { interrupter: session.interrupter(), gives_up_at: None };
+        let limits = Limits::of_work(session);
         self.wait(client, limits, self.host.pause(Duration::from_micros(micros))).await;
     }
 
