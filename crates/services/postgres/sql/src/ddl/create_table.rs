@@ -19,7 +19,6 @@ use super::{any_target, partitions, sequences, skipping, table_like};
 use crate::bind::{self, Binder};
 use crate::catalog::{Catalog, Column, Identity, OnCommit, Relation, RelationKind};
 use crate::context::Context;
-use crate::execute;
 use crate::limits;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
@@ -367,10 +366,5 @@ fn create_as(
 pub(super) fn fill(context: &mut Context, table: &Arc<Relation>, query: Node) -> Result<usize> {
     let writer = TableWriter::new(context, table)?;
     let root = crate::planner::plan_query(query, context)?;
-    let rows = execute::collect(execute::open(&root, context)?.as_mut(), context)?;
-    let count = rows.len();
-    for row in rows {
-        writer.insert(row, context)?;
-    }
-    Ok(count)
+    super::rebuild::insert_all(context, &writer, &root)
 }
