@@ -19,6 +19,7 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     mark_symmetric(tokens);
     separate_patterns(tokens);
     enclose_offsets(tokens);
+    unwrap_quantified_operators(tokens);
     let mut at = 0;
     while at < tokens.len() {
         if words_at(tokens, at, &["rows", "from"]) && is(tokens, at + 2, &Token::LParen) {
@@ -252,6 +253,24 @@ fn enclose_offsets(tokens: &mut Vec<TokenWithSpan>) {
                 tokens.insert(start, sign(Token::LParen, &like));
                 at += 2;
             }
+        }
+        at += 1;
+    }
+}
+
+/// `OPERATOR(pg_catalog.=) ANY` is `= ANY`. `pg_dump --table` writes it.
+fn unwrap_quantified_operators(tokens: &mut Vec<TokenWithSpan>) {
+    let mut at = 0;
+    while at < tokens.len() {
+        if is(tokens, at + 3, &Token::Period)
+            && words_at(tokens, at, &["operator"])
+            && is(tokens, at + 1, &Token::LParen)
+            && words_at(tokens, at + 2, &["pg_catalog"])
+            && is(tokens, at + 5, &Token::RParen)
+            && ["any", "some", "all"].iter().any(|word| words_at(tokens, at + 6, &[word]))
+        {
+            let operator = tokens[at + 4].clone();
+            tokens.splice(at..at + 6, [operator]);
         }
         at += 1;
     }
