@@ -86,6 +86,7 @@ fn plain_value(data_type: DataType) -> Datum {
 pub(crate) fn access_method(name: &str) -> u32 {
     match name {
         "hash" => 405,
+        "brin" => 3580,
         inverted::METHOD => 2742,
         _ => 403,
     }
@@ -129,7 +130,8 @@ pub(crate) fn rows(
     let catalog = context.catalog()?;
     let mut table = Table::new(relation, wanted);
     match relation.name.as_str() {
-        "pg_class" => relations::classes(&catalog, &context.forms(), &mut table),
+        "pg_class" => relations::classes(context, &catalog, &mut table)?,
+        "pg_stat_user_tables" => relations::statistics(context, &catalog, &mut table)?,
         "pg_inherits" => partitions::inheritance(&catalog, &mut table),
         "pg_partitioned_table" => partitions::partitioned(&catalog, &mut table),
         "pg_attribute" => relations::attributes(&catalog, &mut table),
@@ -157,7 +159,7 @@ pub(crate) fn rows(
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "pg_am" => {
-            let indexes = ["btree", "hash", inverted::METHOD];
+            let indexes = ["btree", "hash", inverted::METHOD, "brin"];
             let indexes = indexes.map(|name| (access_method(name), name, 'i'));
             for (oid, name, kind) in [(2, "heap", 't')].into_iter().chain(indexes) {
                 table.add(&[

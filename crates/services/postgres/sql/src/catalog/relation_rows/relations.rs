@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use rows::RowCount;
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
+use transactions::RowView;
 
 use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{
@@ -14,10 +16,16 @@ use crate::catalog::definition::Form;
 use crate::catalog::{
     Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
 };
+use crate::context::Context;
+use crate::outcome::Result;
 
 pub(super) const PG_CLASS: u32 = 1259;
 
-pub(super) fn classes(catalog: &Catalog, forms: &Forms<'_>, table: &mut Table) {
+/// `relpages` counts in PostgreSQL's pages.
+const PAGE_BYTES: u64 = 8 << 10;
+
+pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    let (view, forms) = (context.transaction()?.view(), context.forms());
     for relation in system_relations() {
         if !table.wanted.has_class(relation.oid, &relation.name) {
             continue;
@@ -43,7 +51,8 @@ pub(super) fn classes(catalog: &Catalog, forms: &Forms<'_>, table: &mut Table) {
     let referred: BTreeSet<u32> = referred.collect();
     for relation in catalog.relations.values() {
         if table.wanted.has_class(relation.oid, &relation.name) {
-            class(catalog, relation, referred.contains(&relation.oid), forms, table);
+            let (is_referred, size) = (referred.contains(&relation.oid), size(&*view, relation));
+            class(catalog, relation, is_referred, size, &forms, table);
         }
         for index in &relation.indexes {
             if table.wanted.has_class(index.oid, &index.name) {
@@ -51,12 +60,39 @@ pub(super) fn classes(catalog: &Catalog, forms: &Forms<'_>, table: &mut Table) {
             }
         }
     }
+    Ok(())
+}
+
+/// Of `pg_stat_user_tables`. Scans and writes are not counted.
+pub(super) fn statistics(
+    context: &mut Context,
+    catalog: &Catalog,
+    table: &mut Table,
+) -> Result<()> {
+    let view = context.transaction()?.view();
+    for relation in catalog.relations.values().filter(|relation| relation.has_rows()) {
+        let rows = size(&*view, relation).map_or(0, |size| size.rows);
+        table.add(&[
+            ("relid", number(relation.oid)),
+            ("schemaname", Datum::text(catalog.schema_name(relation.schema))),
+            ("relname", Datum::text(&relation.name)),
+            ("n_live_tup", Datum::Int(rows.cast_signed())),
+        ]);
+    }
+    Ok(())
+}
+
+/// The committed rows. `None` if they are out of reach, which must not stop a query of the catalog.
+fn size(view: &dyn RowView, relation: &Relation) -> Option<RowCount> {
+    let holds_rows = relation.has_rows() && relation.partitioning.is_none();
+    holds_rows.then(|| view.count(relation.storage).ok()).flatten()
 }
 
 fn class(
     catalog: &Catalog,
     relation: &Relation,
     is_referred: bool,
+    size: Option<RowCount>,
     forms: &Forms<'_>,
     table: &mut Table,
 ) {
@@ -87,7 +123,11 @@ fn class(
         ("relowner", number(OWNER)),
         ("relfilenode", number(relation.oid)),
         ("relam", number(if relation.has_rows() && kind != 'p' { 2 } else { 0 })),
-        ("reltuples", Datum::Float(-1.0)),
+        ("reltuples", Datum::Float(size.map_or(-1.0, |size| f64::from(size.rows as f32)))),
+        (
+            "relpages",
+            Datum::Int(size.map_or(0, |size| size.bytes.div_ceil(PAGE_BYTES)).cast_signed()),
+        ),
         ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
         ("relhasrules", Datum::Bool(relation.is_view())),
         ("relhastriggers", Datum::Bool(foreign > 0 || is_referred || has_triggers)),
