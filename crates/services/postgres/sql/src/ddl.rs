@@ -15,6 +15,7 @@ mod expression_text;
 mod extensions;
 mod identity;
 mod immutable;
+mod index_build;
 mod inheritance;
 mod inverted;
 mod locked_tables;
@@ -25,6 +26,7 @@ mod partition_rules;
 mod partitions;
 mod proofs;
 mod rebuild;
+mod reindex;
 mod renames;
 mod retyped_keys;
 mod routines;
@@ -33,6 +35,7 @@ mod sequences;
 mod shards;
 mod table_like;
 mod triggers;
+mod using_index;
 mod widening;
 
 use std::sync::Arc;
@@ -43,6 +46,7 @@ use sqlparser::ast::{self, ObjectName, ObjectType, Statement};
 
 pub(crate) use databases::change_databases;
 pub(crate) use drops::drop_temporary;
+pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring};
 pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
@@ -61,7 +65,7 @@ use crate::temporary;
 pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
     let tag = match utility {
         Utility::Maintenance { tag, tables } => {
-            let takes_indexes = matches!(*tag, "REINDEX" | "ALTER INDEX" | "ALTER TABLE");
+            let takes_indexes = matches!(*tag, "ALTER INDEX" | "ALTER TABLE");
             for table in tables {
                 if !(takes_indexes && is_index(context, table)?) {
                     find_table(context, table)?;
@@ -73,8 +77,8 @@ pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Op
             context.notice("WARNING", warning.clone());
             *tag
         }
-        Utility::ReindexAll { is_schema, name } => {
-            find_reindexed(context, *is_schema, name.as_ref())?;
+        Utility::Reindex(statement) => {
+            reindex::run(context, statement)?;
             "REINDEX"
         }
         Utility::SetConstraints { names, deferred } => {
@@ -118,24 +122,8 @@ pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Op
 }
 
 fn is_index(context: &mut Context, name: &ObjectName) -> Result<bool> {
-    let (catalog, parts) = (context.catalog()?, names::parts(name));
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let found = catalog.find_relation(&parts, &context.settings.search_path);
-    let mut indexes = catalog.relations.values().flat_map(|table| &table.indexes);
-    Ok(indexes.any(|index| Some(index.oid) == found))
-}
-
-/// The schema or database that REINDEX names must exist.
-fn find_reindexed(context: &mut Context, is_schema: bool, name: Option<&ast::Ident>) -> Result<()> {
-    match name.map(names::folded) {
-        Some(name) if is_schema && context.catalog()?.schema_named(&name).is_none() => {
-            Err(Catalog::schema_missing(&name).into())
-        }
-        Some(name) if !is_schema && name != context.database => {
-            refuse(state::FEATURE_NOT_SUPPORTED, "can only reindex the currently open database")
-        }
-        _ => Ok(()),
-    }
+    let catalog = context.catalog()?;
+    Ok(reindex::index_named(context, &catalog, name).is_some())
 }
 
 /// The statements within CREATE SCHEMA find and create everything in the new schema first.
@@ -297,7 +285,7 @@ fn run_statement(context: &mut Context, statement: &Statement) -> Result<String>
         }
         Statement::AlterView(alter) => alter_table::run_view(context, alter)?,
         Statement::CreateIndex(create) => {
-            constraints::create_index(context, create)?;
+            constraints::create_index(context, create, index_build::Fill::Now)?;
             "CREATE INDEX"
         }
         Statement::AlterIndex { name, operation } => {

@@ -13,6 +13,7 @@ mod nesting;
 mod objects;
 mod parts;
 pub(crate) mod query_clauses;
+mod reindex;
 mod rewrites;
 pub(crate) mod routine;
 mod shape;
@@ -36,6 +37,7 @@ pub(crate) use objects::{
     DomainChange, IdentityChange, LIKE_COLUMN, NewCheck, NewDomain, ObjectChange,
 };
 pub(crate) use parts::{PART, VARIADIC};
+pub(crate) use reindex::{Reindex, Reindexed};
 pub(crate) use rewrites::{EXCLUDE, ROWS_FROM, SYMMETRIC};
 pub(crate) use shape::{Literal, shape};
 pub(crate) use shards::{MoveRows, Part};

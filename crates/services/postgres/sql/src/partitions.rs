@@ -311,13 +311,16 @@ fn parts_of(catalog: &Catalog, table: u32) -> Vec<Part> {
     parts
 }
 
-/// Whether all partitions have their part of an index. One made with ON ONLY lacks them at first.
+/// Whether an index has the entries of all rows. One that is being built lacks some, and one made
+/// with ON ONLY lacks the parts of the partitions at first.
 pub(crate) fn is_complete(catalog: &Catalog, table: &Relation, index: u32) -> bool {
-    table.partitioning.is_none()
-        || catalog.partitions_of(table.oid).all(|partition| {
-            let mut parts = partition.indexes.iter().filter(|part| part.parent == Some(index));
-            parts.any(|part| is_complete(catalog, &partition, part.oid))
-        })
+    if table.partitioning.is_none() {
+        return !table.indexes.iter().any(|own| own.oid == index && own.building);
+    }
+    catalog.partitions_of(table.oid).all(|partition| {
+        let mut parts = partition.indexes.iter().filter(|part| part.parent == Some(index));
+        parts.any(|part| is_complete(catalog, &partition, part.oid))
+    })
 }
 
 /// All tables that hold rows of this one. One without partitions holds its own.

@@ -13,10 +13,12 @@ use sqlparser::ast::{
 
 use super::constraints::{self, Table};
 use super::expression_text::{Writer, mentions};
+use super::index_build::Fill;
 use super::rebuild::{self, Work};
+use super::widening::{self, Cost};
 use super::{
     create_table, drops, inheritance, partition_rules, partitions, proofs, renames, retyped_keys,
-    skipping, triggers, widening,
+    skipping, triggers,
 };
 use crate::bind::{Binder, Typed, column_of, views_of_column};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
@@ -48,7 +50,7 @@ pub(super) fn run(context: &mut Context, alter: &ast::AlterTable) -> Result<()> 
     let before = change(context, &alter.name, alter.if_exists, &alter.operations)?;
     let Some(before) = before else { return Ok(()) };
     if before.partitioning.is_some() && !alter.only {
-        inheritance::follow(context, &before, &alter.operations)?;
+        inheritance::follow(context, &before, &alter.operations, Fill::Now)?;
     }
     retyped_keys::prove(context, &before, &alter.operations)
 }
@@ -161,10 +163,12 @@ fn operate(
             alter_column(context, catalog, table, &folded(column_name), op)
         }
         AlterTableOperation::EnableTrigger { name } => {
-            triggers::switch(&mut table.relation, name, false)
+            triggers::switch(&mut table.relation, name, false)?;
+            triggers::switch_references(context, catalog, &mut table.relation, name, false)
         }
         AlterTableOperation::DisableTrigger { name } => {
-            triggers::switch(&mut table.relation, name, true)
+            triggers::switch(&mut table.relation, name, true)?;
+            triggers::switch_references(context, catalog, &mut table.relation, name, true)
         }
         AlterTableOperation::ValidateConstraint { name } => validate(table, &folded(name)),
         // Owners, storage options and replica identities have no effect here.
@@ -507,6 +511,7 @@ pub(super) fn alter_column(
             create_table::refuse_unstorable(&relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
+            super::identity::follow_type(catalog, &table.relation, position);
             // The rules of a new domain have to be proved for all rows.
             let new = domain.filter(|_| domain != before.columns[position].domain);
             let mut chain = new.into_iter().flat_map(|new| catalog.domain_chain(new));
@@ -582,11 +587,13 @@ fn set_type(
         column.default = Some(Writer::new(context, &[]).default(&plain, to));
     }
     let is_changed = table.work.values.iter().any(|(column, _)| *column == position);
-    let is_kept = widening::is_wider(old, to) && widening::is_column(&value, position)
-        || widening::is_same_in_utc(context, &table.relation, &value, position);
-    if is_changed || !is_kept {
-        table.work.rewrite = true;
-        table.work.values.push((position, value));
+    match widening::cost(context, &catalog, &table.relation, position, old, &value) {
+        Cost::Nothing if !is_changed => {}
+        Cost::Checks if !is_changed => table.work.validate = true,
+        _ => {
+            table.work.rewrite = true;
+            table.work.values.push((position, value));
+        }
     }
     Ok(())
 }

@@ -8,8 +8,9 @@ use sql_types::value::data_type::{DataType, display_name, oid};
 use sqlparser::ast::{self, CreateIndex, Ident, IndexColumn, TableConstraint};
 
 use super::expression_text::Writer;
+use super::index_build::Fill;
 use super::rebuild::{self, Work};
-use super::{find_in, immutable, partitions, skipping};
+use super::{find_in, immutable, partitions, skipping, using_index};
 use crate::bind::{bind_over, column_of};
 use crate::catalog::{
     Catalog, Check, Column, Constraint, ConstraintKind, ForeignKey, Index, IndexKey,
@@ -32,6 +33,18 @@ pub(super) struct Table {
     pub(super) work: Work,
 }
 
+impl Table {
+    /// Leaves the entries of the new indexes to a later transaction, if `fill` says so.
+    pub(super) fn schedule(&mut self, fill: Fill) {
+        if fill == Fill::Later && self.relation.partitioning.is_none() {
+            let new = std::mem::take(&mut self.work.new_indexes);
+            for index in self.relation.indexes.iter_mut().filter(|one| new.contains(&one.oid)) {
+                index.building = true;
+            }
+        }
+    }
+}
+
 pub(super) fn add(
     context: &mut Context,
     catalog: &mut Catalog,
@@ -41,11 +54,7 @@ pub(super) fn add(
 ) -> Result<()> {
     match constraint {
         TableConstraint::PrimaryKey(key) => {
-            if table.relation.primary_key().is_some() {
-                let name = &table.relation.name;
-                let message = format!("multiple primary keys for table \"{name}\" are not allowed");
-                return refuse(state::INVALID_TABLE_DEFINITION, message);
-            }
+            refuse_second_primary_key(&table.relation)?;
             let given = key.name.as_ref().or(key.index_name.as_ref());
             let wanted = Wanted { given, keys: &key.columns, included: &key.include };
             let mut index = new_index(context, catalog, &table.relation, wanted, Use::PrimaryKey)?;
@@ -82,22 +91,23 @@ pub(super) fn add(
         TableConstraint::ForeignKey(key) => {
             add_foreign_key(context, catalog, table, key, not_valid)?
         }
-        TableConstraint::PrimaryKeyUsingIndex(key) | TableConstraint::UniqueUsingIndex(key) => {
-            let name = folded(&key.index_name);
-            let found =
-                table.relation.indexes.iter_mut().find(|index| index.name == name && index.unique);
-            let message = format!("index \"{name}\" does not exist");
-            let index = found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?;
-            if matches!(constraint, TableConstraint::PrimaryKeyUsingIndex(_)) {
-                return Err(Error::unsupported("PRIMARY KEY USING INDEX").into());
-            }
-            index.constraint = true;
-            index.name = key.name.as_ref().map_or(name, folded);
-            add_characteristics(context, index, key.characteristics.as_ref());
+        TableConstraint::PrimaryKeyUsingIndex(key) => {
+            using_index::add_primary_key(context, catalog, table, key)?;
+        }
+        TableConstraint::UniqueUsingIndex(key) => {
+            using_index::add_unique(context, catalog, &mut table.relation, key)?;
         }
         other => return Err(Error::unsupported(format!("The constraint {other}")).into()),
     }
     Ok(())
+}
+
+pub(super) fn refuse_second_primary_key(table: &Relation) -> Result<()> {
+    if table.primary_key().is_none() {
+        return Ok(());
+    }
+    let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
+    refuse(state::INVALID_TABLE_DEFINITION, message)
 }
 
 /// Only for equality: such a constraint is a unique one with another message.
@@ -136,7 +146,7 @@ fn columns(table: &Relation, names: &[Ident]) -> Result<Vec<usize>> {
     names.iter().map(|name| column_of(table, &folded(name))).collect()
 }
 
-fn add_characteristics(
+pub(super) fn add_characteristics(
     context: &mut Context,
     index: &mut Index,
     given: Option<&ast::ConstraintCharacteristics>,
@@ -255,7 +265,7 @@ pub(super) fn free_index_name(
 }
 
 /// Whether an index cannot have this name. The catalog has the table as it was at first.
-fn is_taken(catalog: &Catalog, table: &Relation, name: &str) -> bool {
+pub(super) fn is_taken(catalog: &Catalog, table: &Relation, name: &str) -> bool {
     catalog.relation_in(table.schema, name).is_some()
         || catalog.index_in(table.schema, name).is_some_and(|(owner, _)| owner.oid != table.oid)
         || table.indexes.iter().any(|index| index.name == name)
@@ -379,7 +389,7 @@ fn proving_index(
         wanted.sort_unstable();
         index.unique && !index.excludes && index.predicate.is_none() && keys == wanted
     };
-    match table.indexes.iter().filter(matches).find(|index| is_valid(index.oid)) {
+    match table.indexes.iter().filter(matches).find(|one| !one.building && is_valid(one.oid)) {
         Some(index) => Ok(index.oid),
         None => {
             let message = format!(
@@ -513,19 +523,29 @@ fn add_foreign_key(
     Ok(())
 }
 
-pub(super) fn create_index(context: &mut Context, create: &CreateIndex) -> Result<()> {
+/// All but inverted indexes are built as B-trees.
+fn method(create: &CreateIndex) -> Result<&'static str> {
+    Ok(match &create.using {
+        None | Some(ast::IndexType::BTree) => "btree",
+        Some(ast::IndexType::Hash) => "hash",
+        Some(ast::IndexType::BRIN) if create.unique => {
+            let message = "access method \"brin\" does not support unique indexes";
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+        Some(ast::IndexType::BRIN) => "brin",
+        // What finds texts by their words is one kind of index.
+        Some(ast::IndexType::GIN | ast::IndexType::GiST) => crate::inverted::METHOD,
+        Some(other) => return Err(Error::unsupported(format!("An index with {other}")).into()),
+    })
+}
+
+pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fill) -> Result<()> {
     let before = super::find_table(context, &create.table_name)?;
     if !before.has_rows() {
         let message = format!("cannot create index on relation \"{}\"", before.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     }
-    let method = match &create.using {
-        None | Some(ast::IndexType::BTree) => "btree",
-        Some(ast::IndexType::Hash) => "hash",
-        // What finds texts by their words is one kind of index.
-        Some(ast::IndexType::GIN | ast::IndexType::GiST) => crate::inverted::METHOD,
-        Some(other) => return Err(Error::unsupported(format!("An index with {other}")).into()),
-    };
+    let method = method(create)?;
     let given = create.name.as_ref().and_then(|name| parts(name).pop());
     if let Some(name) = &given
         && create.if_not_exists
@@ -536,8 +556,9 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex) -> Resul
         return Ok(());
     }
     let given = given.map(|name| Ident::with_quote('"', name));
-    let mut work = Work::default();
-    context.change_catalog(|context, catalog| {
+    // No other session writes to a temporary table.
+    let fill = if before.is_temporary() { Fill::Now } else { fill };
+    let work = context.change_catalog(|context, catalog| {
         let mut relation = (*before).clone();
         let wanted =
             Wanted { given: given.as_ref(), keys: &create.columns, included: &create.include };
@@ -554,14 +575,16 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex) -> Resul
         if let Some(predicate) = &create.predicate {
             index.predicate = Some(condition(context, &relation, predicate)?);
         }
-        work.new_indexes.push(index.oid);
+        let work = Work { new_indexes: vec![index.oid], ..Work::default() };
         relation.indexes.push(index);
-        catalog.put_relation(relation);
-        Ok(())
+        let mut table = Table { relation, work };
+        table.schedule(fill);
+        catalog.put_relation(table.relation);
+        Ok(table.work)
     })?;
     rebuild::finish(context, &before, &work)?;
     match before.partitioning {
-        Some(_) if !is_on_only(create) => super::inheritance::follow(context, &before, &[]),
+        Some(_) if !is_on_only(create) => super::inheritance::follow(context, &before, &[], fill),
         _ => Ok(()),
     }
 }

@@ -1,12 +1,13 @@
 //! ALTER COLUMN … SET GENERATED, RESTART, DROP IDENTITY: changes of identity columns.
 
 use sql_types::error::{Error, state};
+use sql_types::value::data_type::is_integer;
 use sqlparser::ast::{Ident, ObjectName};
 
-use super::sequences::change_sequence;
+use super::sequences::{change_sequence, set_type};
 use super::{drops, skipping};
 use crate::bind::column_of;
-use crate::catalog::Identity;
+use crate::catalog::{Catalog, Identity, Relation};
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::Result;
@@ -35,12 +36,7 @@ pub(super) fn alter(
     for change in changes {
         match change {
             IdentityChange::Sequence(change) => {
-                let catalog = context.catalog()?;
-                let sequence = catalog.relations.values().find(|relation| {
-                    let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
-                    owner == Some((table.oid, place))
-                });
-                if let Some(sequence) = sequence.cloned() {
+                if let Some(sequence) = sequence_of(&*context.catalog()?, &table, place) {
                     change_sequence(context, &sequence, std::slice::from_ref(change))?;
                 }
             }
@@ -62,4 +58,24 @@ pub(super) fn alter(
         }
     }
     Ok(())
+}
+
+/// Gives the sequence of an identity column the type that the column has now.
+pub(super) fn follow_type(catalog: &mut Catalog, table: &Relation, place: usize) {
+    let column = &table.columns[place];
+    if column.identity.is_some()
+        && is_integer(column.data_type.oid)
+        && let Some(mut owned) = sequence_of(catalog, table, place)
+    {
+        owned.sequence.iter_mut().for_each(|sequence| set_type(sequence, column.data_type));
+        catalog.put_relation(owned);
+    }
+}
+
+fn sequence_of(catalog: &Catalog, table: &Relation, place: usize) -> Option<Relation> {
+    let found = catalog.relations.values().find(|relation| {
+        let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
+        owner == Some((table.oid, place))
+    });
+    found.map(|relation| Relation::clone(relation))
 }

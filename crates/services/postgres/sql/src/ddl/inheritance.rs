@@ -6,9 +6,11 @@ use sql_types::error::state;
 use sqlparser::ast::{AlterColumnOperation, AlterTableOperation};
 
 use super::alter_table::{alter_column, drop_column, drop_constraint, fill_column, rename_column};
-use super::constraints::{Table, free_index_name};
+use super::constraints::{Table, free_index_name, refuse_second_primary_key};
+use super::index_build::Fill;
 use super::partitions::refuse_partial_key;
 use super::rebuild::{self, Work};
+use super::triggers::switch_references;
 use crate::catalog::stored_calls::plain_calls;
 use crate::catalog::{
     Catalog, Check, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Relation,
@@ -42,15 +44,14 @@ pub(super) fn settle(
             continue;
         }
         let wanted = placed(index, &layout);
-        let is_same = |own: &Index| own.parent.is_none() && is_equivalent(own, &wanted);
+        let is_same =
+            |own: &Index| own.parent.is_none() && !own.building && is_equivalent(own, &wanted);
         if let Some(own) = table.relation.indexes.iter_mut().find(|own| is_same(own)) {
             own.parent = Some(index.oid);
             continue;
         }
-        if index.primary && table.relation.primary_key().is_some() {
-            let name = &table.relation.name;
-            let message = format!("multiple primary keys for table \"{name}\" are not allowed");
-            return refuse(state::INVALID_TABLE_DEFINITION, message);
+        if index.primary {
+            refuse_second_primary_key(&table.relation)?;
         }
         add_index(catalog, Some(index.oid), wanted, table);
     }
@@ -174,7 +175,7 @@ pub(super) fn add_index(
     // The constraint that an index stands for has the next number.
     catalog.take_oid_in(relation.schema);
     let storage = if wanted.primary { relation.storage } else { oid };
-    let index = Index { oid, name, storage, parent, comment: None, ..wanted };
+    let index = Index { oid, name, storage, parent, comment: None, building: false, ..wanted };
     if index.primary {
         for column in index.keys.iter().filter_map(|key| key.column) {
             relation.columns[column].not_null = true;
@@ -192,17 +193,22 @@ pub(super) fn follow(
     context: &mut Context,
     before: &Relation,
     operations: &[AlterTableOperation],
+    fill: Fill,
 ) -> Result<()> {
     let catalog = context.catalog()?;
     let Some(parent) = catalog.relation(before.oid).cloned() else { return Ok(()) };
     let partitions: Vec<Arc<Relation>> = catalog.partitions_of(parent.oid).collect();
+    // An older index that was made with ONLY gets its parts from the client.
+    let mut added = Relation::clone(&parent);
+    added.indexes.retain(|index| before.indexes.iter().all(|old| old.oid != index.oid));
     for partition in partitions {
         let mut table = Table { relation: (*partition).clone(), work: Work::default() };
         context.change_catalog(|context, catalog| {
             for operation in operations {
                 inherit(context, catalog, (before, &parent), &mut table, operation)?;
             }
-            settle(catalog, &parent, &mut table, Checks::AreAdded)?;
+            settle(catalog, &added, &mut table, Checks::AreAdded)?;
+            table.schedule(fill);
             if table.work.rewrite {
                 rebuild::new_storages(context, catalog, &mut table.relation)?;
             }
@@ -211,7 +217,7 @@ pub(super) fn follow(
         })?;
         rebuild::finish(context, &partition, &table.work)?;
         if partition.partitioning.is_some() {
-            follow(context, &partition, operations)?;
+            follow(context, &partition, operations, fill)?;
         }
     }
     Ok(())
@@ -261,6 +267,12 @@ fn inherit(
                 own.find(|own| own.parent == Some(index.oid)).map(|own| own.name.clone())
             });
             drop_constraint(context, catalog, table, &own.unwrap_or(name), true, true)
+        }
+        AlterTableOperation::EnableTrigger { name } => {
+            switch_references(context, catalog, &mut table.relation, name, false)
+        }
+        AlterTableOperation::DisableTrigger { name } => {
+            switch_references(context, catalog, &mut table.relation, name, true)
         }
         AlterTableOperation::RenameConstraint { old_name, new_name } => {
             let old = folded(old_name);

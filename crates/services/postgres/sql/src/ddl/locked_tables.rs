@@ -65,6 +65,15 @@ pub(super) fn lock_rows(context: &mut Context, relation: u32) -> Result<()> {
     context.lock_tables(lock.into_iter().collect(), true)
 }
 
+/// Keeps writers away from a table and its partitions.
+pub(super) fn lock_with_partitions(context: &mut Context, table: u32) -> Result<()> {
+    let (catalog, mut wanted) = (context.catalog()?, Vec::new());
+    if let Some(table) = catalog.relation(table).cloned() {
+        add_with_partitions(&catalog, TableLock { table, mode: TableMode::Share }, &mut wanted);
+    }
+    context.lock_tables(wanted, true)
+}
+
 /// Locks those of these tables that refer to an exclusively locked one, before they are read. In
 /// PostgreSQL such a lock keeps new references away.
 ///
@@ -153,7 +162,7 @@ fn has_same_rows(old: &Relation, new: &Relation) -> bool {
     let form = |table: &Relation| {
         let mut table = table.clone();
         (table.indexes, table.triggers, table.witness) = (Vec::new(), Vec::new(), None);
-        table.lacks_witnesses = false;
+        (table.lacks_witnesses, table.disabled_references) = (false, Vec::new());
         table.constraints.retain(|constraint| referred(constraint).is_none());
         serde_json::to_vec(&table).ok()
     };

@@ -104,15 +104,19 @@ pub(super) fn check_drop(table: &Relation, position: usize) -> Result<()> {
     Ok(())
 }
 
+/// Whether a column decides in which partition of the table a row lies.
+pub(super) fn is_in_key(table: &Relation, column: &str) -> bool {
+    let mut keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+    keys.any(|key: &PartitionKey| {
+        key.column.is_some_and(|position| table.columns[position].name == column)
+            || key.expression.as_deref().is_some_and(|text| mentions(text, column))
+    })
+}
+
 /// Refuses to `verb` a column that decides where rows lie.
 pub(super) fn refuse_if_key(table: &Relation, position: usize, verb: &str) -> Result<()> {
     let name = &table.columns[position].name;
-    let mut keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
-    let is_key = |key: &PartitionKey| {
-        key.column == Some(position)
-            || key.expression.as_deref().is_some_and(|text| mentions(text, name))
-    };
-    if !keys.any(is_key) {
+    if !is_in_key(table, name) {
         return Ok(());
     }
     let message = format!(

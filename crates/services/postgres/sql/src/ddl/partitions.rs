@@ -10,6 +10,7 @@ use sql_types::value::data_type::DataType;
 use sqlparser::ast::{self, ForValues, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::constraints::Table;
+use super::index_build::Fill;
 use super::inheritance::{Checks, follow, settle};
 use super::rebuild::{self, Work};
 use super::{find_in, immutable, proofs, retyped_keys};
@@ -268,7 +269,7 @@ pub(super) fn attach(
         Ok(())
     })?;
     if before.partitioning.is_some() {
-        follow(context, &before, &[])?;
+        follow(context, &before, &[], Fill::Now)?;
     }
     prove(context, &before, &table.work, |context, leaf| {
         proofs::is_within(context, leaf, &table.relation)

@@ -99,6 +99,10 @@ pub(super) fn prove_rows(
     table: &Arc<Relation>,
     constraint: &Constraint,
 ) -> Result<()> {
+    if let ConstraintKind::ForeignKey(key) = &constraint.kind {
+        // The lock relies on all referred rows at once.
+        super::locked_tables::lock_with_partitions(context, key.table)?;
+    }
     for leaf in leaves(&*context.catalog()?, table) {
         let own = leaf.constraints.iter().filter(|own| own.name == constraint.name);
         let work = Work { new_references: own.map(|own| own.oid).collect(), ..Work::default() };

@@ -20,6 +20,19 @@ fn limits(kind: u32) -> (i64, i64) {
     }
 }
 
+/// A bound that was that of the old type becomes that of the new one.
+pub(super) fn set_type(sequence: &mut Sequence, new: DataType) {
+    let ((was_lowest, was_highest), (lowest, highest)) =
+        (limits(sequence.data_type.oid), limits(new.oid));
+    if sequence.least == was_lowest || sequence.least < lowest {
+        sequence.least = lowest;
+    }
+    if sequence.greatest == was_highest || sequence.greatest > highest {
+        sequence.greatest = highest;
+    }
+    sequence.data_type = new;
+}
+
 /// Options that are still open after they were read.
 #[derive(Default)]
 struct Options {
@@ -220,8 +233,7 @@ pub(super) fn change_sequence(
                 sequence.owner = owner.transpose()?;
             }
             SequenceChange::DataType(name) => {
-                sequence.data_type = data_type(context, name)?;
-                sequence.greatest = sequence.greatest.min(limits(sequence.data_type.oid).1);
+                set_type(&mut sequence, data_type(context, name)?);
             }
             SequenceChange::RenameTo(name) => new_name = Some(names::folded(name)),
             SequenceChange::Accepted => {}

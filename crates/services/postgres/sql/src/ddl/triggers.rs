@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
+use rows::limits::STAGES_LEVEL;
 use sql_types::error::{Error, SqlState, state};
 use sqlparser::ast::{Ident, ObjectName};
 
 use super::expression_text::Writer;
 use super::{find_in, skipping};
 use crate::bind::{column_of, trigger_condition};
-use crate::catalog::{Catalog, Relation, RelationKind, Trigger, TriggerEvent};
+use crate::catalog::{Catalog, ConstraintKind, Relation, RelationKind, Trigger, TriggerEvent};
 use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
 use crate::parser::routine::CreateTrigger;
+use crate::partitions::referring;
 use crate::write::named_columns;
 
 const INVALID_DEFINITION: SqlState = SqlState("42P17");
@@ -260,6 +262,29 @@ pub(super) fn switch(table: &mut Relation, name: &Ident, disabled: bool) -> Resu
         (trigger.disabled, found) = (disabled, true);
     }
     if found { Ok(()) } else { refuse(state::UNDEFINED_OBJECT, message) }
+}
+
+/// The same for foreign keys, which are triggers in PostgreSQL: ALL includes those of the table,
+/// and those that refer to it.
+pub(super) fn switch_references(
+    context: &mut Context,
+    catalog: &Catalog,
+    table: &mut Relation,
+    name: &Ident,
+    disabled: bool,
+) -> Result<()> {
+    if name.quote_style.is_some() || folded(name) != "all" {
+        return Ok(());
+    }
+    table.disabled_references.clear();
+    // Members below that level would go on checking them.
+    if disabled && context.transaction()?.feature_level() >= STAGES_LEVEL {
+        let referring = referring(catalog, table);
+        let all = table.constraints.iter().chain(referring.iter().map(|(_, key)| key));
+        let keys = all.filter(|one| matches!(one.kind, ConstraintKind::ForeignKey(_)));
+        table.disabled_references = keys.map(|key| key.oid).collect();
+    }
+    Ok(())
 }
 
 /// Triggers that run a function, with their tables.

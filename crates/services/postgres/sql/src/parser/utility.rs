@@ -9,6 +9,7 @@ use sqlparser::tokenizer::Token;
 use super::Command;
 use super::database::{self, DatabaseChange};
 use super::objects::{self, ObjectChange};
+use super::reindex::{self, Reindex};
 use super::routine::{self, Program};
 use super::shards::{self, MoveRows};
 use super::{collations, leftovers};
@@ -26,11 +27,7 @@ pub(crate) enum Utility {
         tag: &'static str,
         warning: Error,
     },
-    /// REINDEX SCHEMA, DATABASE or SYSTEM: only the name is checked.
-    ReindexAll {
-        is_schema: bool,
-        name: Option<Ident>,
-    },
+    Reindex(Reindex),
     /// FETCH, or MOVE.
     Fetch {
         cursor: Ident,
@@ -187,7 +184,7 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
         return Ok(Some(Utility::Copy(parse_copy(parser)?)));
     }
     if take_words(parser, &["reindex"]) {
-        return parse_reindex(parser).map(Some);
+        return Ok(Some(Utility::Reindex(reindex::parse(parser)?)));
     }
     let maintenance: [(&str, &'static str); 5] = [
         ("vacuum", "VACUUM"),
@@ -291,22 +288,10 @@ fn parse_whole_number(parser: &mut Parser<'_>) -> Parsing<Option<i64>> {
     }
 }
 
-fn parse_reindex(parser: &mut Parser<'_>) -> Parsing<Utility> {
-    skip_parentheses(parser);
-    let is_schema = take_words(parser, &["schema"]);
-    if !is_schema && !take_words(parser, &["database"]) && !take_words(parser, &["system"]) {
-        return Ok(Utility::Maintenance { tag: "REINDEX", tables: parse_maintenance(parser)? });
-    }
-    take_words(parser, &["concurrently"]);
-    let has_name = is_schema || parser.peek_token_ref().token != Token::EOF;
-    let name = has_name.then(|| parser.parse_identifier()).transpose()?;
-    Ok(Utility::ReindexAll { is_schema, name })
-}
-
 /// `(options) words table (columns), table …`
 fn parse_maintenance(parser: &mut Parser<'_>) -> Parsing<Vec<ObjectName>> {
     skip_parentheses(parser);
-    let words = ["full", "freeze", "verbose", "analyze", "table", "index", "concurrently"];
+    let words = ["full", "freeze", "verbose", "analyze"];
     while words.iter().any(|word| take_words(parser, &[word])) {}
     let mut tables = Vec::new();
     while parser.peek_token_ref().token != Token::EOF {
@@ -444,7 +429,7 @@ fn parse_columns(parser: &mut Parser<'_>) -> Parsing<Vec<Ident>> {
 }
 
 /// Takes the value of an option, which clients write bare or in either kind of quotes.
-fn take_value(parser: &mut Parser<'_>, value: &str) -> bool {
+pub(super) fn take_value(parser: &mut Parser<'_>, value: &str) -> bool {
     let is_next = match &parser.peek_token_ref().token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(value),
         Token::SingleQuotedString(text) | Token::Number(text, _) => {

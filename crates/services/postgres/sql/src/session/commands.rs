@@ -35,7 +35,9 @@ impl Session {
     /// Runs a statement up to its first row, or to its end.
     pub(super) fn execute(&mut self, statement: &Arc<Prepared>) -> Result<Running> {
         self.text = statement.text.clone();
-        statement.warnings.iter().for_each(|one| self.context.notice("WARNING", one.clone()));
+        if self.index_build.is_none() {
+            statement.warnings.iter().for_each(|one| self.context.notice("WARNING", one.clone()));
+        }
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
             // The simple protocol brings none.
@@ -45,6 +47,9 @@ impl Session {
                 return refuse(state::UNDEFINED_PARAMETER, message);
             }
             return execute::start(&plan, &mut self.context);
+        }
+        if let Some(running) = self.run_build_step(&statement.command)? {
+            return Ok(running);
         }
         match &statement.command {
             Command::Empty => Ok(Running::Empty),

@@ -1,0 +1,164 @@
+//! REINDEX: which indexes it means, and how one transaction builds them anew.
+//!
+//! A primary key has no entries, so nothing is done for it. Not here: REINDEX in several
+//! transactions (`index_build`).
+
+use std::sync::Arc;
+
+use rows::limits::STAGES_LEVEL;
+use sql_types::error::{Error, state};
+use sqlparser::ast::ObjectName;
+
+use super::index_build::IndexId;
+use super::rebuild::{self, Work};
+use crate::catalog::{Catalog, Index, Relation};
+use crate::context::Context;
+use crate::names::{folded, parts};
+use crate::outcome::{Result, refuse};
+use crate::parser::{Reindex, Reindexed};
+use crate::partitions::leaves;
+
+/// Runs the statement within the open transaction.
+pub(super) fn run(context: &mut Context, statement: &Reindex) -> Result<()> {
+    let indexes = groups(context, statement)?.concat();
+    // Below that level, the entries of a large index would not fit into a transaction.
+    if context.transaction()?.feature_level() < STAGES_LEVEL {
+        return Ok(());
+    }
+    rebuild_now(context, &indexes)
+}
+
+/// The indexes to build, as they are committed together: by table, or singly if concurrently.
+pub(super) fn groups(context: &mut Context, statement: &Reindex) -> Result<Vec<Vec<IndexId>>> {
+    let catalog = context.catalog()?;
+    let all = catalog.relations.values().filter(|table| table.partitioning.is_none()).cloned();
+    let tables: Vec<Arc<Relation>> = match &statement.object {
+        Reindexed::Index(name) => {
+            let (table, index) = find_index(context, &catalog, name)?;
+            return Ok(leaf_indexes(&catalog, table, index)
+                .into_iter()
+                .map(|id| vec![id])
+                .collect());
+        }
+        Reindexed::Table(name) => find_tables(context, &catalog, name)?,
+        Reindexed::Schema(name) => {
+            let name = folded(name);
+            let schema =
+                catalog.schema_named(&name).ok_or_else(|| Catalog::schema_missing(&name))?;
+            all.filter(|table| table.schema == schema).collect()
+        }
+        Reindexed::Database(Some(name)) | Reindexed::System(Some(name))
+            if folded(name) != context.database =>
+        {
+            let message = "can only reindex the currently open database";
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+        Reindexed::Database(_) => all.collect(),
+        Reindexed::System(_) => Vec::new(),
+    };
+    let mut groups = Vec::new();
+    for table in &tables {
+        let mut group = Vec::new();
+        for index in table.indexes.iter().filter(|index| !index.primary) {
+            let id = IndexId { table: table.oid, index: index.oid };
+            match (statement.concurrently, index.building) {
+                (false, _) => group.push(id),
+                (true, false) => groups.push(vec![id]),
+                (true, true) => warn_of_invalid(context, &catalog, table, index),
+            }
+        }
+        groups.extend((!group.is_empty()).then_some(group));
+    }
+    Ok(groups)
+}
+
+/// Gives indexes new storages, and fills them.
+pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<()> {
+    let before = context.catalog()?;
+    let mut indexes = indexes.to_vec();
+    indexes.retain(|id| id.find(&before).is_some_and(|(_, index)| !index.primary));
+    if indexes.is_empty() {
+        return Ok(());
+    }
+    context.refuse_if_read_only("REINDEX")?;
+    let mut tables = Vec::new();
+    for group in indexes.chunk_by(|one, other| one.table == other.table) {
+        let work =
+            Work { new_indexes: group.iter().map(|id| id.index).collect(), ..Work::default() };
+        tables.extend(before.relation(group[0].table).map(|table| (table, work)));
+    }
+    context.change_catalog(|context, catalog| {
+        for (table, work) in &tables {
+            let mut table = Relation::clone(table);
+            for index in table.indexes.iter_mut().filter(|one| work.new_indexes.contains(&one.oid))
+            {
+                rebuild::abandon(context, index.storage)?;
+                (index.storage, index.building) = (catalog.take_oid_in(table.schema), false);
+            }
+            catalog.put_relation(table);
+        }
+        Ok(())
+    })?;
+    tables.iter().try_for_each(|(table, work)| rebuild::finish(context, table, work))
+}
+
+/// The index with this name and its table, if the name is that of an index.
+pub(super) fn index_named<'a>(
+    context: &Context,
+    catalog: &'a Catalog,
+    name: &ObjectName,
+) -> Option<(&'a Arc<Relation>, &'a Index)> {
+    let parts = parts(name);
+    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let index = catalog.find_relation(&parts, &context.settings.search_path)?;
+    catalog.relations.keys().find_map(|&table| IndexId { table, index }.find(catalog))
+}
+
+fn find_index<'a>(
+    context: &mut Context,
+    catalog: &'a Catalog,
+    name: &ObjectName,
+) -> Result<(&'a Arc<Relation>, &'a Index)> {
+    if let Some(found) = index_named(context, catalog, name) {
+        return Ok(found);
+    }
+    let other = super::find_table(context, name)?;
+    refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not an index", other.name))
+}
+
+/// The tables that hold the rows of this one.
+fn find_tables(
+    context: &mut Context,
+    catalog: &Catalog,
+    name: &ObjectName,
+) -> Result<Vec<Arc<Relation>>> {
+    let other = match index_named(context, catalog, name) {
+        Some((_, index)) => index.name.clone(),
+        None => match super::find_table(context, name)? {
+            table if table.has_rows() => return Ok(leaves(catalog, &table)),
+            other => other.name.clone(),
+        },
+    };
+    refuse(state::WRONG_OBJECT_TYPE, format!("\"{other}\" is not a table or materialized view"))
+}
+
+/// The indexes that hold the entries of this one.
+fn leaf_indexes(catalog: &Catalog, table: &Relation, index: &Index) -> Vec<IndexId> {
+    if table.partitioning.is_none() {
+        return vec![IndexId { table: table.oid, index: index.oid }];
+    }
+    let mut found = Vec::new();
+    for partition in catalog.partitions_of(table.oid) {
+        let parts = partition.indexes.iter().filter(|part| part.parent == Some(index.oid));
+        found.extend(parts.flat_map(|part| leaf_indexes(catalog, &partition, part)));
+    }
+    found
+}
+
+/// It may be the copy that another REINDEX has left.
+fn warn_of_invalid(context: &mut Context, catalog: &Catalog, table: &Relation, index: &Index) {
+    let (schema, name) = (catalog.schema_name(table.schema), &index.name);
+    let message =
+        format!("cannot reindex invalid index \"{schema}.{name}\" concurrently, skipping");
+    context.notice("WARNING", Error::new(state::FEATURE_NOT_SUPPORTED, message));
+}
