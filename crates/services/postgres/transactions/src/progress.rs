@@ -1,12 +1,11 @@
 //! Progress: how far a session's long statement is, for other threads to read.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
 
 /// What a long statement is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    Loading,
+    Loading = 1,
     Writing,
     Rewriting,
     Indexing,
@@ -15,6 +14,15 @@ pub enum Phase {
 }
 
 impl Phase {
+    const ALL: [Phase; 6] = [
+        Phase::Loading,
+        Phase::Writing,
+        Phase::Rewriting,
+        Phase::Indexing,
+        Phase::Sorting,
+        Phase::Staging,
+    ];
+
     /// As `quorate_progress` shows it.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -31,7 +39,8 @@ impl Phase {
 
 #[derive(Debug, Default)]
 pub struct Progress {
-    phase: Mutex<Option<Phase>>,
+    /// Zero for none.
+    phase: AtomicU8,
     rows: AtomicU64,
     /// In the session's temporary files.
     pub(crate) temporary_bytes: AtomicU64,
@@ -40,7 +49,7 @@ pub struct Progress {
 impl Progress {
     /// Begins a phase with no rows done. `None` ends the last one.
     pub fn begin(&self, phase: Option<Phase>) {
-        *self.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+        self.phase.store(phase.map_or(0, |phase| phase as u8), Relaxed);
         self.rows.store(0, Relaxed);
     }
 
@@ -49,7 +58,8 @@ impl Progress {
     }
 
     pub fn phase(&self) -> Option<Phase> {
-        *self.phase.lock().unwrap_or_else(PoisonError::into_inner)
+        let now = self.phase.load(Relaxed);
+        Phase::ALL.into_iter().find(|phase| *phase as u8 == now)
     }
 
     /// Since the phase began.
