@@ -29,11 +29,12 @@ pub use lock_keeper::{LockKeeper, Locked, Wakes};
 pub use lock_table::{Attempt, LockTable};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
 pub use progress::{Phase, Progress};
-pub use read_set::ReadMark;
 pub use relief::{Changed, Relief, Weights, from, middle, relief, weigh};
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_view::{Direction, Row, RowView, Unready};
 pub use shard_mover::{Errand, ShardMover};
-pub use transaction::{Check, Savepoint, Snapshot, Transaction};
+pub use transaction::{
+    Check, KeySet, OUTBOX_STORAGES, ReadMark, RowSorter, Savepoint, Snapshot, Transaction,
+};
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};

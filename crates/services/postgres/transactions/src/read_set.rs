@@ -3,6 +3,8 @@
 //! Invariant: covers every span that was noted, at the moment of its first reading or earlier. A
 //! transaction that reads very many rows gets coarser spans. They may refuse it for a change of a
 //! row that it did not read, and never miss one that it did.
+//!
+//! Not here, where transactions are staged: single keys (`transaction::key_reads`).
 
 use mutants::Threshold;
 use rows::{Read, Span, Timestamp, is_shared};
@@ -10,7 +12,7 @@ use rows::{Read, Span, Timestamp, is_shared};
 /// Most spans of a transaction.
 const SPANS_MAX: usize = 4096;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ReadSet {
     reads: Vec<Read>,
     /// How often the reads were sorted and joined.
@@ -19,18 +21,18 @@ pub(crate) struct ReadSet {
 
 /// How far the reads of a transaction were. The default is its beginning.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ReadMark {
+pub(crate) struct RangeMark {
     reads: usize,
     compactions: u64,
 }
 
 impl ReadSet {
-    pub(crate) fn mark(&self) -> ReadMark {
-        ReadMark { reads: self.reads.len(), compactions: self.compactions }
+    pub(crate) fn mark(&self) -> RangeMark {
+        RangeMark { reads: self.reads.len(), compactions: self.compactions }
     }
 
     /// Keeps all reads if later ones were joined with earlier ones.
-    pub(crate) fn forget_since(&mut self, mark: ReadMark) {
+    pub(crate) fn forget_since(&mut self, mark: RangeMark) {
         if mark.compactions == self.compactions || mark.reads == 0 {
             self.reads.truncate(mark.reads);
         }
@@ -45,8 +47,14 @@ impl ReadSet {
         self.reads.push(Read { span, since });
     }
 
-    pub(crate) fn into_reads(mut self) -> Vec<Read> {
-        self.compact(Threshold::ReadSpans.of(SPANS_MAX));
+    /// Together with reads that are never made coarser.
+    pub(crate) fn into_reads(mut self, exact: impl IntoIterator<Item = Read>) -> Vec<Read> {
+        let most = Threshold::ReadSpans.of(SPANS_MAX);
+        if self.reads.len() > most {
+            self.compact(most);
+        }
+        self.reads.extend(exact);
+        self.compact(usize::MAX);
         self.reads
     }
 
@@ -115,7 +123,7 @@ mod tests {
         noted
             .iter()
             .for_each(|(start, end, since)| set.note(span(*start, *end), Timestamp(*since)));
-        set.into_reads()
+        set.into_reads([])
     }
 
     fn read(start: u32, end: u32, since: u64) -> Read {
@@ -142,7 +150,7 @@ mod tests {
             let mark = set.mark();
             (0..later).for_each(|number| set.note(span(2 * number, 2 * number + 1), Timestamp(2)));
             set.forget_since(mark);
-            let reads = set.into_reads();
+            let reads = set.into_reads([]);
             assert!(reads.iter().any(|read| read.span.contains(&900_000_u32.to_be_bytes())));
             assert_eq!(reads.len() == 1, is_forgotten);
         }
@@ -158,7 +166,7 @@ mod tests {
         set.note(key(1, 0), Timestamp(9));
         let count = 2 * SPANS_MAX as u32 + 1;
         (0..count).for_each(|number| set.note(key(7, 2 * number), Timestamp(9)));
-        let reads = set.into_reads();
+        let reads = set.into_reads([]);
         assert!(reads.len() <= SPANS_MAX, "{}", reads.len());
         let between = key(3, 0).start;
         assert!(!reads.iter().any(|read| read.span.contains(&between)));

@@ -115,12 +115,16 @@ impl ReservedRows {
     pub fn set_tables(&mut self, mut tables: Vec<Span>) -> Vec<Span> {
         tables.sort_unstable();
         while tables.len() > TABLE_SPANS_MAX {
-            let gap = |at: &usize| number(&tables[*at].start).abs_diff(number(&tables[at - 1].end));
+            let gap = |at: &usize| {
+                storage_of(&tables[*at].start).abs_diff(storage_of(&tables[at - 1].end))
+            };
             // Sequences share a storage, and their holder takes numbers from those between them.
-            let shares = |at: &usize| number(&tables[*at].start) == number(&tables[at - 1].start);
+            let shares =
+                |at: &usize| storage_of(&tables[*at].start) == storage_of(&tables[at - 1].start);
             let nearest = (1..tables.len()).min_by_key(|at| (shares(at), gap(at)));
             let nearest = nearest.expect("there are several");
-            tables[nearest - 1].end = tables.remove(nearest).end;
+            let end = tables.remove(nearest).end;
+            tables[nearest - 1].end = end.max(tables[nearest - 1].end.clone());
         }
         self.version += 1;
         std::mem::replace(&mut self.tables, tables)
@@ -179,7 +183,10 @@ impl ReservedRows {
 }
 
 /// The number of the storage that a key lies in.
-fn number(key: &[u8]) -> u32 {
+pub(crate) fn storage_of(key: &[u8]) -> u32 {
+    if let Some(storage) = key.first_chunk() {
+        return u32::from_be_bytes(*storage);
+    }
     let mut bytes = [0; 4];
     bytes.iter_mut().zip(key).for_each(|(byte, own)| *byte = *own);
     u32::from_be_bytes(bytes)

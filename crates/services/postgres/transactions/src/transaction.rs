@@ -1,18 +1,46 @@
 //! Transaction: reads from a snapshot, and keeps its writes until they are committed.
+//!
+//! From [`STAGES_LEVEL`] on, its size is bounded by the disk: the writes (`write_set`) and the reads
+//! of single keys (`key_reads`) spill to sorted runs, and the commit is staged (`staging`). Nothing
+//! spills by itself, since that may wait for a disk: see [`Transaction::is_full`].
 
+mod block;
+mod filter;
+mod gaps;
+mod key_reads;
+mod key_set;
+mod merge;
+mod numbering;
+mod row_sorter;
+mod run;
+mod runs;
 mod snapshot;
+mod staging;
+mod write_set;
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use mutants::{Bug, planted};
-use rows::{Commit, Read, RowCount, Span, Timestamp, Write};
+use mutants::{Bug, Threshold, planted};
+use rows::limits::STAGES_LEVEL;
+use rows::{Commit, Read, RowCount, Span, Timestamp};
 
+use self::block::Record;
+use self::gaps::Gaps;
+use self::key_reads::KeyReads;
+pub use self::key_set::KeySet;
+use self::numbering::Visible;
+pub use self::row_sorter::RowSorter;
+use self::runs::SPILLED_BYTES;
 pub use self::snapshot::Snapshot;
+pub use self::staging::OUTBOX_STORAGES;
+use self::write_set::{Pinned, WriteSet};
 use crate::long_row::{LONG_ROWS_LEVEL, Pieces, RowName, without_pieces};
-use crate::read_set::{ReadMark, ReadSet};
+use crate::read_set::{RangeMark, ReadSet};
+use crate::reserved_rows::storage_of;
+use crate::spill::{SpillError, TempSpace};
 use crate::{Direction, Row, RowView, Unready};
 
 /// Whether a commit is refused if what was read has changed.
@@ -25,66 +53,91 @@ pub enum Check {
 }
 
 /// A place to which the transaction's writes can go back. The default is its beginning.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Savepoint(usize);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Savepoint(u64);
 
-/// One write, and what the transaction had written there before.
-struct Undo {
-    key: Bytes,
-    before: Option<Option<Bytes>>,
+/// How far the reads of a transaction were. The default is its beginning.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReadMark {
+    ranges: RangeMark,
+    keys: u64,
 }
 
 pub struct Transaction {
     view: Arc<dyn RowView>,
+    /// One of its views had [`STAGES_LEVEL`]. Until then, single keys are among `reads`.
+    may_stage: bool,
     reads: ReadSet,
+    key_reads: KeyReads,
     /// The last moment of a read that is checked.
     last_read: Timestamp,
-    writes: BTreeMap<Bytes, Option<Bytes>>,
-    undo: Vec<Undo>,
-    /// Memory that `writes` and `undo` take, about.
-    held_bytes: usize,
-    /// For each statement that runs now, the innermost last: what had been written under the keys
-    /// that were written since [`Transaction::keep_earlier`]. Empty stands for one `None`.
-    earlier: Vec<Option<Earlier>>,
+    writes: WriteSet,
+    /// The writes that it sees while it reads from a snapshot.
+    pinned: Option<Pinned>,
+    /// For each statement that runs now, the innermost last: the number of the first write since
+    /// [`Transaction::keep_earlier`]. Empty stands for one `None`.
+    earlier: Vec<Option<u64>>,
     /// The last row that a get has found in the view. A writer asks for it again.
     last_found: Option<Row>,
+    gaps: Gaps,
+    /// See [`Transaction::keep_local`].
+    local: Range<u32>,
+    /// See [`Transaction::note_new_storage`]. Sorted.
+    new_storages: Vec<u32>,
+    /// A temporary file could not be read, so an answer may have been wrong. It cannot commit.
+    failure: OnceLock<SpillError>,
+    is_sealed: bool,
 }
-
-type Earlier = BTreeMap<Bytes, Option<Option<Bytes>>>;
 
 /// Least rows that a scan reads after own deletions have hidden those that it has read.
 const ROWS_READ_AGAIN: usize = 64;
-/// Memory of one write besides its key and value, about.
-const WRITE_BYTES: usize = 160;
-
-fn size(key: &Bytes, value: Option<&Bytes>) -> usize {
-    WRITE_BYTES + key.len() + value.map_or(0, Bytes::len)
-}
 
 impl Transaction {
     pub fn new(view: Arc<dyn RowView>) -> Self {
         Self {
+            may_stage: view.feature_level() >= STAGES_LEVEL,
             view,
             reads: ReadSet::default(),
+            key_reads: KeyReads::default(),
             last_read: Timestamp::default(),
-            writes: BTreeMap::new(),
-            undo: Vec::new(),
-            held_bytes: 0,
+            writes: WriteSet::default(),
+            pinned: None,
             earlier: Vec::new(),
             last_found: None,
+            gaps: Gaps::default(),
+            local: 0..0,
+            new_storages: Vec::new(),
+            failure: OnceLock::new(),
+            is_sealed: false,
+        }
+    }
+
+    /// The rows of these storages are the caller's alone. They stay in memory, and out of the bulk.
+    pub fn keep_local(&mut self, storages: Range<u32>) {
+        self.local = storages;
+    }
+
+    /// No other transaction can have rows in this storage. So a get looks for none, and the commit
+    /// does not check it.
+    pub fn note_new_storage(&mut self, storage: u32) {
+        if let Err(place) = self.new_storages.binary_search(&storage) {
+            self.new_storages.insert(place, storage);
         }
     }
 
     /// From now on, writes can be looked behind: see [`Transaction::scan_earlier`].
     pub fn keep_earlier(&mut self) {
         match self.earlier.last_mut() {
-            Some(innermost) => _ = innermost.get_or_insert_default(),
-            None => self.earlier.push(Some(Earlier::new())),
+            Some(innermost) => _ = innermost.get_or_insert(self.writes.next()),
+            None => self.earlier.push(Some(self.writes.next())),
         }
     }
 
-    pub fn forget_earlier(&mut self) {
+    /// A statement begins, or begins again. It ends [`Transaction::keep_earlier`].
+    pub fn begin_statement(&mut self) {
         self.earlier.clear();
+        self.writes.begin_statement();
+        self.key_reads.begin_statement();
     }
 
     /// A statement begins within another one. Returns what ends it: see [`Transaction::leave`].
@@ -98,22 +151,19 @@ impl Transaction {
         self.earlier.truncate(depth.max(1));
     }
 
-    /// `None` if nothing was written since then.
-    fn earlier(&self) -> Option<&Earlier> {
-        self.earlier.last()?.as_ref().filter(|earlier| !earlier.is_empty())
+    /// The number of the first write since [`Transaction::keep_earlier`].
+    fn earlier(&self) -> u64 {
+        self.earlier.last().copied().flatten().unwrap_or(u64::MAX)
+    }
+
+    fn visible(&self, below: u64) -> Visible<'_> {
+        let visible = self.pinned.as_ref().map_or(self.writes.alive(), Pinned::visible);
+        Visible { below: below.min(visible.below), ..visible }
     }
 
     /// As [`Transaction::get`], without what was written since [`Transaction::keep_earlier`].
     pub fn get_earlier(&mut self, key: &Bytes, check: Check) -> Result<Option<Bytes>, Unready> {
-        match self.earlier().and_then(|earlier| earlier.get(key)) {
-            None => self.get(key, check),
-            Some(Some(before)) => Ok(before.clone()),
-            Some(None) => {
-                let value = self.view.get(key)?;
-                self.note(check, || Span::key(key));
-                Ok(value)
-            }
-        }
+        self.get_below(self.earlier(), key, check)
     }
 
     /// As [`Transaction::scan`], without what was written since [`Transaction::keep_earlier`].
@@ -124,24 +174,13 @@ impl Transaction {
         limit: usize,
         check: Check,
     ) -> Result<Vec<Row>, Unready> {
-        let Some(earlier) = self.earlier().filter(|_| !span.is_empty()) else {
-            return self.scan(span, direction, limit, check);
-        };
-        let before = |(key, value): (&Bytes, &Option<Bytes>)| {
-            let value = earlier.get(key).map_or_else(|| Some(value.clone()), Clone::clone);
-            Some((key.clone(), value?))
-        };
-        let own = self.writes.range(span.start.clone()..span.end.clone());
-        let own = own.filter_map(before).collect();
-        let all = std::mem::replace(&mut self.writes, own);
-        let found = self.scan(span, direction, limit, check);
-        self.writes = all;
-        found
+        self.scan_below(self.earlier(), span, direction, limit, check)
     }
 
     /// From now on, reads these rows. What was read before is still checked as of then.
     pub fn set_view(&mut self, view: Arc<dyn RowView>) {
-        (self.view, self.last_found) = (view, None);
+        self.may_stage = self.may_stage || view.feature_level() >= STAGES_LEVEL;
+        (self.view, self.last_found, self.gaps) = (view, None, Gaps::default());
     }
 
     /// The committed rows, without its own writes.
@@ -171,8 +210,11 @@ impl Transaction {
 
     /// How many rows of a span it has written and not deleted, among its first `limit` writes.
     pub fn count_written(&self, span: &Span, limit: usize) -> usize {
-        let written = self.writes.range(span.start.clone()..span.end.clone());
-        written.take(limit).filter(|(_, value)| value.is_some()).count()
+        if span.is_empty() {
+            return 0;
+        }
+        let written = self.writes.scan(span, Direction::Ascending, self.visible(u64::MAX));
+        written.take(limit).map_while(Result::ok).filter(|write| write.value.is_some()).count()
     }
 
     /// Cuts a span where its rows change groups, with the number of each group.
@@ -182,24 +224,38 @@ impl Transaction {
 
     /// What this transaction sees under `key`, its own writes included.
     pub fn get(&mut self, key: &Bytes, check: Check) -> Result<Option<Bytes>, Unready> {
-        if let Some(written) = self.writes.get(key) {
-            return Ok(written.clone());
+        self.get_below(u64::MAX, key, check)
+    }
+
+    fn get_below(
+        &mut self,
+        below: u64,
+        key: &Bytes,
+        check: Check,
+    ) -> Result<Option<Bytes>, Unready> {
+        if let Some(written) = self.writes.get(key, self.visible(below)).map_err(unreadable)? {
+            return Ok(written);
+        }
+        if self.new_storages.binary_search(&storage_of(key)).is_ok() {
+            return Ok(None);
         }
         let value = match &self.last_found {
             Some((known, value)) if known == key => Some(value.clone()),
-            _ => self.view.get(key)?,
+            _ => self.gaps.get(&*self.view, key)?,
         };
         if let Some(value) = &value {
             self.last_found = Some((key.clone(), value.clone()));
         }
-        self.note(check, || Span::key(key));
+        if check == Check::AtCommit {
+            self.rely_on_key(key, self.view.timestamp());
+        }
         Ok(value)
     }
 
     /// Has the commit refused if this row changes, as a checked get does, without reading it.
     pub fn rely_on_row(&mut self, key: &Bytes) {
         if !self.writes(key) {
-            self.note(Check::AtCommit, || Span::key(key));
+            self.rely_on_key(key, self.view.timestamp());
         }
     }
 
@@ -210,6 +266,17 @@ impl Transaction {
     /// A check covers the span up to the last row, or all of it if the rows ran out.
     pub fn scan(
         &mut self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+        check: Check,
+    ) -> Result<Vec<Row>, Unready> {
+        self.scan_below(u64::MAX, span, direction, limit, check)
+    }
+
+    fn scan_below(
+        &mut self,
+        below: u64,
         span: &Span,
         direction: Direction,
         limit: usize,
@@ -228,15 +295,8 @@ impl Transaction {
                 Some((last, _)) => cut(&rest, last, direction),
                 None => (rest, None),
             };
-            let left = limit - rows.len();
-            let own = self.writes.range(read.start..read.end);
-            match direction {
-                Direction::Ascending => rows.extend(merge(committed, own, Bytes::cmp).take(left)),
-                Direction::Descending => {
-                    let order = |one: &Bytes, other: &Bytes| other.cmp(one);
-                    rows.extend(merge(committed, own.rev(), order).take(left));
-                }
-            }
+            let own = self.writes.scan(&read, direction, self.visible(below));
+            merge(committed, own, direction, limit, &mut rows).map_err(unreadable)?;
             match behind.filter(|behind| rows.len() < limit && !behind.is_empty()) {
                 Some(behind) => rest = behind,
                 None => break,
@@ -270,16 +330,11 @@ impl Transaction {
 
     /// A piece of a row that was read, even if the transaction has deleted the row since.
     fn piece(&self, key: &Bytes) -> Result<Bytes, Unready> {
-        if let Some(Some(written)) = self.writes.get(key) {
-            return Ok(written.clone());
+        match self.writes.any_value(key).map_err(unreadable)? {
+            Some(written) => Ok(written),
+            // Without it, others have written the row since it was read, and the view is newer.
+            None => self.view.get(key)?.ok_or(Unready::Missed),
         }
-        if let Some(committed) = self.view.get(key)? {
-            return Ok(committed);
-        }
-        let mut undone = self.undo.iter().rev().filter(|undo| undo.key == *key);
-        let written = undone.find_map(|undo| undo.before.clone().flatten());
-        // Others have written the row since it was read, and the view is newer.
-        written.ok_or(Unready::Missed)
     }
 
     /// Writes a row, in pieces if it has more than `piece_bytes`. Then `name` must be new. Those of
@@ -305,62 +360,123 @@ impl Transaction {
     /// Whether it will change this row.
     #[must_use]
     pub fn writes(&self, key: &[u8]) -> bool {
-        self.writes.contains_key(key)
+        match self.writes.get(key, self.visible(u64::MAX)) {
+            Ok(written) => written.is_some(),
+            Err(failure) => {
+                self.failure.get_or_init(|| failure);
+                false
+            }
+        }
     }
 
     pub fn put(&mut self, key: Bytes, value: Bytes) {
-        self.write(key, Some(value));
+        self.writes.write(key, Some(value));
+    }
+
+    /// Writes many rows of one table, whose keys ascend. They need not pass through memory.
+    pub fn put_sorted(&mut self, rows: Vec<Row>, space: &TempSpace) -> Result<(), SpillError> {
+        let is_local = rows.first().is_some_and(|(key, _)| self.local.contains(&storage_of(key)));
+        if self.may_stage && !is_local {
+            return self.writes.write_run(rows, space);
+        }
+        rows.into_iter().for_each(|(key, value)| self.put(key, value));
+        Ok(())
     }
 
     pub fn delete(&mut self, key: Bytes) {
-        self.write(key, None);
+        self.writes.write(key, None);
     }
 
     pub fn savepoint(&self) -> Savepoint {
-        Savepoint(self.undo.len())
+        Savepoint(self.writes.top())
     }
 
     /// Takes back all writes since `savepoint`. What was read since then is still checked.
     pub fn roll_back_to(&mut self, savepoint: Savepoint) {
-        assert!(savepoint.0 <= self.undo.len(), "this savepoint was rolled back already");
-        for Undo { key, before } in self.undo.drain(savepoint.0..).rev() {
-            let undone = match before {
-                Some(value) => self.writes.insert(key.clone(), value),
-                None => self.writes.remove(&key),
-            };
-            self.held_bytes -= size(&key, undone.flatten().as_ref());
-        }
+        assert!(!self.is_sealed, "a sealed transaction can only commit or end");
+        self.writes.roll_back_to(savepoint.0);
     }
 
     /// Has the commit refused if one of these rows has changed since an earlier view.
     pub fn rely_on(&mut self, span: Span, since: Timestamp) {
+        if self.may_stage && span.is_key() {
+            return self.rely_on_key(&span.start, since);
+        }
         self.last_read = self.last_read.max(since);
         self.reads.note(span, since);
     }
 
+    fn rely_on_key(&mut self, key: &Bytes, since: Timestamp) {
+        self.last_read = self.last_read.max(since);
+        if !self.may_stage {
+            self.reads.note(Span::key(key), since);
+        } else if !self.local.contains(&storage_of(key)) {
+            self.key_reads.note(key, since);
+        }
+    }
+
     pub fn read_mark(&self) -> ReadMark {
-        self.reads.mark()
+        ReadMark { ranges: self.reads.mark(), keys: self.key_reads.next() }
     }
 
     /// For reads that have had no effect, not even on what the client knows. Some may still be
     /// checked.
     pub fn forget_reads_since(&mut self, mark: ReadMark) {
-        self.reads.forget_since(mark);
+        if !self.is_sealed {
+            self.reads.forget_since(mark.ranges);
+            self.key_reads.forget_from(mark.keys);
+        }
     }
 
-    /// Memory that the writes take, with what is needed to go back to savepoints.
+    /// Memory that the writes and the reads of single keys take.
     pub fn held_bytes(&self) -> usize {
-        self.held_bytes
+        self.writes.held_bytes() + self.key_reads.held_bytes()
     }
 
+    /// Frees the memory of writes that were rolled back. Otherwise that happens once they are many.
+    pub fn purge(&mut self) {
+        self.writes.purge();
+    }
+
+    /// Whether it can spill, and be staged.
+    pub fn may_stage(&self) -> bool {
+        self.may_stage
+    }
+
+    /// The memory that a spill would free, at most.
+    pub fn spillable_bytes(&self) -> usize {
+        match self.may_stage && !self.is_sealed {
+            true => self.writes.spillable_bytes() + self.key_reads.spillable_bytes(),
+            false => 0,
+        }
+    }
+
+    /// Whether it is time to [spill](Transaction::spill).
+    pub fn is_full(&self) -> bool {
+        Threshold::SpilledWriteBytes.is_exceeded(self.spillable_bytes(), SPILLED_BYTES)
+    }
+
+    /// Moves what it can to temporary files. After an error, it has the same rows as before. Then
+    /// [`Transaction::take_bulk`] must come before the commit.
+    pub fn spill(&mut self, space: &TempSpace) -> Result<(), SpillError> {
+        if self.spillable_bytes() == 0 {
+            return Ok(());
+        }
+        self.writes.spill(&self.local, space)?;
+        self.key_reads.spill(space)
+    }
+
+    /// Whether it has something to commit.
     pub fn has_writes(&self) -> bool {
-        !self.writes.is_empty()
+        self.is_sealed || self.writes.top() > 0
     }
 
     /// The command that commits this transaction. One without writes needs none.
     pub fn commit(self) -> Commit {
-        let writes = self.writes.into_iter().map(|(key, value)| Write { key, value }).collect();
-        let mut reads = self.reads.into_reads();
+        let is_spilled = self.writes.is_spilled() || self.key_reads.is_spilled();
+        assert!(!is_spilled, "the bulk is taken before the commit");
+        let writes = self.writes.into_writes();
+        let mut reads = self.reads.into_reads(self.key_reads.into_reads());
         let last = reads.iter().map(|read| read.since).max().unwrap_or_default();
         if last < self.last_read {
             // An earlier read covers the last one, but the commit has to come after both.
@@ -371,15 +487,6 @@ impl Transaction {
             reads.iter_mut().for_each(|read| read.since = self.view.timestamp());
         }
         Commit { reads, writes, ..Commit::default() }
-    }
-
-    fn write(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.held_bytes += size(&key, value.as_ref());
-        let before = self.writes.insert(key.clone(), value);
-        for earlier in self.earlier.iter_mut().flatten() {
-            earlier.entry(key.clone()).or_insert_with(|| before.clone());
-        }
-        self.undo.push(Undo { key, before });
     }
 
     fn note(&mut self, check: Check, span: impl FnOnce() -> Span) {
@@ -403,382 +510,41 @@ fn cut(span: &Span, last: &Bytes, direction: Direction) -> (Span, Option<Span>) 
     }
 }
 
-/// The rows that a transaction sees, which has written some of them. Both are in the same order.
-fn merge<'a>(
+/// Adds the rows that a transaction sees, which has written some of them, until there are `limit`.
+fn merge(
     committed: Vec<Row>,
-    own: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
-    order: impl Fn(&Bytes, &Bytes) -> Ordering,
-) -> impl Iterator<Item = Row> {
-    let (mut committed, mut own) = (committed.into_iter().peekable(), own.peekable());
-    std::iter::from_fn(move || {
-        loop {
-            let next = match (committed.peek(), own.peek()) {
-                (Some((theirs, _)), Some((ours, _))) => order(theirs, ours),
-                (_, None) => Ordering::Less,
-                (None, _) => Ordering::Greater,
-            };
-            if next == Ordering::Less {
-                return committed.next();
-            }
-            if next == Ordering::Equal {
-                committed.next();
-            }
-            if let Some((key, Some(value))) = own.next() {
-                return Some((key.clone(), value.clone()));
-            }
+    mut own: impl Iterator<Item = Result<Record, SpillError>>,
+    direction: Direction,
+    limit: usize,
+    rows: &mut Vec<Row>,
+) -> Result<(), SpillError> {
+    let order = |theirs: &Bytes, ours: &Bytes| match direction {
+        Direction::Ascending => theirs.cmp(ours),
+        Direction::Descending => ours.cmp(theirs),
+    };
+    let mut committed = committed.into_iter().peekable();
+    while rows.len() < limit {
+        let Some(Record { key, value, .. }) = own.next().transpose()? else { break };
+        while rows.len() < limit
+            && let Some(row) =
+                committed.next_if(|(theirs, _)| order(theirs, &key) == Ordering::Less)
+        {
+            rows.push(row);
         }
+        committed.next_if(|(theirs, _)| *theirs == key);
+        rows.extend(value.filter(|_| rows.len() < limit).map(|value| (key, value)));
+    }
+    let left = limit - rows.len();
+    rows.extend(committed.take(left));
+    Ok(())
+}
+
+fn unreadable(failure: SpillError) -> Unready {
+    Unready::Failed(match failure {
+        SpillError::DiskFull(reason) | SpillError::Failed(reason) => reason,
+        SpillError::OverLimit(_) => "a temporary file cannot be read".to_owned(),
     })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-    struct Fixed(BTreeMap<Bytes, Bytes>, Timestamp);
-
-    impl RowView for Fixed {
-        fn timestamp(&self) -> Timestamp {
-            self.1
-        }
-
-        fn count(&self, _: u32) -> Result<RowCount, Unready> {
-            Ok(RowCount { rows: self.0.len() as u64, bytes: 0 })
-        }
-
-        fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-            Ok(vec![(span.clone(), 0)])
-        }
-
-        fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
-            Ok(self.0.get(key).cloned())
-        }
-
-        fn scan(&self, span: &Span, way: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
-            let rows = self.0.iter().filter(|(key, _)| span.contains(key));
-            let rows = rows.map(|(key, value)| (key.clone(), value.clone()));
-            Ok(match way {
-                Direction::Ascending => rows.take(limit).collect(),
-                Direction::Descending => rows.rev().take(limit).collect(),
-            })
-        }
-    }
-
-    fn bytes(text: &str) -> Bytes {
-        Bytes::copy_from_slice(text.as_bytes())
-    }
-
-    fn view(at: u64) -> Arc<dyn RowView> {
-        let rows = ["a", "b", "c"].map(|key| (bytes(key), bytes("old")));
-        Arc::new(Fixed(rows.into(), Timestamp(at)))
-    }
-
-    fn transaction() -> Transaction {
-        Transaction::new(view(7))
-    }
-
-    fn read(span: Span, since: u64) -> Read {
-        Read { span, since: Timestamp(since) }
-    }
-
-    fn keys(rows: Vec<Row>) -> Vec<Bytes> {
-        rows.into_iter().map(|(key, _)| key).collect()
-    }
-
-    #[test]
-    fn a_scan_sees_own_writes_and_is_not_cut_short_by_own_deletes() {
-        let mut transaction = transaction();
-        transaction.delete(bytes("a"));
-        transaction.put(bytes("d"), bytes("new"));
-
-        let all = Span { start: bytes("a"), end: bytes("z") };
-        let first = transaction.scan(&all, Direction::Ascending, 2, Check::AtCommit).unwrap();
-        assert_eq!(keys(first), ["b", "c"]);
-        let last = transaction.scan(&all, Direction::Descending, 2, Check::Never).unwrap();
-        assert_eq!(keys(last), ["d", "c"]);
-
-        let commit = transaction.commit();
-        let fetched = Span { start: bytes("a"), end: bytes("c\0") };
-        assert_eq!(commit.reads, [read(fetched, 7)], "a read that is never checked is not sent");
-        assert_eq!(commit.writes.len(), 2);
-    }
-
-    #[test]
-    fn a_scan_relies_on_what_it_has_fetched() {
-        let span = |start, end| Span { start: bytes(start), end: bytes(end) };
-        for (direction, limit, relied_on) in [
-            (Direction::Ascending, 1, span("0", "a\0")),
-            (Direction::Ascending, 3, span("0", "c\0")),
-            (Direction::Ascending, 4, span("0", "z")),
-            (Direction::Descending, 2, span("b", "z")),
-            (Direction::Descending, 4, span("0", "z")),
-        ] {
-            let mut transaction = transaction();
-            transaction.scan(&span("0", "z"), direction, limit, Check::AtCommit).unwrap();
-            assert_eq!(transaction.commit().reads, [read(relied_on, 7)], "{direction:?} {limit}");
-        }
-    }
-
-    #[test]
-    fn reads_can_look_behind_later_writes() {
-        let mut transaction = transaction();
-        transaction.put(bytes("d"), bytes("own"));
-        transaction.keep_earlier();
-        transaction.delete(bytes("a"));
-        transaction.put(bytes("d"), bytes("later"));
-        transaction.put(bytes("e"), bytes("new"));
-        let all = Span { start: bytes("a"), end: bytes("z") };
-        let way = Direction::Ascending;
-        let earlier = transaction.scan_earlier(&all, way, 9, Check::Never).unwrap();
-        assert_eq!(earlier[3], (bytes("d"), bytes("own")));
-        assert_eq!(keys(earlier), ["a", "b", "c", "d"]);
-        let got =
-            ["a", "d", "e"].map(|key| transaction.get_earlier(&bytes(key), Check::Never).unwrap());
-        assert_eq!(got, [Some(bytes("old")), Some(bytes("own")), None]);
-        let now = transaction.scan(&all, way, 9, Check::Never).unwrap();
-        assert_eq!(keys(now), ["b", "c", "d", "e"]);
-    }
-
-    #[test]
-    fn a_statement_within_another_looks_behind_its_own_writes_only() {
-        let mut transaction = transaction();
-        transaction.keep_earlier();
-        transaction.put(bytes("d"), bytes("first"));
-        let depth = transaction.enter();
-        transaction.keep_earlier();
-        transaction.put(bytes("d"), bytes("second"));
-        let seen = |transaction: &mut Transaction| {
-            transaction.get_earlier(&bytes("d"), Check::Never).unwrap()
-        };
-        assert_eq!(seen(&mut transaction), Some(bytes("first")));
-        transaction.leave(depth);
-        assert_eq!(seen(&mut transaction), None);
-    }
-
-    /// Compares scans with those of a map that has the same rows.
-    #[test]
-    fn scans_of_any_length_see_what_was_written() {
-        let key = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
-        let old: BTreeMap<Bytes, Bytes> =
-            (0..400).map(|number| (key(2 * number), bytes("old"))).collect();
-        let mut transaction = Transaction::new(Arc::new(Fixed(old.clone(), Timestamp(7))));
-        let mut seen = old;
-        for number in 0..500 {
-            // All from 200 to 500 are deleted.
-            if number % 3 == 0 || (200..500).contains(&number) {
-                transaction.delete(key(number));
-                seen.remove(&key(number));
-            } else if number % 5 < 2 {
-                transaction.put(key(number), bytes("new"));
-                seen.insert(key(number), bytes("new"));
-            }
-        }
-        for (start, end) in [(0, 800), (100, 300), (201, 499), (450, 451), (700, 900)] {
-            let span = Span { start: key(start), end: key(end) };
-            for limit in [1, 2, 7, 64, 100, usize::MAX] {
-                let inside = seen.range(span.start.clone()..span.end.clone());
-                let inside = inside.map(|(key, value)| (key.clone(), value.clone()));
-                let mut scan = |direction| transaction.scan(&span, direction, limit, Check::Never);
-                let expected: Vec<Row> = inside.clone().take(limit).collect();
-                assert_eq!(scan(Direction::Ascending), Ok(expected), "{start} to {end}");
-                let expected: Vec<Row> = inside.rev().take(limit).collect();
-                assert_eq!(scan(Direction::Descending), Ok(expected), "{start} to {end}");
-            }
-        }
-    }
-
-    /// Trap: a scan in parts took time for all own writes behind each part.
-    #[test]
-    fn a_scan_asks_for_no_more_rows_because_of_own_writes_behind_them() {
-        struct Wanted(AtomicUsize);
-        impl RowView for Wanted {
-            fn timestamp(&self) -> Timestamp {
-                Timestamp(7)
-            }
-
-            fn places(&self, _: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-                Err(Unready::Unsettled)
-            }
-
-            fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Unready> {
-                Ok(None)
-            }
-
-            fn scan(&self, _: &Span, _: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
-                self.0.fetch_add(limit, Relaxed);
-                Ok(Vec::new())
-            }
-
-            fn count(&self, _: u32) -> Result<RowCount, Unready> {
-                Err(Unready::Unsettled)
-            }
-        }
-        let view = Arc::new(Wanted(AtomicUsize::new(0)));
-        let mut transaction = Transaction::new(view.clone());
-        (0..1000_u32).for_each(|row| transaction.put(row.to_be_bytes().to_vec().into(), bytes("")));
-        let all = Span { start: Bytes::new(), end: bytes("z") };
-        let first = transaction.scan(&all, Direction::Ascending, 2, Check::Never);
-        assert_eq!(first.map(|rows| rows.len()), Ok(2));
-        assert_eq!(view.0.load(Relaxed), 2);
-    }
-
-    #[test]
-    fn a_savepoint_takes_back_writes_but_no_reads() {
-        let mut transaction = transaction();
-        transaction.put(bytes("a"), bytes("first"));
-        let (savepoint, held) = (transaction.savepoint(), transaction.held_bytes());
-        transaction.put(bytes("a"), bytes("second"));
-        transaction.delete(bytes("b"));
-        assert_eq!(transaction.get(&bytes("c"), Check::AtCommit), Ok(Some(bytes("old"))));
-
-        assert!(transaction.held_bytes() > held);
-        transaction.roll_back_to(savepoint);
-        assert_eq!(transaction.held_bytes(), held);
-        assert_eq!(transaction.get(&bytes("a"), Check::AtCommit), Ok(Some(bytes("first"))));
-        assert_eq!(transaction.get(&bytes("b"), Check::Never), Ok(Some(bytes("old"))));
-
-        let commit = transaction.commit();
-        assert_eq!(commit.reads, [read(Span::key(&bytes("c")), 7)]);
-        assert_eq!(commit.writes.len(), 1);
-    }
-
-    /// A view whose members can read long rows.
-    struct Current(Fixed);
-
-    impl RowView for Current {
-        fn timestamp(&self) -> Timestamp {
-            self.0.timestamp()
-        }
-
-        fn feature_level(&self) -> u32 {
-            LONG_ROWS_LEVEL
-        }
-
-        fn count(&self, storage: u32) -> Result<RowCount, Unready> {
-            self.0.count(storage)
-        }
-
-        fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-            self.0.places(span)
-        }
-
-        fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
-            self.0.get(key)
-        }
-
-        fn scan(&self, span: &Span, way: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
-            self.0.scan(span, way, limit)
-        }
-    }
-
-    /// What is there after a commit.
-    fn committed(transaction: Transaction, mut rows: BTreeMap<Bytes, Bytes>) -> Fixed {
-        for Write { key, value } in transaction.commit().writes {
-            match value {
-                Some(value) => rows.insert(key, value),
-                None => rows.remove(&key),
-            };
-        }
-        Fixed(rows, Timestamp(8))
-    }
-
-    #[test]
-    fn a_long_row_is_read_whole_and_leaves_nothing_behind() {
-        let key = bytes("tab:long");
-        let mut transaction = Transaction::new(Arc::new(Current(Fixed([].into(), Timestamp(7)))));
-        let row = bytes("a row of some length");
-        transaction.put_row(key.clone(), row.clone(), 6, [1; 20]);
-        transaction.put_row(bytes("tab:short"), bytes("short"), 6, [2; 20]);
-        let after = committed(transaction, [].into());
-        assert_eq!(after.0.len(), 6, "two rows, and four pieces");
-
-        let mut transaction = Transaction::new(Arc::new(Current(after)));
-        let all = Span::prefix(b"tab:");
-        let rows = transaction.scan(&all, Direction::Descending, 9, Check::AtCommit).unwrap();
-        assert_eq!(keys(rows.clone()), ["tab:short", "tab:long"]);
-        let stored = &rows[1].1;
-        assert_eq!(transaction.whole(&key, stored), Ok(row.clone()));
-        assert_eq!(transaction.whole(&rows[0].0, &rows[0].1), Ok(bytes("short")));
-
-        transaction.delete_pieces(&key, stored);
-        transaction.put_row(key.clone(), bytes("another long row"), 6, [3; 20]);
-        assert_eq!(transaction.whole(&key, stored), Ok(row), "it was read before");
-        let again = transaction.get(&key, Check::Never).unwrap().unwrap();
-        transaction.delete_pieces(&key, &again);
-        transaction.delete(key.clone());
-        assert_eq!(transaction.whole(&key, &again), Ok(bytes("another long row")));
-        assert_eq!(transaction.commit().writes.iter().filter(|one| one.value.is_some()).count(), 0);
-    }
-
-    #[test]
-    fn rows_have_no_pieces_while_older_members_read_them() {
-        let mut transaction = transaction();
-        transaction.put_row(bytes("tab:long"), bytes("a long row"), 6, [1; 20]);
-        assert_eq!(transaction.commit().writes.len(), 1);
-    }
-
-    #[test]
-    fn a_commit_comes_after_a_read_that_an_earlier_one_covers() {
-        let mut transaction = transaction();
-        transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-        transaction.set_view(view(9));
-        transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-        let commit = transaction.commit();
-        assert_eq!(commit.reads[0], read(Span::key(&bytes("a")), 7));
-        assert_eq!(commit.start(), Timestamp(9));
-    }
-
-    /// Trap: the view that stands for rows that cannot be read has no real timestamp.
-    #[test]
-    fn a_read_that_fails_is_not_checked() {
-        struct Broken;
-        impl RowView for Broken {
-            fn timestamp(&self) -> Timestamp {
-                Timestamp(u64::MAX)
-            }
-
-            fn places(&self, _: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-                Err(Unready::Unsettled)
-            }
-
-            fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Unready> {
-                Err(Unready::Unsettled)
-            }
-
-            fn scan(&self, _: &Span, _: Direction, _: usize) -> Result<Vec<Row>, Unready> {
-                Err(Unready::Unsettled)
-            }
-
-            fn count(&self, _: u32) -> Result<RowCount, Unready> {
-                Err(Unready::Unsettled)
-            }
-        }
-        let mut transaction = transaction();
-        transaction.set_view(Arc::new(Broken));
-        let all = Span { start: bytes("a"), end: bytes("z") };
-        transaction.get(&bytes("a"), Check::AtCommit).expect_err("it cannot be read");
-        transaction.scan(&all, Direction::Ascending, 1, Check::AtCommit).expect_err("nor these");
-        assert_eq!(transaction.commit().reads, []);
-    }
-
-    #[test]
-    fn a_row_is_read_again_in_a_new_view() {
-        let mut transaction = transaction();
-        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("old"))));
-        transaction.set_view(Arc::new(Fixed([(bytes("a"), bytes("new"))].into(), Timestamp(8))));
-        assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("new"))));
-        transaction.get(&bytes("a"), Check::AtCommit).expect("it is known");
-        assert_eq!(transaction.commit().reads, [read(Span::key(&bytes("a")), 8)]);
-    }
-
-    #[test]
-    fn each_read_is_checked_since_the_view_that_it_used() {
-        let mut transaction = transaction();
-        transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-        transaction.set_view(view(9));
-        transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-        transaction.get(&bytes("b"), Check::AtCommit).expect("it is there");
-        let [first, second] = ["a", "b"].map(|key| Span::key(&bytes(key)));
-        assert_eq!(transaction.commit().reads, [read(first, 7), read(second, 9)]);
-    }
-}
+mod tests;
