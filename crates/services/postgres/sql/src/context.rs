@@ -17,6 +17,7 @@ mod secret_numbers;
 mod session_locks;
 mod shared_locks;
 mod sleep;
+mod spilling;
 mod statement_state;
 mod table_locks;
 mod tables_in_use;
@@ -49,7 +50,7 @@ use self::session_locks::SessionLocks;
 pub(crate) use self::shared_locks::Claim;
 use self::shared_locks::SharedLocks;
 use self::statement_state::StatementState;
-pub(crate) use self::table_locks::{TableLock, TableMode, TableUse, not_available};
+pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
@@ -176,6 +177,9 @@ impl Context {
     /// Begins a statement. At READ COMMITTED it sees what is committed by now.
     pub(crate) fn begin_statement(&mut self) {
         self.statement.begin(self.now, &self.transaction.cursors);
+        let rows = self.transaction.rows.as_ref();
+        self.statement.began_at =
+            rows.map(|rows| (rows.savepoint(), rows.read_mark())).unwrap_or_default();
         self.shared_locks.begin_statement();
         self.session_locks.begin_statement();
         self.transaction.table_locks.begin_statement();
@@ -209,7 +213,7 @@ impl Context {
         self.work.begin_attempt();
         self.transaction.cursors = self.statement.cursors_before.clone();
         if let Some(transaction) = &mut self.transaction.rows {
-            transaction.forget_earlier();
+            transaction.begin_statement();
         }
         self.session_locks.begin_attempt();
     }
@@ -285,27 +289,10 @@ impl Context {
         let view = self.temporary_rows.seen_with(view);
         match &mut self.transaction.rows {
             Some(transaction) => transaction.set_view(view),
-            None => self.transaction.rows = Some(Transaction::new(view)),
+            none => none.insert(Transaction::new(view)).keep_local(temporary::NUMBERS),
         }
         self.transaction.view_is_current = true;
         self.transaction.catalog_is_current = false;
-    }
-
-    /// Reads and writes go through here.
-    pub(crate) fn transaction(&mut self) -> Result<&mut Transaction> {
-        if let Some(transaction) = &self.transaction.rows {
-            self.work.hold_written(transaction.held_bytes())?;
-        }
-        match &mut self.transaction.rows {
-            Some(transaction) if transaction.held_bytes() > limits::UNCOMMITTED_BYTES => {
-                let most = limits::UNCOMMITTED_BYTES >> 20;
-                let message = format!("the transaction has written more than {most} MiB");
-                let error = Error::new(state::PROGRAM_LIMIT, message);
-                Err(error.hint("Commit more often.").into())
-            }
-            Some(transaction) if self.transaction.view_is_current => Ok(transaction),
-            _ => Err(Need::View.into()),
-        }
     }
 
     pub(crate) fn has_writes(&self) -> bool {
@@ -369,7 +356,7 @@ impl Context {
         let (is_old, row) = (is_old(row), encode_row(row));
         let name = self.hidden_key();
         let transaction = self.transaction()?;
-        if !is_old {
+        if !is_old && !transaction.writes(&LEVEL_4_STORAGE.to_be_bytes()) {
             transaction.put(catalog::storage_prefix(LEVEL_4_STORAGE).into(), Bytes::new());
         }
         transaction.put_row(key, row, limits::PIECE_BYTES, name);
@@ -494,24 +481,9 @@ impl Context {
         std::mem::take(&mut self.statement.overtaken)
     }
 
-    /// Statements that write many rows leave it to the check at commit to keep others away.
+    /// Beyond that, reservations and the check at commit keep others away.
     pub(crate) fn locks_single_rows(&self) -> bool {
         self.transaction.held.len() < crate::limits::LOCKED_ROWS
-    }
-
-    pub(crate) fn note_written(&mut self, key: &Bytes) {
-        if self.statement.run.notes_written {
-            self.statement.written.insert(key.clone());
-        }
-    }
-
-    /// Whether the running statement has written or deleted this row: see [`Run::notes_written`].
-    pub(crate) fn is_written_now(&self, key: &Bytes) -> bool {
-        self.statement.written.contains(key)
-    }
-
-    pub(crate) fn end_written(&mut self) {
-        self.statement.written.clear();
     }
 
     /// After a wait, a statement at READ COMMITTED runs again with newer rows.

@@ -1,5 +1,6 @@
 //! COPY: rows as lines of text, comma-separated values, or PostgreSQL's binary form.
 
+mod binary_rows;
 mod encoding;
 mod lines;
 
@@ -15,7 +16,9 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::{input, to_text_within};
 use sql_types::work::check_written;
 use sqlparser::ast::Ident;
+use transactions::Phase;
 
+use self::binary_rows::BinaryRows;
 use self::encoding::Encoding;
 use self::lines::{Field, Forced, Lines};
 use crate::bind::{Binder, column_of};
@@ -225,6 +228,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     if copy.options.header_matches {
         lines.require_header(names);
     }
+    context.temp_space.progress.begin(Some(Phase::Loading));
     Ok(Running::CopyIn(Box::new(CopyIn {
         table,
         writer,
@@ -234,9 +238,8 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         encoding: Encoding::of(&copy.options),
         undecodable: None,
         lines,
-        binary: Vec::new(),
-        waiting: VecDeque::new(),
-        ended: false,
+        binary: BinaryRows::default(),
+        waiting: None,
         count: 0,
         read: 0,
     })))
@@ -261,11 +264,9 @@ pub(crate) struct CopyIn {
     /// Why some data could not be decoded.
     undecodable: Option<Error>,
     lines: Lines,
-    binary: Vec<u8>,
-    /// Rows that were read and not written yet.
-    waiting: VecDeque<Vec<Field>>,
-    /// The client has sent everything.
-    ended: bool,
+    binary: BinaryRows,
+    /// A row that was read and not written yet.
+    waiting: Option<Vec<Field>>,
     /// Rows that were written.
     count: u64,
     /// Rows that were read, those included that triggers have left out.
@@ -281,7 +282,7 @@ impl CopyIn {
 
     pub(crate) fn add(&mut self, data: &[u8]) {
         if self.options.format == CopyFormat::Binary {
-            self.binary.extend_from_slice(data);
+            self.binary.add(data);
         } else {
             match self.encoding.decode(data) {
                 Ok(text) => self.lines.add(&text),
@@ -298,8 +299,12 @@ impl CopyIn {
         if let Some(error) = &self.undecodable {
             return Err(error.clone().into());
         }
+        let is_binary = self.options.format == CopyFormat::Binary;
+        if is_binary {
+            self.binary.read_header()?;
+        }
         loop {
-            while let Some(fields) = self.waiting.front() {
+            if let Some(fields) = &self.waiting {
                 let (savepoint, pending) = (context.savepoint(), context.statement.pending.len());
                 let after = context.statement.after.mark();
                 let row = self.row(fields, context);
@@ -313,13 +318,15 @@ impl CopyIn {
                     }
                 };
                 context.sequences.keep_used();
-                self.waiting.pop_front();
+                context.temp_space.progress.add_rows(1);
+                self.waiting = None;
                 self.read += 1;
                 self.count += u64::from(written);
             }
-            match self.lines.next(&self.options).map_err(|error| self.located(error.into()))? {
-                Some(fields) => self.waiting.push_back(fields),
-                None => return Ok(()),
+            let next = if is_binary { self.binary.next() } else { self.lines.next(&self.options) };
+            self.waiting = next.map_err(|error| self.located(error.into()))?;
+            if self.waiting.is_none() {
+                return Ok(());
             }
         }
     }
@@ -336,12 +343,8 @@ impl CopyIn {
     /// The client has sent everything. Returns the number of rows. After a pause this is called
     /// again.
     pub(crate) fn finish(&mut self, context: &mut Context) -> Result<u64> {
-        if !std::mem::replace(&mut self.ended, true) {
-            if self.options.format == CopyFormat::Binary {
-                self.read_binary()?;
-            }
-            self.lines.end();
-        }
+        self.binary.end();
+        self.lines.end();
         self.write(context)?;
         let savepoint = context.savepoint();
         let (pending, after) = (context.statement.pending.clone(), context.statement.after.clone());
@@ -384,36 +387,5 @@ impl CopyIn {
             };
         }
         Ok(row)
-    }
-
-    fn read_binary(&mut self) -> Result<()> {
-        let bad = || Error::new(state::BAD_COPY_FORMAT, "COPY file signature not recognized");
-        let mut rest = self.binary.strip_prefix(&BINARY_HEADER[..11]).ok_or_else(bad)?;
-        let mut take = |length: usize| {
-            let (taken, after) = rest.split_at_checked(length)?;
-            rest = after;
-            Some(taken)
-        };
-        let short = || Error::new(state::BAD_COPY_FORMAT, "unexpected EOF in COPY data");
-        take(8).ok_or_else(short)?;
-        // Some clients leave out the trailer.
-        while let Some(count) = take(2) {
-            let count = i16::from_be_bytes([count[0], count[1]]);
-            if count < 0 {
-                break;
-            }
-            let mut fields = Vec::new();
-            for _ in 0..count {
-                let length = take(4).ok_or_else(short)?;
-                let length = i32::from_be_bytes([length[0], length[1], length[2], length[3]]);
-                fields.push(match usize::try_from(length) {
-                    Ok(length) => Field::Binary(take(length).ok_or_else(short)?.to_vec()),
-                    Err(_) => Field::Null,
-                });
-            }
-            self.waiting.push_back(fields);
-        }
-        self.binary.clear();
-        Ok(())
     }
 }

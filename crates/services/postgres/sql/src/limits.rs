@@ -16,8 +16,18 @@ pub const OUTPUT_TIMES: usize = 3;
 /// Bytes of a query's text.
 pub const QUERY_BYTES: usize = 130 << 20;
 
-/// Memory of what a transaction has written and not committed. A host may allow less at commit.
+/// Memory of what a transaction has written and not committed, below the feature level at which it
+/// spills. A host may allow less at commit.
 pub const UNCOMMITTED_BYTES: usize = 256 << 20;
+
+/// While the node is short of memory, a transaction spills once it holds so much.
+pub const EARLY_SPILL_BYTES: usize = 256 << 10;
+
+/// Memory of a queue of changed rows, checks or triggers. More go to a temporary file.
+pub const QUEUED_BYTES: usize = 4 << 20;
+
+/// Rows between two reports of a statement's progress.
+pub const REPORTED_ROWS: usize = 1000;
 
 /// Parentheses, CASEs and prefixes within each other.
 pub const NESTING: usize = 40;
@@ -28,8 +38,11 @@ pub const CONNECTED_CONDITIONS: usize = 20_000;
 /// Queries that UNION and its like combine in one chain.
 pub const COMBINED_QUERIES: usize = 100;
 
-/// Numbers that a session takes from a sequence at once, at most.
+/// Numbers that a COPY takes from a sequence at once, at most.
 pub const SEQUENCE_BLOCK: i64 = 10_000;
+
+/// The same for other statements, which begin anew after each block.
+pub const RESTARTED_SEQUENCE_BLOCK: i64 = 4_000_000;
 
 /// How often a statement is repeated by itself because other transactions came first.
 pub const STATEMENT_ATTEMPTS: u32 = 100;
@@ -88,7 +101,7 @@ pub const RECORD_TEXT_BYTES: usize = 256 << 20;
 /// Functions that call each other.
 pub const PROGRAM_DEPTH: usize = 100;
 
-/// Rows that a transaction locks one by one. The check at commit covers all others.
+/// Rows that a transaction locks one by one. A statement that changes more reserves their spans.
 pub const LOCKED_ROWS: usize = 10_000;
 
 /// How often a statement begins anew for a table lock. It takes further ones all at once.

@@ -6,6 +6,8 @@
 //! A transaction that is repeated gets the same numbers again, unless the sequence was set back
 //! meanwhile and will give them to others. So the row has an *epoch*, which changes then.
 
+mod number_list;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -15,7 +17,9 @@ use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::{decode_row, encode_row};
 use transactions::Transaction;
 
+use self::number_list::NumberList;
 use crate::catalog::{SEQUENCE_STORAGE, Sequence, storage_prefix};
+use crate::limits::{RESTARTED_SEQUENCE_BLOCK, SEQUENCE_BLOCK};
 use crate::temporary;
 
 /// The feature level from which the row of a sequence has an epoch.
@@ -26,17 +30,17 @@ pub(crate) struct Sequences {
     /// Numbers that the running statement has taken and not used.
     taken: BTreeMap<u32, VecDeque<i64>>,
     /// Numbers that the running statement had used before it had to wait. It gets them again.
-    again: BTreeMap<u32, VecDeque<i64>>,
+    again: BTreeMap<u32, NumberList>,
     /// Numbers of a transaction that runs again.
-    repeated: BTreeMap<u32, VecDeque<i64>>,
+    repeated: BTreeMap<u32, NumberList>,
     /// In which epoch of each sequence the session took its last numbers.
     epochs: BTreeMap<u32, i64>,
     /// How many rows the running statement inserts, if it is known.
     rows: usize,
-    /// Numbers used by a statement that has not ended yet.
-    used: Vec<(u32, i64)>,
-    /// How many of the used ones are in rows that stay, even if the statement has to wait.
-    kept: usize,
+    /// Numbers that the running statement has used, and that are free again if it has to wait.
+    used: BTreeMap<u32, NumberList>,
+    /// How many more it has used for rows that stay even then.
+    kept: BTreeMap<u32, usize>,
     current: Arc<Current>,
     /// The same where the running statement, and the open transaction, would begin again.
     current_before_statement: Arc<Current>,
@@ -45,8 +49,8 @@ pub(crate) struct Sequences {
     set: Vec<(u32, i64)>,
     /// How many of them the statement has reached again since it had to wait.
     set_again: usize,
-    /// Numbers that the open transaction, or the one that has just ended, has used.
-    spent: Vec<(u32, i64)>,
+    /// Numbers that the open transaction, or the one that has just ended, has used before.
+    spent: BTreeMap<u32, NumberList>,
     /// What sequences had reached when the running statement looked.
     seen: BTreeMap<u32, SequenceState>,
     /// Created or restarted by the open transaction, which counts them itself.
@@ -157,12 +161,11 @@ impl SequenceState {
 impl Sequences {
     /// The next number that this session has taken; `None` if it has to take more.
     pub(crate) fn next(&mut self, oid: u32) -> Option<i64> {
-        let first = |numbers: &mut BTreeMap<u32, VecDeque<i64>>| numbers.get_mut(&oid)?.pop_front();
+        let first = |numbers: &mut BTreeMap<u32, NumberList>| numbers.get_mut(&oid)?.pop_front();
         let number = first(&mut self.again)
             .or_else(|| first(&mut self.repeated))
-            .or_else(|| first(&mut self.taken))?;
-        self.used.push((oid, number));
-        self.spent.push((oid, number));
+            .or_else(|| self.taken.get_mut(&oid)?.pop_front())?;
+        self.used.entry(oid).or_default().push(number);
         self.note(oid, number);
         Some(number)
     }
@@ -185,13 +188,13 @@ impl Sequences {
     pub(crate) fn note_epoch(&mut self, oid: u32, epoch: i64) {
         if self.epochs.insert(oid, epoch).is_some_and(|before| before != epoch) {
             self.repeated.remove(&oid);
-            self.spent.retain(|(spent, _)| *spent != oid);
+            self.spent.remove(&oid);
         }
     }
 
     /// Whether numbers are left that the transaction had before it was repeated.
     pub(crate) fn repeats(&self, oid: u32) -> bool {
-        self.repeated.get(&oid).is_some_and(|numbers| !numbers.is_empty())
+        self.repeated.get(&oid).is_some_and(|numbers| numbers.len() > 0)
     }
 
     /// The running statement inserts so many rows, and may need a number for each.
@@ -201,9 +204,11 @@ impl Sequences {
 
     /// How many numbers to take: one for each row to come, or as many as the statement has used.
     pub(crate) fn wanted(&self, oid: u32) -> i64 {
-        let used = self.used.iter().filter(|(used, _)| *used == oid).count();
+        let kept = self.kept.get(&oid).copied().unwrap_or(0);
+        let used = kept + self.used.get(&oid).map_or(0, NumberList::len);
         let wanted = self.rows.saturating_sub(used).max(used);
-        i64::try_from(wanted).unwrap_or(i64::MAX).clamp(1, crate::limits::SEQUENCE_BLOCK)
+        let most = if kept > 0 { SEQUENCE_BLOCK } else { RESTARTED_SEQUENCE_BLOCK };
+        i64::try_from(wanted).unwrap_or(i64::MAX).clamp(1, most)
     }
 
     /// Numbers of a sequence that were taken for a statement which has ended without them. Later
@@ -219,33 +224,42 @@ impl Sequences {
     pub(crate) fn unwind(&mut self) {
         self.set_again = 0;
         self.current = self.current_before_statement.clone();
-        self.spent.truncate(self.spent.len().saturating_sub(self.used.len() - self.kept));
-        for (oid, number) in self.used.drain(self.kept..).rev() {
-            self.again.entry(oid).or_default().push_front(number);
+        for (oid, numbers) in &mut self.used {
+            self.again.entry(*oid).or_default().prepend(numbers);
         }
     }
 
     /// A row of a COPY is written, and its numbers with it.
     pub(crate) fn keep_used(&mut self) {
-        self.kept = self.used.len();
+        for (oid, numbers) in &mut self.used {
+            *self.kept.entry(*oid).or_default() += numbers.len();
+            self.spent.entry(*oid).or_default().append(numbers);
+        }
         self.current_before_statement = self.current.clone();
     }
 
     pub(crate) fn end_statement(&mut self) {
         // It needs fewer the second time. Numbers from before a `setval` may come again.
-        for (oid, numbers) in std::mem::take(&mut self.again) {
+        for (oid, mut numbers) in std::mem::take(&mut self.again) {
             if !self.set.iter().any(|(set, _)| *set == oid) {
                 let taken = self.taken.entry(oid).or_default();
-                numbers.into_iter().rev().for_each(|number| taken.push_front(number));
+                *taken =
+                    std::iter::from_fn(|| numbers.pop_front()).chain(taken.drain(..)).collect();
             }
         }
         self.current_before_statement = self.current.clone();
-        self.used.clear();
+        self.spend_used();
         self.rows = 0;
         self.seen.clear();
-        self.kept = 0;
         self.set.clear();
         self.set_again = 0;
+    }
+
+    fn spend_used(&mut self) {
+        while let Some((oid, mut numbers)) = self.used.pop_first() {
+            self.spent.entry(oid).or_default().append(&mut numbers);
+        }
+        self.kept.clear();
     }
 
     /// The session has written what `setval` asked for.
@@ -281,15 +295,14 @@ impl Sequences {
     pub(crate) fn take_back(&mut self) {
         self.current = self.current_before_transaction.clone();
         self.current_before_statement = self.current.clone();
-        for (oid, number) in self.spent.drain(..).rev() {
-            self.repeated.entry(oid).or_default().push_front(number);
+        for (oid, mut numbers) in std::mem::take(&mut self.spent) {
+            self.repeated.entry(oid).or_default().prepend(&mut numbers);
         }
     }
 
     pub(crate) fn end_transaction(&mut self) {
         self.repeated.clear();
-        self.used.clear();
-        self.kept = 0;
+        self.spend_used();
         self.own.clear();
     }
 

@@ -98,17 +98,14 @@ impl TemporaryRows {
         }
     }
 
-    /// Takes what belongs to the session out of a commit. `None` if nothing is left for others.
-    pub(crate) fn take_from(&mut self, mut commit: Commit) -> Option<Commit> {
+    /// Takes what belongs to the session out of a commit.
+    pub(crate) fn take_from(&mut self, mut commit: Commit) -> Commit {
         let is_own = |write: &Write| is_key(&write.key);
-        if !commit.writes.iter().any(is_own) {
-            return Some(commit);
+        if commit.writes.iter().any(is_own) {
+            (self.pending, commit.writes) = commit.writes.into_iter().partition(is_own);
+            commit.reads.retain(|read| !is_key(&read.span.start));
         }
-        let (own, shared) = commit.writes.into_iter().partition(is_own);
-        self.pending = own;
-        commit.writes = shared;
-        commit.reads.retain(|read| !is_key(&read.span.start));
-        (!commit.writes.is_empty()).then_some(commit)
+        commit
     }
 
     pub(crate) fn sequence(&self, oid: u32, sequence: &Sequence) -> SequenceState {

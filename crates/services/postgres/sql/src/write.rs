@@ -8,8 +8,11 @@ mod deferred;
 mod entries;
 mod foreign_keys;
 mod keys;
+mod new_entries;
 mod partitions;
+mod queue;
 mod triggers;
+mod updates;
 
 use std::sync::Arc;
 
@@ -19,13 +22,15 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::encode;
 use sql_types::value::text_form::to_text;
-use transactions::Check;
+use transactions::{Check, RowSorter};
 
 pub(crate) use after::{AfterMark, AfterTriggers};
 pub(crate) use deferred::{Deferred, DeferredMark};
 pub(crate) use foreign_keys::{DeferredCheck, check_deferred, check_immediate, end_statement};
 pub(crate) use keys::witness_key;
+pub(crate) use queue::{Queue, Queued};
 pub(crate) use triggers::fire_for_truncate;
+pub(crate) use updates::{Change, in_turn};
 
 use crate::bind::{self, Dependence};
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
@@ -33,7 +38,7 @@ use crate::context::Context;
 use crate::execute::evaluate::{evaluate, is_true};
 use crate::execute::{row_key, stored_row};
 use crate::functions::domain::DomainRules;
-use crate::outcome::{Fail, Result};
+use crate::outcome::Result;
 use crate::parser::parse_expression;
 use crate::partitions::{Layout, ancestors};
 use crate::plan::Expr;
@@ -41,14 +46,6 @@ use crate::plan::Expr;
 use self::entries::IndexWriter;
 use self::partitions::{Belonging, Parts};
 use self::triggers::Triggers;
-
-/// A row before and after.
-#[derive(Clone, Debug)]
-pub(crate) struct Change {
-    pub(crate) key: Bytes,
-    pub(crate) old: Row,
-    pub(crate) new: Row,
-}
 
 /// What is needed to write a table's rows, with all its expressions bound.
 #[derive(Debug)]
@@ -60,7 +57,7 @@ pub(crate) struct TableWriter {
     /// Columns that have a domain for a type.
     domains: Vec<(usize, DomainRules)>,
     /// Foreign keys of this table.
-    references: Vec<Constraint>,
+    references: Vec<Arc<Constraint>>,
     referring: Vec<Referring>,
     triggers: Option<Arc<Triggers>>,
     /// The tables that hold the rows, if this one holds none.
@@ -74,7 +71,7 @@ pub(crate) struct TableWriter {
 #[derive(Debug)]
 struct Referring {
     table: Arc<Relation>,
-    constraint: Constraint,
+    constraint: Arc<Constraint>,
     /// The columns that it refers to, as this table has them.
     columns: Vec<usize>,
 }
@@ -89,7 +86,7 @@ impl Referring {
                 let ConstraintKind::ForeignKey(key) = &constraint.kind else { continue };
                 let columns = key.referred.iter().filter_map(|&column| layout.place(column));
                 let columns = columns.collect();
-                all.push(Self { table: referring, constraint, columns });
+                all.push(Self { table: referring, constraint: Arc::new(constraint), columns });
             }
         }
         Ok(all)
@@ -118,27 +115,6 @@ fn evaluate_stored(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<
     value
 }
 
-/// Writes rows one after the other, so that functions see what became of the rows before. Rows can
-/// exchange unique values, though not in that way: then all are written at once.
-pub(crate) fn in_turn<Given, Written>(
-    rows: &[Given],
-    context: &mut Context,
-    mut write: impl FnMut(&[Given], &mut Context) -> Result<Vec<Written>>,
-) -> Result<Vec<Written>> {
-    let before = context.mark();
-    let mut written = Vec::with_capacity(rows.len());
-    for row in rows.chunks(1) {
-        match write(row, context) {
-            Err(Fail::Error(error)) if error.code == state::UNIQUE_VIOLATION && rows.len() > 1 => {
-                context.go_back_to(&before);
-                return write(rows, context);
-            }
-            one => written.extend(one?),
-        }
-    }
-    Ok(written)
-}
-
 impl TableWriter {
     pub(crate) fn new(context: &mut Context, table: &Arc<Relation>) -> Result<Self> {
         let columns = named_columns(table);
@@ -158,7 +134,7 @@ impl TableWriter {
                 ConstraintKind::Check(check) => {
                     checks.push((constraint.name.clone(), bind(&check.condition, DataType::BOOL)?));
                 }
-                ConstraintKind::ForeignKey(_) => references.push(constraint.clone()),
+                ConstraintKind::ForeignKey(_) => references.push(Arc::new(constraint.clone())),
             }
         }
         let mut generated = Vec::new();
@@ -338,71 +314,13 @@ impl TableWriter {
         self.write_entries(&key, &row, context)?;
         self.write_witness(&key, context)?;
         context.put_row(key.clone(), &row)?;
-        context.note_written(&key);
+        context.note_written(&key)?;
         self.queue_references(&row, None, context)?;
         if let Some(triggers) = &self.triggers {
             triggers.after_row(TriggerEvent::Insert, None, Some(&row), &[], context)?;
         }
         self.check_views(&row, context)?;
         Ok(row)
-    }
-
-    /// Writes changed rows. `set` are the columns that the statement names. Triggers can leave rows
-    /// out, which are `None` then.
-    pub(crate) fn update(
-        &self,
-        changes: Vec<Change>,
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Vec<Option<Change>>> {
-        if changes.len() < 2 || !self.precede_updates() {
-            return self.update_at_once(changes, set, context);
-        }
-        // The triggers of a row see what became of the rows before it.
-        in_turn(&changes, context, |changes, context| {
-            self.update_at_once(changes.to_vec(), set, context)
-        })
-    }
-
-    fn update_at_once(
-        &self,
-        changes: Vec<Change>,
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Vec<Option<Change>>> {
-        let settled: Result<Vec<Option<Change>>> = match self.precede_updates() {
-            true => changes.into_iter().map(|one| self.before_update(one, set, context)).collect(),
-            false => Ok(changes.into_iter().map(Some).collect()),
-        };
-        self.write_changes(settled?, set, context)
-    }
-
-    /// Whether triggers fire for single rows before they are changed.
-    fn precede_updates(&self) -> bool {
-        match &self.parts {
-            Some(parts) => parts.precede_updates,
-            None => self.triggers.as_ref().is_some_and(|all| all.precede(TriggerEvent::Update)),
-        }
-    }
-
-    fn before_update(
-        &self,
-        mut change: Change,
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Option<Change>> {
-        if let Some(parts) = &self.parts {
-            return parts.before_update(change, set, context);
-        }
-        let Some(triggers) = self.triggers.as_ref().filter(|_| self.precede_updates()) else {
-            return Ok(Some(change));
-        };
-        let (event, old) = (TriggerEvent::Update, Some(&change.old));
-        let Some(new) = triggers.before_row(event, old, Some(change.new), set, context)? else {
-            return Ok(None);
-        };
-        change.new = new;
-        Ok(Some(change))
     }
 
     /// Relies on a row that is about to be deleted or written again, and deletes its pieces.
@@ -425,8 +343,7 @@ impl TableWriter {
             let read = live(old);
             if read == stored || read == live(&stored_row(&self.table, key, &stored, context)?) {
                 context.transaction()?.delete_pieces(key, &stored);
-                context.note_written(key);
-                return Ok(());
+                return context.note_written(key);
             }
         }
         let message = format!(
@@ -436,64 +353,6 @@ impl TableWriter {
         let hint = "Consider using an AFTER trigger instead of a BEFORE trigger to propagate \
                     changes to other rows.";
         Err(Error::new(state::TRIGGERED_CHANGE, message).hint(hint).into())
-    }
-
-    /// All old entries go before new ones come, so that rows can exchange their values.
-    fn write_changes(
-        &self,
-        changes: Vec<Option<Change>>,
-        set: &[usize],
-        context: &mut Context,
-    ) -> Result<Vec<Option<Change>>> {
-        if let Some(parts) = &self.parts {
-            return parts.write_changes(changes, set, context);
-        }
-        // Checks and conditions can call functions that write: none runs while a row lacks entries.
-        let mut changes = changes;
-        for change in changes.iter_mut().flatten() {
-            change.new = self.completed(std::mem::take(&mut change.new), context)?;
-        }
-        if !self.is_view() {
-            for change in changes.iter().flatten() {
-                self.clear_old(change, context)?;
-            }
-            for change in changes.iter_mut().flatten() {
-                self.write_new(change, context)?;
-            }
-        }
-        for change in changes.iter().flatten() {
-            if let Some(triggers) = self.triggers.as_ref().filter(|_| !self.is_view()) {
-                let (old, new) = (Some(&change.old), Some(&change.new));
-                triggers.after_row(TriggerEvent::Update, old, new, set, context)?;
-            }
-            self.check_views(&change.new, context)?;
-        }
-        Ok(changes)
-    }
-
-    /// Removes what a changed row no longer has: entries, and its place if its key changes.
-    fn clear_old(&self, change: &Change, context: &mut Context) -> Result<()> {
-        self.take_row("updated", &change.key, &change.old, context)?;
-        let moves = self.moves(&change.old, &change.new);
-        if moves {
-            context.transaction()?.delete(change.key.clone());
-            self.remove_witness(&change.key, context)?;
-        }
-        self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)
-    }
-
-    /// Writes a changed row whose old entries are gone.
-    fn write_new(&self, change: &mut Change, context: &mut Context) -> Result<()> {
-        let old_key = change.key.clone();
-        if self.moves(&change.old, &change.new) {
-            change.key = self.new_key(&change.new, context)?;
-            self.write_witness(&change.key, context)?;
-            context.note_written(&change.key);
-        }
-        self.write_changed_entries(&old_key, change, context)?;
-        context.put_row(change.key.clone(), &change.new)?;
-        self.queue_references(&change.new, Some(&change.old), context)?;
-        self.queue_referring(&change.old, Some(&change.new), context)
     }
 
     /// Returns whether the row is deleted, and not kept by a trigger.
@@ -534,14 +393,31 @@ impl TableWriter {
         Ok(true)
     }
 
-    /// Writes a row that was there in another form, whose references need no check.
-    pub(crate) fn load(&self, old_key: &Bytes, row: &[Datum], context: &mut Context) -> Result<()> {
+    /// Says that no other transaction knows the storages of the table.
+    pub(crate) fn note_new_storages(&self, context: &mut Context) -> Result<()> {
+        let indexes = self.table.indexes.iter().map(|index| index.storage);
+        let transaction = context.transaction()?;
+        indexes
+            .chain([self.table.storage])
+            .for_each(|storage| transaction.note_new_storage(storage));
+        Ok(())
+    }
+
+    /// Writes a row that was there in another form, whose references need no check. Its entries are
+    /// only collected.
+    pub(crate) fn load(
+        &self,
+        old_key: &Bytes,
+        row: &[Datum],
+        entries: &mut RowSorter,
+        context: &mut Context,
+    ) -> Result<()> {
         let key = match self.table.primary_key() {
             Some(_) => self.new_key(row, context)?,
             // Rows without a primary key keep their order.
             None => row_key(&self.table, &old_key[4..]),
         };
-        self.write_entries(&key, row, context)?;
+        self.collect_entries(None, &key, row, entries, context)?;
         self.write_witness(&key, context)?;
         context.put_row(key, row)
     }

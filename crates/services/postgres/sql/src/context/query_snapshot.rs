@@ -6,6 +6,7 @@ use std::mem::swap;
 use std::sync::Arc;
 
 use rows::Span;
+use rows::limits::STAGES_LEVEL;
 use transactions::{Snapshot, Unready};
 
 use super::{Context, Isolation};
@@ -21,34 +22,30 @@ pub(crate) struct QuerySnapshot {
     isolation: Isolation,
     /// A query that begins again sets it back, and later statements must not repeat their numbers.
     random_state: u64,
-    /// Microseconds since 2000-01-01 UTC.
-    taken_at: i64,
+    /// When its rest has to be read, below the feature level at which snapshots are held.
+    due_at: Option<i64>,
 }
 
 impl QuerySnapshot {
     /// At other levels, the whole transaction has this view, and ends when it is too old.
     pub(crate) fn is_due(&self, now: i64) -> bool {
-        self.isolation == Isolation::ReadCommitted && now - self.taken_at >= CURSOR_SNAPSHOT_MICROS
+        self.isolation == Isolation::ReadCommitted
+            && self.due_at.is_some_and(|due_at| now >= due_at)
     }
 }
 
 impl Context {
-    /// For a query that reads within `spans`. `None` if the transaction has more than `writes_max`
-    /// writes there.
-    pub(crate) fn query_snapshot(
-        &mut self,
-        spans: &[Span],
-        writes_max: usize,
-    ) -> Result<Option<QuerySnapshot>> {
+    pub(crate) fn query_snapshot(&mut self, _: &[Span], _: usize) -> Result<Option<QuerySnapshot>> {
         let catalog = self.catalog()?;
-        let rows = self.transaction()?.snapshot(spans, writes_max);
-        Ok(rows.map(|rows| QuerySnapshot {
-            rows,
+        let transaction = self.transaction()?;
+        let is_held = transaction.feature_level() >= STAGES_LEVEL;
+        Ok(Some(QuerySnapshot {
+            rows: transaction.snapshot(),
             catalog,
             settings: self.settings.clone(),
             isolation: self.transaction.isolation,
             random_state: self.random_state,
-            taken_at: self.now,
+            due_at: (!is_held).then_some(self.now + CURSOR_SNAPSHOT_MICROS),
         }))
     }
 

@@ -40,7 +40,8 @@ impl Context {
     /// Takes back what was written and checked since. The snapshot stays, and reads are still
     /// checked.
     pub(crate) fn roll_back_to(&mut self, savepoint: &Savepoint) {
-        let Some(transaction) = &mut self.transaction.rows else { return };
+        let open = self.transaction.rows.as_mut().filter(|transaction| !transaction.is_sealed());
+        let Some(transaction) = open else { return };
         if savepoint.written != transaction.savepoint() {
             transaction.roll_back_to(savepoint.written);
             self.forget_changed_catalog();

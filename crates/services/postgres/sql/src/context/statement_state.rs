@@ -1,9 +1,8 @@
 //! What a session keeps while one statement runs. After a wait it runs again, as another attempt.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use sql_types::error::Error;
+use transactions::{KeySet, ReadMark, Savepoint};
 
 use super::Run;
 use super::postponed_claims::PostponedClaims;
@@ -11,7 +10,7 @@ use super::sleep::Sleep;
 use super::tables_in_use::TablesInUse;
 use super::waiting::Waiting;
 use crate::plpgsql::cursors::Cursors;
-use crate::write::{AfterTriggers, DeferredCheck};
+use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
 #[derive(Default)]
 pub(crate) struct StatementState {
@@ -19,13 +18,15 @@ pub(crate) struct StatementState {
     pub(crate) start: i64,
     pub(crate) run: Run,
     /// Constraints that are checked when it ends.
-    pub(crate) pending: Vec<DeferredCheck>,
+    pub(crate) pending: Queue<DeferredCheck>,
     /// Triggers that fire when it ends.
     pub(crate) after: AfterTriggers,
     /// What became of the rows that the host was to move.
     pub(crate) moved: Option<Result<(), Error>>,
     /// Rows that it has written.
-    pub(super) written: BTreeSet<Bytes>,
+    pub(super) written: KeySet,
+    /// What its transaction had written and read before it.
+    pub(super) began_at: (Savepoint, ReadMark),
     /// Rows that it was about to write when others changed one of them.
     pub(super) overtaken: Vec<Bytes>,
     pub(super) tables_in_use: TablesInUse,
@@ -57,13 +58,14 @@ impl StatementState {
     /// Drops what refers to the transaction that has ended.
     pub(super) fn end_transaction(&mut self) {
         self.forget_writes();
+        self.began_at = Default::default();
         self.cursors_before = Cursors::default();
         self.run = Run::default();
     }
 
-    fn forget_writes(&mut self) {
-        self.pending.clear();
+    pub(super) fn forget_writes(&mut self) {
+        self.pending = Queue::default();
         self.after.clear();
-        self.written.clear();
+        self.written = KeySet::default();
     }
 }

@@ -13,6 +13,8 @@
 //!
 //! Not here: which tables a statement locks (`ddl::locked_tables`).
 
+mod changed_rows;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,6 +24,7 @@ use rows::{Span, Timestamp};
 use sql_types::error::{Error, state};
 use transactions::{Check, Patience, is_advisory};
 
+pub(crate) use self::changed_rows::ChangedRows;
 use super::{Claim, Context, Isolation};
 use crate::catalog::{Relation, RelationKind, SEQUENCE_STORAGE, descriptor_key, storage_prefix};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
@@ -69,6 +72,9 @@ struct Grant {
 #[derive(Default)]
 pub(super) struct TableLocks {
     granted: BTreeMap<u32, Grant>,
+    /// By table: the spans in which it changes many rows, and those that are to be reserved next.
+    reserved: BTreeMap<u32, Span>,
+    wanted: BTreeMap<u32, Span>,
     /// Tables whose locks it shares.
     used: BTreeSet<u32>,
     /// Relations that no other transaction sees.
@@ -87,15 +93,23 @@ pub(super) struct TableLocks {
 impl TableLocks {
     pub(super) fn begin_statement(&mut self) {
         (self.restarts, self.yields) = (0, 0);
+        self.wanted.clear();
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.granted.is_empty()
+        self.granted.is_empty() && self.reserved.is_empty()
+    }
+
+    /// What the host is to reserve.
+    fn spans(&self) -> Vec<Span> {
+        let tables = self.granted.values().filter_map(|grant| grant.rows.clone());
+        tables.chain(self.reserved.values().cloned()).collect()
     }
 
     /// The transaction has failed, and holds nothing any more.
     pub(super) fn end_grants(&mut self) {
         self.granted.clear();
+        self.reserved.clear();
     }
 
     fn lacks(&self, TableLock { table, mode }: &TableLock) -> bool {
@@ -219,7 +233,7 @@ impl Context {
             return Ok(());
         }
         locks.restarts += 1;
-        let spans = locks.granted.values().filter_map(|grant| grant.rows.clone()).collect();
+        let spans = locks.spans();
         self.renew_unused_view();
         Err(Need::Reserve(spans).into())
     }
@@ -247,7 +261,7 @@ impl Context {
 
     /// Makes the locks a part of the commit. No savepoint takes that back.
     pub(crate) fn commit_table_locks(&mut self) -> Result<()> {
-        if self.transaction.table_locks.is_empty() || !self.has_writes() {
+        if self.transaction.table_locks.granted.is_empty() || !self.has_writes() {
             return Ok(());
         }
         let granted = self.transaction.table_locks.granted.iter();
@@ -321,7 +335,7 @@ impl Context {
             || !self.transaction.table_locks.is_view_used
     }
 
-    /// Whether the transaction has locked a table.
+    /// Whether the transaction has locked a table, or reserved rows of one.
     pub(crate) fn holds_tables(&self) -> bool {
         !self.transaction.table_locks.is_empty()
     }
@@ -332,8 +346,9 @@ impl Context {
 
     /// What the leader calls the tables that the transaction uses and has not locked.
     pub(crate) fn used_table_locks(&self) -> Vec<Bytes> {
-        let TableLocks { used, granted, .. } = &self.transaction.table_locks;
-        used.iter().filter(|oid| !granted.contains_key(oid)).map(|oid| leader_lock(*oid)).collect()
+        let TableLocks { used, granted, reserved, .. } = &self.transaction.table_locks;
+        let is_held = |oid: &u32| granted.contains_key(oid) || reserved.contains_key(oid);
+        used.iter().filter(|oid| !is_held(oid)).map(|oid| leader_lock(*oid)).collect()
     }
 
     /// The lock that sessions of this node share for this use. That of writers is named after the

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use rows::Span;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::{Check, Direction, Phase};
+use transactions::{Check, Direction, Phase, RowSorter};
 
 use crate::catalog::{
     ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Relation, storage_prefix,
@@ -122,7 +122,7 @@ pub(super) fn has_any_row(context: &mut Context, table: &Relation) -> Result<boo
     Ok(!context.scan(&span, Direction::Ascending, 1, Check::Never)?.is_empty())
 }
 
-/// Inserts the rows of a query, and returns their number.
+/// Inserts the rows of a query into a table with new storages, and returns their number.
 pub(super) fn insert_all(
     context: &mut Context,
     writer: &TableWriter,
@@ -130,11 +130,12 @@ pub(super) fn insert_all(
 ) -> Result<usize> {
     let rows = RowSpool::default().fill(execute::open(query, context)?.as_mut(), context)?;
     let (count, mut rows) = (rows.len(), rows.into_rows());
-    context.temp_space.progress.begin(Some(Phase::Writing));
-    while let Some(row) = rows.next_row()? {
+    writer.note_new_storages(context)?;
+    for number in 0.. {
+        let Some(row) = rows.next_row()? else { break };
         context.burn(4)?;
+        context.report(Phase::Writing, number);
         writer.insert(row, context)?;
-        context.temp_space.progress.add_rows(1);
     }
     Ok(count)
 }
@@ -173,16 +174,39 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
     }
     let writer = writer_of_older_rows(context, &table)?;
     context.note_written_table(table.oid);
+    if work.rewrite && table.storage != before.storage {
+        writer.note_new_storages(context)?;
+    }
+    // A table may refer to itself, so its entries come first.
+    let has_entries = work.rewrite || !work.new_indexes.is_empty();
+    let (mut entries, mut number) = (RowSorter::default(), 0);
     each_row(context, before, check, |context, key, value| {
+        context.report(if work.rewrite { Phase::Rewriting } else { Phase::Indexing }, number);
+        number += 1;
         let row = stored_row(before, key, value, context)?;
         let mark = context.transaction()?.read_mark();
-        move_row(context, &writer, &table, &work, key, row)?;
+        let row = new_row(context, &writer, &table, &work, row)?;
+        let written = match work.rewrite {
+            true => writer.load(key, &row, &mut entries, context),
+            false if has_entries => {
+                writer.collect_entries(Some(&work.new_indexes), key, &row, &mut entries, context)
+            }
+            false => writer.check_references(&row, &work.new_references, context),
+        };
+        written.map_err(|fail| explained(fail, &table))?;
         if check == Check::Never {
             // The referred rows stay for the same reason.
             context.transaction()?.forget_reads_since(mark);
         }
         Ok(())
     })?;
+    writer.write_collected(entries, context).map_err(|fail| explained(fail, &table))?;
+    if has_entries && !work.new_references.is_empty() {
+        each_row(context, &table, Check::Never, |context, key, value| {
+            let row = stored_row(&table, key, value, context)?;
+            writer.check_references(&row, &work.new_references, context)
+        })?;
+    }
     crate::write::end_statement(context)
 }
 
@@ -235,14 +259,14 @@ fn each_row(
     }
 }
 
-fn move_row(
+/// A row in its new form, checked if the work asks for that.
+fn new_row(
     context: &mut Context,
     writer: &TableWriter,
     table: &Arc<Relation>,
     work: &Work,
-    key: &Bytes,
     old: Row,
-) -> Result<()> {
+) -> Result<Row> {
     let mut row = old.clone();
     row.resize(table.columns.len(), Datum::Null);
     for (column, value) in &work.values {
@@ -251,14 +275,7 @@ fn move_row(
     if work.validate || work.rewrite {
         row = writer.completed(row, context).map_err(|fail| explained(fail, table))?;
     }
-    let written = if work.rewrite {
-        writer.load(key, &row, context)
-    } else {
-        let mut indexes = work.new_indexes.iter();
-        indexes.try_for_each(|index| writer.build_index(*index, key, &row, context))
-    };
-    written.map_err(|fail| explained(fail, table))?;
-    writer.check_references(&row, &work.new_references, context)
+    Ok(row)
 }
 
 /// A row that was there before does not read "new row" in errors.

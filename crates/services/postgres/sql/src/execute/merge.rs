@@ -1,31 +1,38 @@
 //! MERGE. All rows are found before the first one is written.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
+use transactions::{KeySet, Phase};
 
 use super::writes::{Written, assign, set_columns};
-use super::{collect, evaluate_all, is_true, open as open_node};
+use super::{RowSpool, evaluate_all, is_true, open as open_node};
 use crate::catalog::TriggerEvent;
-use crate::context::Context;
+use crate::context::{ChangedRows, Context};
 use crate::outcome::Result;
 use crate::plan::{Merge, MergeStep};
-use crate::write::Change;
+use crate::write::{Change, Queue};
 
 pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("MERGE")?;
-    let rows = collect(open_node(&merge.source, context)?.as_mut(), context)?;
-    let (width, mut seen, mut count) = (merge.table.columns.len(), BTreeSet::new(), 0_usize);
+    let (width, mut seen, mut count) = (merge.table.columns.len(), KeySet::default(), 0_usize);
     let key = |row: &[Datum]| match &row[merge.from + width] {
         Datum::Bytes(key) => Some(Bytes::copy_from_slice(key)),
         _ => None,
     };
-    let keys: Vec<Bytes> = rows.iter().filter_map(|row| key(row)).collect();
-    context.lock_all(keys.iter())?;
-    for row in rows {
+    let mut source = open_node(&merge.source, context)?;
+    let (mut rows, mut changed) = (Queue::default(), ChangedRows::default());
+    while let Some(row) = source.next(context)? {
+        context.burn(1)?;
+        key(&row).iter().for_each(|key| changed.add(key, context));
+        rows.add(row, context)?;
+    }
+    drop(source);
+    context.lock_changed(changed)?;
+    for (number, row) in rows.into_items().enumerate() {
+        let row = row?;
         context.burn(4)?;
+        context.report(Phase::Writing, number);
         let key = key(&row);
         let mut step = &MergeStep::Nothing;
         for clause in merge.clauses.iter().filter(|clause| clause.is_for(key.is_some())) {
@@ -41,7 +48,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
                 merge.writer.insert(new, context)?.is_some()
             }
             (MergeStep::Nothing, _) | (_, None) => false,
-            (_, Some(key)) if !seen.insert(key.clone()) => {
+            (_, Some(key)) if !context.add_new_key(&mut seen, &key)? => {
                 let message = "MERGE command cannot affect row a second time";
                 let hint = "Ensure that not more than one source row matches any one target row.";
                 return Err(Error::new(state::CARDINALITY_VIOLATION, message).hint(hint).into());
@@ -51,13 +58,12 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
                 let mut new = old.clone();
                 assign(assignments, &row, &mut new, context)?;
                 let set = set_columns(assignments);
-                let changes = vec![Change { key, old, new }];
-                merge.writer.update(changes, &set, context)?.iter().any(Option::is_some)
+                merge.writer.update_one(Change::new(key, old, new), &set, context)?.is_some()
             }
         };
         count += usize::from(is_written);
     }
-    Ok(Written { rows: Vec::new(), tag: format!("MERGE {count}") })
+    Ok(Written { rows: RowSpool::default(), tag: format!("MERGE {count}") })
 }
 
 /// Fires the triggers that do not ask for each row, one event after the other.

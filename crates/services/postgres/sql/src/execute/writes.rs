@@ -3,21 +3,23 @@
 //! All rows are found before the first one is written, so that a statement never meets its own.
 //! Subqueries that run between the writes, as in RETURNING, read the rows as they were before.
 //! Volatile functions of users do see them: their statement computes and writes row by row.
+//! The rows that were found, and those that RETURNING gives, spill.
 
 use bytes::Bytes;
 use sql_types::error::state;
 use sql_types::value::datum::Datum;
+use transactions::{KeySet, Phase};
 
-use super::{Ready, Row, collect, evaluate, evaluate_all, is_true, merge, open as open_node};
+use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node};
 use crate::catalog::TriggerEvent;
-use crate::context::Context;
+use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Delete, Expr, Insert, MergeStep, Node, OnConflict, PlanKind, Update};
-use crate::write::{Change, TableWriter, in_turn};
+use crate::write::{Change, Queue, TableWriter, in_turn};
 
 pub(crate) struct Written {
     /// What RETURNING asks for.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: RowSpool,
     pub(crate) tag: String,
 }
 
@@ -30,6 +32,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         PlanKind::Query { .. } | PlanKind::Call(_) => None,
     };
     if let Some(table) = table {
+        context.reserve_wanted()?;
         context.rely_on_resolved(Some(table.oid))?;
         context.note_written_table(table.oid);
     }
@@ -45,7 +48,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         PlanKind::Merge(merge) => merge::run(merge, context),
         PlanKind::Call(_) => unreachable!("CALL is no part of another statement"),
         PlanKind::Query { root, .. } => {
-            let rows = collect(open_node(root, context)?.as_mut(), context)?;
+            let rows = RowSpool::default().fill(open_node(root, context)?.as_mut(), context)?;
             let tag = format!("SELECT {}", rows.len());
             Ok(Written { rows, tag })
         }
@@ -122,24 +125,28 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     }
     let mut source = open_node(&insert.source, context)?;
     if !context.statement.run.collects_first {
-        source = Box::new(Ready(collect(source.as_mut(), context)?.into()));
+        source = Box::new(RowSpool::default().fill(source.as_mut(), context)?.into_rows());
     }
     context.statement.run.notes_written |=
         insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
-    let (mut count, mut returned) = (0_u64, Vec::new());
-    while let Some(row) = source.next(context)? {
+    let (mut count, mut returned) = (0_u64, RowSpool::default());
+    let mut changed = ChangedRows::default();
+    for number in 0.. {
+        let Some(row) = source.next(context)? else { break };
         context.burn(4)?;
+        context.report(Phase::Writing, number);
         let written = match &insert.conflict {
-            Some(conflict) => upsert(&insert.writer, conflict, row, context)?,
+            Some(conflict) => upsert(&insert.writer, conflict, row, &mut changed, context)?,
             None => insert.writer.insert(row, context)?.map(|row| (row, false)),
         };
         let Some((mut written, was_there)) = written else { continue };
         count += 1;
         if !insert.returning.is_empty() {
             written.push(Datum::Int(i64::from(was_there)));
-            returned.push(evaluate_all(&insert.returning, &written, context)?);
+            returned.push(evaluate_all(&insert.returning, &written, context)?, context)?;
         }
     }
+    context.reserve_if_many(changed)?;
     Ok(Written { rows: returned, tag: format!("INSERT 0 {count}") })
 }
 
@@ -149,6 +156,7 @@ fn upsert(
     writer: &TableWriter,
     conflict: &OnConflict,
     row: Row,
+    changed: &mut ChangedRows,
     context: &mut Context,
 ) -> Result<Option<(Row, bool)>> {
     let Some(row) = writer.prepared(row, context)? else { return Ok(None) };
@@ -156,11 +164,12 @@ fn upsert(
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
     };
     let Some(update) = &conflict.update else { return Ok(None) };
-    if context.is_written_now(&key) {
+    if context.is_written_now(&key)? {
         let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
         return refuse(state::CARDINALITY_VIOLATION, message);
     }
-    context.lock(&key, crate::locks::Strength::Exclusive, true)?;
+    changed.add(&key, context);
+    context.lock_all(std::iter::once(&key))?;
     let mut both = old.clone();
     both.extend(row);
     if let Some(condition) = &update.condition
@@ -170,9 +179,8 @@ fn upsert(
     }
     let mut new = old.clone();
     assign(&update.assignments, &both, &mut new, context)?;
-    let change = Change { key, old, new };
-    let mut written = writer.update(vec![change], &set_columns(&update.assignments), context)?;
-    Ok(written.pop().flatten().map(|change| (change.new, true)))
+    let set = set_columns(&update.assignments);
+    Ok(writer.update_one(Change::new(key, old, new), &set, context)?.map(|new| (new, true)))
 }
 
 pub(super) fn set_columns(assignments: &[(usize, Expr)]) -> Vec<usize> {
@@ -191,84 +199,108 @@ pub(super) fn assign(
     Ok(())
 }
 
-/// The rows that a statement writes: each once, with its key and what was joined. They are locked,
-/// unless there are very many.
+/// A row that a statement writes: its key, and its columns with what was joined.
+type Target = (Bytes, Row);
+
+/// Each row once. They are locked or reserved.
 fn targets(
-    source: &std::sync::Arc<crate::plan::Node>,
+    source: &std::sync::Arc<Node>,
     width: usize,
     context: &mut Context,
-) -> Result<Vec<(Bytes, Row)>> {
-    let rows = collect(open_node(source, context)?.as_mut(), context)?;
-    let mut seen = std::collections::BTreeSet::new();
-    let (is_single, mut targets) = (rows.len() == 1, Vec::with_capacity(rows.len()));
-    for row in rows {
+) -> Result<Queue<Target>> {
+    let mut rows = open_node(source, context)?;
+    let may_repeat = !matches!(source.unmeasured(), Node::Scan(_));
+    let (mut targets, mut seen) = (Queue::default(), KeySet::default());
+    let mut changed = ChangedRows::default();
+    while let Some(row) = rows.next(context)? {
+        context.burn(1)?;
         let Datum::Bytes(key) = &row[width] else { continue };
         let key = Bytes::copy_from_slice(key);
-        if key.is_empty() {
-            // The row of a view, whose triggers write.
-            targets.push((key, row));
-            continue;
+        // The row of a view has no key: its triggers write.
+        if !key.is_empty() {
+            // Of several parts of a statement, the first one writes a row.
+            if context.is_written_now(&key)?
+                || (may_repeat && !context.add_new_key(&mut seen, &key)?)
+            {
+                continue;
+            }
+            changed.add(&key, context);
         }
-        // Of several parts of a statement, the first one writes a row.
-        if !context.is_written_now(&key) && (is_single || seen.insert(key.clone())) {
-            targets.push((key, row));
-        }
+        targets.add((key, row), context)?;
     }
-    if targets.first().is_some_and(|(key, _)| !key.is_empty()) {
-        context.lock_all(targets.iter().map(|(key, _)| key))?;
-    }
+    context.lock_changed(changed)?;
     Ok(targets)
+}
+
+/// The rows that no trigger has left out: their number, and what RETURNING asks for.
+#[derive(Default)]
+struct Updated {
+    count: usize,
+    rows: RowSpool,
 }
 
 fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("UPDATE")?;
-    let width = update.table.columns.len();
-    let targets = targets(&update.source, width, context)?;
-    let written = match context.statement.run.collects_first {
-        true => in_turn(&targets, context, |rows, context| update_rows(update, rows, context))?,
-        false => update_rows(update, &targets, context)?,
-    };
-    let tag = format!("UPDATE {}", written.len());
-    Ok(Written { rows: if update.returning.is_empty() { Vec::new() } else { written }, tag })
+    let targets = targets(&update.source, update.table.columns.len(), context)?;
+    let mut updated = Updated::default();
+    match context.statement.run.collects_first {
+        true => {
+            updated = in_turn(targets, context, |rows, updated, context| {
+                update_rows(update, rows, updated, context)
+            })?;
+        }
+        false => update_rows(update, targets, &mut updated, context)?,
+    }
+    Ok(Written { rows: updated.rows, tag: format!("UPDATE {}", updated.count) })
 }
 
-/// Returns what RETURNING asks for, for each row that no trigger left out.
 fn update_rows(
     update: &Update,
-    targets: &[(Bytes, Row)],
+    targets: Queue<Target>,
+    updated: &mut Updated,
     context: &mut Context,
-) -> Result<Vec<Row>> {
-    let width = update.table.columns.len();
-    let mut changes = Vec::with_capacity(targets.len());
-    for (key, row) in targets {
+) -> Result<()> {
+    let (width, mut changes) = (update.table.columns.len(), Queue::default());
+    for target in targets.into_items() {
+        let (key, mut row) = target?;
         context.burn(4)?;
         let mut new = row[..width].to_vec();
-        assign(&update.assignments, row, &mut new, context)?;
-        changes.push(Change { key: key.clone(), old: row[..width].to_vec(), new });
+        assign(&update.assignments, &row, &mut new, context)?;
+        let joined = if update.returning.is_empty() { Row::new() } else { row.split_off(width) };
+        row.truncate(width);
+        let mut change = Change::new(key, row, new);
+        change.joined = joined;
+        changes.add(change, context)?;
     }
     let written = update.writer.update(changes, &set_columns(&update.assignments), context)?;
-    let mut returned = Vec::with_capacity(written.len());
-    for (change, (_, row)) in written.into_iter().zip(targets) {
-        let Some(Change { mut new, .. }) = change else { continue };
-        new.extend_from_slice(if update.returning.is_empty() { &[] } else { &row[width..] });
-        returned.push(evaluate_all(&update.returning, &new, context)?);
+    updated.count += written.len();
+    if update.returning.is_empty() {
+        return Ok(());
     }
-    Ok(returned)
+    for change in written.into_items() {
+        let Change { mut new, joined, .. } = change?;
+        context.burn(1)?;
+        new.extend(joined);
+        updated.rows.push(evaluate_all(&update.returning, &new, context)?, context)?;
+    }
+    Ok(())
 }
 
 fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("DELETE")?;
     let width = delete.table.columns.len();
     let targets = targets(&delete.source, width, context)?;
-    let (mut rows, mut count) = (Vec::new(), 0_usize);
-    for (key, row) in targets {
+    let (mut rows, mut count) = (RowSpool::default(), 0_usize);
+    for (number, target) in targets.into_items().enumerate() {
+        let (key, row) = target?;
         context.burn(4)?;
+        context.report(Phase::Writing, number);
         if !delete.writer.delete(&key, &row[..width], context)? {
             continue;
         }
         count += 1;
         if !delete.returning.is_empty() {
-            rows.push(evaluate_all(&delete.returning, &row, context)?);
+            rows.push(evaluate_all(&delete.returning, &row, context)?, context)?;
         }
     }
     Ok(Written { rows, tag: format!("DELETE {count}") })

@@ -1,6 +1,11 @@
 //! Commit: the last checks of a transaction, and its way to the host.
+//!
+//! A large transaction takes two steps. Its bulk is staged first, which may take minutes. Only then
+//! does it look at the catalog again, so it relies on the catalog's root for a moment only.
 
+use rows::Commit;
 use sql_types::error::state;
+use transactions::Phase;
 
 use super::Session;
 use super::transaction_block::End;
@@ -10,43 +15,71 @@ use crate::step::{Need, Outcome};
 impl Session {
     /// Answers [`Need::Stage`]. An error is the outcome of the whole transaction.
     pub fn provide_staged(&mut self, staged: Result<(), Outcome>) {
+        self.context.transaction.is_staged = staged.is_ok();
         self.outcome = staged.err();
+    }
+
+    /// Whether the last [`Need::Commit`] is the rest of a transaction whose bulk is staged.
+    pub fn commits_stage(&self) -> bool {
+        self.context.transaction.is_staged && !self.is_on_errand()
     }
 
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
-        if !self.committing {
-            let detached = self.detach_portals();
-            let checked = detached
-                .and_then(|()| crate::write::check_deferred(&mut self.context))
-                .and_then(|()| self.context.check_guard())
-                .and_then(|()| self.context.prepare_listens())
-                .and_then(|()| self.context.commit_table_locks())
-                .and_then(|()| self.context.commit_catalog());
-            if let Err(fail) = checked {
+        if self.committing && (self.outcome.is_some() || !self.context.is_sealed()) {
+            return self.end_commit();
+        }
+        match self.prepare_commit() {
+            Ok(Some(commit)) => {
+                self.committing = true;
+                Err(Need::Commit(Box::new(commit)).into())
+            }
+            Ok(None) => {
+                self.committing = false;
+                self.end_block();
+                Ok(End::Committed)
+            }
+            Err(fail) => {
                 // An error here ends the transaction, as a refused commit does.
                 if matches!(fail, Fail::Error(_)) {
                     self.roll_back();
                 }
-                return Err(fail);
+                Err(fail)
             }
-            self.context.commit_references();
-            let transaction = match self.context.has_writes() {
-                true => self.context.take_transaction(),
-                false => None,
-            };
-            let Some(transaction) = transaction else {
-                self.end_block();
-                return Ok(End::Committed);
-            };
-            let Some(commit) = self.context.temporary_rows.take_from(transaction.commit()) else {
-                self.context.keep_catalog();
-                self.end_block();
-                return Ok(End::Committed);
-            };
-            self.committing = true;
-            return Err(Need::Commit(Box::new(commit)).into());
         }
+    }
+
+    /// `None` if there is nothing to send.
+    fn prepare_commit(&mut self) -> Result<Option<Commit>> {
+        if !self.committing {
+            self.detach_portals()?;
+            crate::write::check_deferred(&mut self.context)?;
+            self.context.check_guard()?;
+            self.context.prepare_listens()?;
+            self.context.commit_table_locks()?;
+            self.context.commit_references();
+            let bulk = self.context.take_bulk();
+            // From here on, nothing may take the transaction back to a savepoint.
+            self.committing = self.context.is_sealed();
+            if let Some(bulk) = bulk {
+                self.context.temp_space.progress.begin(Some(Phase::Staging));
+                return Err(Need::Stage(Box::new(bulk)).into());
+            }
+        }
+        self.context.commit_catalog()?;
+        if !self.context.has_writes() {
+            return Ok(None);
+        }
+        let Some(transaction) = self.context.take_transaction() else { return Ok(None) };
+        let commit = self.context.temporary_rows.take_from(transaction.commit());
+        if commit.writes.is_empty() && !self.context.transaction.is_staged {
+            self.context.keep_catalog();
+            return Ok(None);
+        }
+        Ok(Some(commit))
+    }
+
+    fn end_commit(&mut self) -> Result<End> {
         self.committing = false;
         match self.outcome.take().unwrap_or(Outcome::Unknown) {
             Outcome::Committed(_) => {

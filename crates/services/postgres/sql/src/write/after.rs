@@ -4,33 +4,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::value::datum::Row;
+use transactions::spill::TempSpace;
 
+use super::Queue;
 use super::triggers::QueuedTrigger;
 use crate::catalog::TriggerEvent;
+use crate::context::Context;
+use crate::execute::RowSpool;
+use crate::outcome::Result;
 
-/// By table and event.
-pub(super) type ChangedRows = BTreeMap<(u32, TriggerEvent), Images>;
-
-/// Rows as they were before the statement, and after it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Images {
-    pub(super) old: Arc<Vec<Row>>,
-    pub(super) new: Arc<Vec<Row>>,
-}
+/// By table and event: the rows as they were before the statement, and after it.
+pub(super) type TransitionTables = BTreeMap<(u32, TriggerEvent), [Arc<RowSpool>; 2]>;
 
 /// AFTER triggers that fire when the statement ends.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct AfterTriggers {
-    pub(super) queue: Vec<QueuedTrigger>,
-    /// Only for tables with triggers that name them.
-    pub(super) changed: ChangedRows,
+    pub(super) queue: Queue<QueuedTrigger>,
+    /// What becomes [`TransitionTables`]. Only for tables with triggers that name them.
+    changed: BTreeMap<(u32, TriggerEvent), [Queue<Row>; 2]>,
 }
 
 /// A place to go back to.
 #[derive(Debug, Default)]
 pub(crate) struct AfterMark {
     queued: usize,
-    changed: Vec<((u32, TriggerEvent), usize, usize)>,
+    changed: Vec<((u32, TriggerEvent), [usize; 2])>,
 }
 
 impl AfterTriggers {
@@ -44,18 +42,26 @@ impl AfterTriggers {
 
     pub(crate) fn mark(&self) -> AfterMark {
         let changed = self.changed.iter();
-        let changed = changed.map(|(place, rows)| (*place, rows.old.len(), rows.new.len()));
+        let changed = changed.map(|(place, rows)| (*place, rows.each_ref().map(Queue::len)));
         AfterMark { queued: self.queue.len(), changed: changed.collect() }
     }
 
     pub(crate) fn go_back_to(&mut self, mark: &AfterMark) {
         self.queue.truncate(mark.queued);
         for (place, rows) in &mut self.changed {
-            let known = mark.changed.iter().find(|(other, ..)| other == place);
-            let (old, new) = known.map_or((0, 0), |(_, old, new)| (*old, *new));
-            Arc::make_mut(&mut rows.old).truncate(old);
-            Arc::make_mut(&mut rows.new).truncate(new);
+            let known = mark.changed.iter().find(|(other, _)| other == place);
+            let lengths = known.map_or([0, 0], |(_, lengths)| *lengths);
+            rows.iter_mut().zip(lengths).for_each(|(rows, length)| rows.truncate(length));
         }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.queue.is_full() || self.changed.values().flatten().any(Queue::is_full)
+    }
+
+    pub(crate) fn spill_if_full(&mut self, space: &TempSpace) -> Result<()> {
+        self.queue.spill_if_full(space)?;
+        self.changed.values_mut().flatten().try_for_each(|rows| rows.spill_if_full(space))
     }
 
     pub(super) fn keep(
@@ -65,8 +71,27 @@ impl AfterTriggers {
         old: Option<Row>,
         new: Option<Row>,
     ) {
-        let rows = self.changed.entry((table, event)).or_default();
-        Arc::make_mut(&mut rows.old).extend(old);
-        Arc::make_mut(&mut rows.new).extend(new);
+        for (rows, row) in
+            self.changed.entry((table, event)).or_default().iter_mut().zip([old, new])
+        {
+            row.into_iter().for_each(|row| rows.push(row));
+        }
     }
+
+    pub(super) fn fire(self, context: &mut Context) -> Result<()> {
+        let mut tables = TransitionTables::new();
+        for (place, [old, new]) in self.changed {
+            tables.insert(place, [spooled(old, context)?, spooled(new, context)?]);
+        }
+        self.queue.into_items().try_for_each(|trigger| trigger?.fire(&tables, context))
+    }
+}
+
+fn spooled(rows: Queue<Row>, context: &mut Context) -> Result<Arc<RowSpool>> {
+    let mut spool = RowSpool::default();
+    for row in rows.into_items() {
+        context.burn(1)?;
+        spool.push(row?, context)?;
+    }
+    Ok(Arc::new(spool))
 }

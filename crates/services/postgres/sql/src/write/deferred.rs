@@ -6,16 +6,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::DeferredCheck;
+use transactions::spill::TempSpace;
+
+use super::{DeferredCheck, Queue};
 use crate::catalog::{Constraint, Relation};
+use crate::outcome::Result;
+
+/// By table and constraint: the first check that is yet to be made, and its position. So are all
+/// later ones of the constraint.
+pub(super) type OpenChecks = BTreeMap<(u32, u32), (usize, DeferredCheck)>;
 
 #[derive(Default)]
 pub(crate) struct Deferred {
-    /// Checks to be made, by number.
-    open: BTreeMap<u64, DeferredCheck>,
-    /// Checks that the transaction has made, the latest last.
-    made: Vec<(u64, DeferredCheck)>,
-    next: u64,
+    /// Also those that were made.
+    checks: Queue<DeferredCheck>,
+    open: Option<Arc<OpenChecks>>,
     /// What SET CONSTRAINTS said, by constraint; 0 stands for all.
     modes: Arc<BTreeMap<u32, bool>>,
 }
@@ -23,42 +28,67 @@ pub(crate) struct Deferred {
 /// How far the checks of a transaction were.
 #[derive(Clone, Default)]
 pub(crate) struct DeferredMark {
-    next: u64,
-    made: usize,
+    checks: usize,
+    open: Option<Arc<OpenChecks>>,
     modes: Arc<BTreeMap<u32, bool>>,
 }
 
 impl Deferred {
     pub(super) fn is_empty(&self) -> bool {
-        self.open.is_empty()
+        self.open.as_ref().is_none_or(|open| open.is_empty())
     }
 
     /// Whether open checks hold values of this column, or are compared with them.
     pub(crate) fn has_checks_of(&self, table: &Relation, column: usize) -> bool {
-        self.open.values().any(|check| check.concerns(table, column))
+        let mut open = self.open.iter().flat_map(|open| open.values());
+        open.any(|(_, check)| check.concerns(table, column))
     }
 
     pub(super) fn push(&mut self, check: DeferredCheck) {
-        self.open.insert(self.next, check);
-        self.next += 1;
+        let open = self.open.get_or_insert_default();
+        if !open.contains_key(&check.subject()) {
+            Arc::make_mut(open).insert(check.subject(), (self.checks.len(), check.clone()));
+        }
+        self.checks.push(check);
     }
 
-    pub(super) fn all(&self) -> Vec<(u64, DeferredCheck)> {
-        self.open.iter().map(|(number, check)| (*number, check.clone())).collect()
+    pub(crate) fn is_full(&self) -> bool {
+        self.checks.is_full()
+    }
+
+    pub(crate) fn spill_if_full(&mut self, space: &TempSpace) -> Result<()> {
+        self.checks.spill_if_full(space)
+    }
+
+    pub(super) fn all(&self) -> OpenChecks {
+        self.open.as_deref().cloned().unwrap_or_default()
     }
 
     /// Checks of constraints that SET CONSTRAINTS has made immediate.
-    pub(super) fn immediate(&self) -> Vec<(u64, DeferredCheck)> {
+    pub(super) fn immediate(&self) -> OpenChecks {
         let mut checks = self.all();
-        checks.retain(|(_, check)| !self.has(&check.constraint));
+        checks.retain(|_, (_, check)| !self.has(&check.constraint));
         checks
     }
 
-    pub(super) fn close(&mut self, checks: Vec<(u64, DeferredCheck)>) {
-        for (number, _) in &checks {
-            self.open.remove(number);
+    /// In the order in which they were queued.
+    pub(super) fn each<'a>(
+        &self,
+        open: &'a OpenChecks,
+    ) -> impl Iterator<Item = Result<DeferredCheck>> + use<'a> {
+        let first = open.values().map(|(first, _)| *first).min().unwrap_or(self.checks.len());
+        let is_open = |check: &DeferredCheck, position: usize| {
+            open.get(&check.subject()).is_some_and(|(first, _)| *first <= position)
+        };
+        self.checks.copies(first).zip(first..).filter_map(move |(check, position)| {
+            check.map(|check| is_open(&check, position).then_some(check)).transpose()
+        })
+    }
+
+    pub(super) fn close(&mut self, made: &OpenChecks) {
+        if let Some(open) = &mut self.open {
+            Arc::make_mut(open).retain(|subject, _| !made.contains_key(subject));
         }
-        self.made.extend(checks);
     }
 
     /// Whether a constraint waits until COMMIT.
@@ -76,14 +106,15 @@ impl Deferred {
     }
 
     pub(crate) fn mark(&self) -> DeferredMark {
-        DeferredMark { next: self.next, made: self.made.len(), modes: self.modes.clone() }
+        DeferredMark {
+            checks: self.checks.len(),
+            open: self.open.clone(),
+            modes: self.modes.clone(),
+        }
     }
 
     pub(crate) fn go_back_to(&mut self, mark: &DeferredMark) {
-        let made_since = self.made.split_off(mark.made.min(self.made.len()));
-        self.open.extend(made_since);
-        drop(self.open.split_off(&mark.next));
-        self.next = mark.next;
-        self.modes = mark.modes.clone();
+        self.checks.truncate(mark.checks);
+        (self.open, self.modes) = (mark.open.clone(), mark.modes.clone());
     }
 }

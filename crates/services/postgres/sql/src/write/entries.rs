@@ -37,8 +37,8 @@ pub(super) struct IndexWriter {
 const STORAGE_BYTES: usize = 4;
 
 /// The entry of a row in an index.
-struct Entry {
-    key: Bytes,
+pub(super) struct Entry {
+    pub(super) key: Bytes,
     /// No other row may have this key.
     unique: bool,
 }
@@ -54,7 +54,12 @@ impl IndexWriter {
         Ok(!evaluate_stored(predicate, row, context)?.is_true())
     }
 
-    fn entries(&self, row: &[Datum], place: &[u8], context: &mut Context) -> Result<Vec<Entry>> {
+    pub(super) fn entries(
+        &self,
+        row: &[Datum],
+        place: &[u8],
+        context: &mut Context,
+    ) -> Result<Vec<Entry>> {
         if !self.index.is_inverted() {
             return Ok(self.entry(row, place, context)?.into_iter().collect());
         }
@@ -103,7 +108,7 @@ impl TableWriter {
         self.indexes.iter().find(|writer| writer.index.primary)
     }
 
-    fn secondary(&self) -> impl Iterator<Item = &IndexWriter> {
+    pub(super) fn secondary(&self) -> impl Iterator<Item = &IndexWriter> {
         self.indexes.iter().filter(|writer| !writer.index.primary)
     }
 
@@ -155,7 +160,7 @@ impl TableWriter {
         }
     }
 
-    fn refuse_duplicate(
+    pub(super) fn refuse_duplicate(
         &self,
         writer: &IndexWriter,
         row: &[Datum],
@@ -257,12 +262,12 @@ impl TableWriter {
 
     pub(super) fn write_changed_entries(
         &self,
-        old_key: &Bytes,
+        key: &Bytes,
         change: &Change,
         context: &mut Context,
     ) -> Result<()> {
-        let place = change.key.slice(STORAGE_BYTES..);
-        let moves = *old_key != change.key;
+        let place = key.slice(STORAGE_BYTES..);
+        let moves = *key != change.key;
         for writer in self.secondary() {
             if !moves && writer.is_unchanged(&change.old, &change.new) {
                 continue;
@@ -326,26 +331,6 @@ impl TableWriter {
             }
         }
         Ok((keys, bytes))
-    }
-
-    /// Fills an index that is new, or was rebuilt.
-    pub(crate) fn build_index(
-        &self,
-        index: u32,
-        key: &Bytes,
-        row: &[Datum],
-        context: &mut Context,
-    ) -> Result<()> {
-        let place = key.slice(STORAGE_BYTES..);
-        for writer in self.secondary().filter(|writer| writer.index.oid == index) {
-            for entry in writer.entries(row, &place, context)? {
-                if entry.unique {
-                    self.claim(writer, &entry.key, row, context)?;
-                }
-                context.transaction()?.put(entry.key, place.clone());
-            }
-        }
-        Ok(())
     }
 }
 

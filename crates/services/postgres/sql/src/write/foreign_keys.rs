@@ -2,25 +2,27 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::is_integer;
-use sql_types::value::datum::Datum;
+use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
-use transactions::Check;
+use transactions::{Check, KeySet};
 
+use super::deferred::OpenChecks;
 use super::keys::is_witnessed;
-use super::{Change, Referring, TableWriter};
+use super::{Change, Queue, Queued, Referring, TableWriter};
 use crate::catalog::{
     Constraint, ConstraintKind, ForeignKey, ReferentialAction, Relation, TriggerEvent,
     storage_prefix,
 };
-use crate::context::{Context, TableMode, TableUse};
-use crate::execute::{read_rows, row_key};
+use crate::context::{ChangedRows, Context, TableMode, TableUse};
+use crate::execute::{row_key, visit_rows};
 use crate::limits;
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
@@ -29,7 +31,7 @@ use crate::outcome::{Result, refuse};
 #[derive(Clone, Debug)]
 pub(crate) struct DeferredCheck {
     table: Arc<Relation>,
-    pub(super) constraint: Constraint,
+    pub(super) constraint: Arc<Constraint>,
     /// Of the referring table's key columns, or of the referred ones.
     values: Vec<Datum>,
     kind: CheckKind,
@@ -47,7 +49,43 @@ enum CheckKind {
     Settled,
 }
 
+impl Queued for DeferredCheck {
+    fn bytes(&self) -> usize {
+        self.values.bytes() + self.new_values().map_or(0, Row::bytes)
+    }
+
+    fn is_like(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.table, &other.table)
+            && self.constraint.oid == other.constraint.oid
+            && std::mem::discriminant(&self.kind) == std::mem::discriminant(&other.kind)
+            && self.new_values().is_some() == other.new_values().is_some()
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.values.encode(out);
+        self.new_values().into_iter().for_each(|new| new.encode(out));
+    }
+
+    fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
+        let values = self.values.decode(bytes)?;
+        let kind = match &self.kind {
+            CheckKind::Gone { new } => CheckKind::Gone { new: new.decode(bytes)? },
+            kind => kind.clone(),
+        };
+        Ok(Self { table: self.table.clone(), constraint: self.constraint.clone(), values, kind })
+    }
+}
+
 impl DeferredCheck {
+    /// The numbers of its table and its constraint.
+    pub(super) fn subject(&self) -> (u32, u32) {
+        (self.table.oid, self.constraint.oid)
+    }
+
+    fn new_values(&self) -> Option<&Row> {
+        if let CheckKind::Gone { new } = &self.kind { new.as_ref() } else { None }
+    }
+
     /// What is to be done with referring rows besides a check: the constraint, and whether referred
     /// rows are still there.
     fn action(&self) -> Option<(u32, bool)> {
@@ -73,7 +111,7 @@ impl DeferredCheck {
         }
         let constraint = table.constraints.iter().find(|own| own.oid == self.constraint.oid);
         Ok(constraint.map(|constraint| {
-            let (table, constraint) = (table.clone(), constraint.clone());
+            let (table, constraint) = (table.clone(), Arc::new(constraint.clone()));
             Cow::Owned(Self { table, constraint, ..self.clone() })
         }))
     }
@@ -120,6 +158,7 @@ impl TableWriter {
                 let (table, constraint) = (self.table.clone(), constraint.clone());
                 let kind = CheckKind::Refers;
                 context.statement.pending.push(DeferredCheck { table, constraint, values, kind });
+                context.spill_queues()?;
             }
         }
         Ok(())
@@ -185,6 +224,7 @@ impl TableWriter {
             let (table, constraint) = (table.clone(), constraint.clone());
             let kind = CheckKind::Gone { new };
             context.statement.pending.push(DeferredCheck { table, constraint, values, kind });
+            context.spill_queues()?;
         }
         Ok(())
     }
@@ -195,10 +235,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
     let mut rounds = 0;
     while !context.statement.pending.is_empty() || !context.statement.after.is_empty() {
         if context.statement.pending.is_empty() {
-            let after = std::mem::take(&mut context.statement.after);
-            for trigger in after.queue {
-                trigger.fire(&after.changed, context)?;
-            }
+            std::mem::take(&mut context.statement.after).fire(context)?;
         }
         rounds += 1;
         if rounds > limits::CASCADES {
@@ -206,22 +243,28 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
         }
         let checks = std::mem::take(&mut context.statement.pending);
         let mut settled = BTreeSet::new();
-        for (position, check) in checks.iter().enumerate() {
+        for (position, check) in checks.items(0).enumerate() {
+            let check = check?;
+            context.burn(1)?;
             if let Some(action) = check.action() {
                 // All rows that a constraint changes are changed at once.
                 if settled.insert(action) {
-                    let rest = checks[position..].iter();
-                    act(
-                        &rest.filter(|one| one.action() == Some(action)).collect::<Vec<_>>(),
-                        context,
-                    )?;
+                    let mut alike = Queue::default();
+                    for other in checks.items(position) {
+                        let other = other?;
+                        if other.action() == Some(action) {
+                            alike.add(other.into_owned(), context)?;
+                        }
+                    }
+                    act(&check, alike, context)?;
                 }
             } else if context.transaction.deferred.has(&check.constraint) {
                 // The check keeps the table as it is now, and COMMIT has a newer view.
                 context.rely_on(&check.table)?;
-                context.transaction.deferred.push(check.clone());
+                context.transaction.deferred.push(check.into_owned());
+                context.spill_queues()?;
             } else {
-                run(check, context)?;
+                run(&check, context)?;
             }
         }
     }
@@ -239,17 +282,18 @@ pub(crate) fn check_immediate(context: &mut Context) -> Result<()> {
     make(context.transaction.deferred.immediate(), context)
 }
 
-fn make(checks: Vec<(u64, DeferredCheck)>, context: &mut Context) -> Result<()> {
+fn make(checks: OpenChecks, context: &mut Context) -> Result<()> {
     if checks.is_empty() {
         return Ok(());
     }
-    for (_, check) in &checks {
-        run(check, context)?;
+    for check in context.transaction.deferred.each(&checks) {
+        context.burn(1)?;
+        run(&check?, context)?;
     }
     // The checks stay open until all are done, with what follows from them: this may run again
     // after a wait.
     let before = context.transaction.deferred.mark();
-    context.transaction.deferred.close(checks);
+    context.transaction.deferred.close(&checks);
     let ended = end_statement(context);
     if ended.is_err() {
         context.transaction.deferred.go_back_to(&before);
@@ -326,7 +370,7 @@ fn is_among_rows(
     context: &mut Context,
 ) -> Result<bool> {
     let columns = &foreign_key(&check.constraint).referred;
-    let found = read_rows(referred, columns, &check.values, context)?.pop();
+    let found = first_row(referred, columns, &check.values, context)?;
     let Some(Datum::Bytes(key)) = found.and_then(|mut row| row.pop()) else { return Ok(false) };
     let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
     let leaves = crate::partitions::leaves(&*context.catalog()?, referred);
@@ -334,6 +378,21 @@ fn is_among_rows(
         context.lock_key(&leaf, &Bytes::copy_from_slice(&key), Strength::Shared, true)?;
     }
     Ok(true)
+}
+
+/// One of the rows in which columns have these values, with its key as last column.
+fn first_row(
+    table: &Arc<Relation>,
+    columns: &[usize],
+    values: &[Datum],
+    context: &mut Context,
+) -> Result<Option<Row>> {
+    let mut first = None;
+    visit_rows(table, columns, values, context, |row, _| {
+        first = Some(row);
+        Ok(ControlFlow::Break(()))
+    })?;
+    Ok(first)
 }
 
 /// Must come before rows are looked for that refer to a row which is gone.
@@ -354,7 +413,7 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
     }
     // A deferred check counts only if the row is still there.
     if !context.transaction.deferred.is_empty()
-        && read_rows(&check.table, &key.columns, &check.values, context)?.is_empty()
+        && first_row(&check.table, &key.columns, &check.values, context)?.is_none()
     {
         return Ok(());
     }
@@ -378,10 +437,10 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
     use_referring(&check.table, TableUse::Refer, context)?;
-    if read_rows(&check.table, &key.columns, &check.values, context)?.is_empty() {
+    if first_row(&check.table, &key.columns, &check.values, context)?.is_none() {
         return Ok(());
     }
-    if !strictly && !read_rows(referred, &key.referred, &check.values, context)?.is_empty() {
+    if !strictly && first_row(referred, &key.referred, &check.values, context)?.is_some() {
         return Ok(());
     }
     let (table, name) = (&check.table, &check.constraint.name);
@@ -400,27 +459,18 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
 
 /// Does with referring rows what their constraint says. They are found before the first one is
 /// written: what is new for one may be what another one has had.
-fn act(checks: &[&DeferredCheck], context: &mut Context) -> Result<()> {
-    let Some(first) = checks[0].renewed(context)? else { return Ok(()) };
+fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Context) -> Result<()> {
+    let Some(first) = first.renewed(context)? else { return Ok(()) };
     let deletes = matches!(first.kind, CheckKind::Gone { new: None });
     let action = foreign_key(&first.constraint).action(!deletes);
     if action == ReferentialAction::Restrict {
-        return checks.iter().try_for_each(|check| match check.renewed(context)? {
+        return checks.into_items().try_for_each(|check| match check?.renewed(context)? {
             Some(check) => refuse_referring(&check, true, context),
             None => Ok(()),
         });
     }
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-    use_referring(table, TableUse::Write, context)?;
-    for &check in checks {
-        for mut row in read_rows(table, columns, &check.values, context)? {
-            let Some(Datum::Bytes(key)) = row.pop() else { continue };
-            if seen.insert(key.clone()) {
-                found.push((Bytes::copy_from_slice(&key), row, check));
-            }
-        }
-    }
+    let found = referring_rows(&first, &checks, context)?;
     if found.is_empty() {
         return Ok(());
     }
@@ -432,36 +482,66 @@ fn act(checks: &[&DeferredCheck], context: &mut Context) -> Result<()> {
     };
     writer.fire_for_statement(event, true, columns, context)?;
     if event == TriggerEvent::Delete {
-        for (key, row, _) in &found {
-            writer.delete(key, row, context)?;
+        for found in found.into_items() {
+            let ((key, row), _) = found?;
+            writer.delete(&key, &row, context)?;
         }
     } else {
         let defaults = match action {
             ReferentialAction::SetDefault => crate::ddl::default_row(context, table)?,
             _ => vec![Datum::Null; table.columns.len()],
         };
-        let mut changes = Vec::with_capacity(found.len());
-        for (key, old, check) in found {
-            let values = match (action, &check.kind) {
-                (ReferentialAction::Cascade, CheckKind::Gone { new: Some(new) }) => {
-                    assigned(&first, new, context)?
-                }
+        let mut changes = Queue::default();
+        for found in found.into_items() {
+            let ((key, old), referred) = found?;
+            let values = match (action, referred) {
+                (ReferentialAction::Cascade, Some(new)) => assigned(&first, &new, context)?,
                 _ => chosen(&defaults, columns),
             };
             let mut new = old.clone();
             columns.iter().zip(values).for_each(|(&column, value)| new[column] = value);
-            changes.push(Change { key, old, new });
+            changes.add(Change::new(key, old, new), context)?;
         }
         writer.update(changes, columns, context)?;
     }
     if action == ReferentialAction::SetDefault {
         // Rows that had the defaults already refer to what is gone.
-        for &check in checks {
-            let kind = CheckKind::Settled;
-            context.statement.pending.push(DeferredCheck { kind, ..check.clone() });
+        for check in checks.into_items() {
+            context.statement.pending.push(DeferredCheck { kind: CheckKind::Settled, ..check? });
+            context.spill_queues()?;
         }
     }
     writer.fire_for_statement(event, false, columns, context)
+}
+
+/// A referring row with its key, and the new values of the row that it refers to.
+type ReferringRow = ((Bytes, Row), Option<Row>);
+
+/// The rows that some checks of one constraint concern, each once.
+fn referring_rows(
+    first: &DeferredCheck,
+    checks: &Queue<DeferredCheck>,
+    context: &mut Context,
+) -> Result<Queue<ReferringRow>> {
+    let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
+    let (mut found, mut seen) = (Queue::default(), KeySet::default());
+    let mut changed = ChangedRows::default();
+    use_referring(table, TableUse::Write, context)?;
+    for check in checks.items(0) {
+        let check = check?;
+        visit_rows(table, columns, &check.values, context, |mut row, context| {
+            if let Some(Datum::Bytes(key)) = row.pop() {
+                let key = Bytes::copy_from_slice(&key);
+                if context.add_new_key(&mut seen, &key)? {
+                    changed.add(&key, context);
+                    found.add(((key, row), check.new_values().cloned()), context)?;
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+    }
+    context.reserve_if_many(changed)?;
+    Ok(found)
 }
 
 /// Values of the referred columns, as the referring ones hold them.

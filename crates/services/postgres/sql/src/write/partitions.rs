@@ -8,6 +8,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::to_text;
 
+use super::updates::Pass;
 use super::{Change, TableWriter};
 use crate::catalog::Relation;
 use crate::context::{Context, TableUse};
@@ -137,53 +138,35 @@ impl Parts {
     ) -> Result<Option<Change>> {
         let place = self.place_of_key(&change.key);
         let layout = &self.layouts[place];
-        let set: Vec<usize> = set.iter().filter_map(|&column| layout.place(column)).collect();
-        let old = layout.for_partition(change.old);
-        let change = Change { old, new: layout.for_partition(change.new), key: change.key };
+        let (change, set) = (layout.change_for_partition(change), layout.set_columns(set));
         let change = self.writer(place, context)?.before_update(change, &set, context)?;
-        Ok(change.map(|change| layout.changed(change)))
+        Ok(change.map(|change| layout.change_for_table(change)))
     }
 
-    /// Writes changed rows, and moves those that belong to another partition now.
-    pub(super) fn write_changes(
+    /// See [`TableWriter::settled`].
+    pub(super) fn settled(&self, change: Change, context: &mut Context) -> Result<Option<Change>> {
+        let place = self.place_of_key(&change.key);
+        if place != self.place(&change.new, context)? {
+            let is_deleted = self.remove(&change.key, &change.old, Some(&change.new), context)?;
+            return Ok(is_deleted.then_some(Change { leaves: true, ..change }));
+        }
+        let layout = &self.layouts[place];
+        let change = layout.change_for_partition(change);
+        let change = self.writer(place, context)?.settled(change, context)?;
+        Ok(change.map(|change| layout.change_for_table(change)))
+    }
+
+    pub(super) fn pass(
         &self,
-        changes: Vec<Option<Change>>,
+        pass: Pass,
+        change: &Change,
         set: &[usize],
         context: &mut Context,
-    ) -> Result<Vec<Option<Change>>> {
-        let mut written: Vec<Option<Change>> = changes.iter().map(|_| None).collect();
-        let mut staying: BTreeMap<usize, (Vec<usize>, Vec<Option<Change>>)> = BTreeMap::new();
-        let mut moving = Vec::new();
-        for (position, change) in changes.into_iter().enumerate() {
-            let Some(change) = change else { continue };
-            let (from, to) = (self.place_of_key(&change.key), self.place(&change.new, context)?);
-            if from != to {
-                if self.remove(&change.key, &change.old, Some(&change.new), context)? {
-                    moving.push((position, change));
-                }
-                continue;
-            }
-            let layout = &self.layouts[from];
-            let old = layout.for_partition(change.old);
-            let new = layout.for_partition(change.new);
-            let (positions, changes) = staying.entry(from).or_default();
-            positions.push(position);
-            changes.push(Some(Change { key: change.key, old, new }));
-        }
-        for (place, (positions, changes)) in staying {
-            let layout = &self.layouts[place];
-            let set: Vec<usize> = set.iter().filter_map(|&column| layout.place(column)).collect();
-            let changed = self.writer(place, context)?.write_changes(changes, &set, context)?;
-            for (position, change) in positions.into_iter().zip(changed) {
-                written[position] = change.map(|change| layout.changed(change));
-            }
-        }
-        for (position, change) in moving {
-            let new = self.prepared(change.new, context)?;
-            let new = new.map(|new| self.insert_prepared(new, context)).transpose()?;
-            written[position] = new.map(|new| Change { new, ..change });
-        }
-        Ok(written)
+    ) -> Result<()> {
+        let place = self.place_of_key(&change.key);
+        let layout = &self.layouts[place];
+        let (change, set) = (layout.change_for_partition(change.clone()), layout.set_columns(set));
+        self.writer(place, context)?.pass(pass, &change, &set, context)
     }
 
     pub(super) fn remove(
@@ -202,10 +185,20 @@ impl Parts {
 }
 
 impl Layout {
-    /// A partition's change, as the table has it.
-    fn changed(&self, change: Change) -> Change {
-        let (old, new) = (self.for_table(change.old), self.for_table(change.new));
-        Change { key: change.key, old, new }
+    fn change_for_table(&self, change: Change) -> Change {
+        Change { old: self.for_table(change.old), new: self.for_table(change.new), ..change }
+    }
+
+    fn change_for_partition(&self, change: Change) -> Change {
+        Change {
+            old: self.for_partition(change.old),
+            new: self.for_partition(change.new),
+            ..change
+        }
+    }
+
+    fn set_columns(&self, columns: &[usize]) -> Vec<usize> {
+        columns.iter().filter_map(|&column| self.place(column)).collect()
     }
 }
 

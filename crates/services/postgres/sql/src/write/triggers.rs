@@ -9,7 +9,8 @@ use sql_types::error::state;
 use sql_types::value::data_type::row_type;
 use sql_types::value::datum::{Datum, Record, Row};
 
-use super::after::ChangedRows;
+use super::Queued;
+use super::after::TransitionTables;
 use crate::bind::{self, Fields, GivenTable};
 use crate::catalog::{Relation, Routine, Trigger, TriggerEvent};
 use crate::context::Context;
@@ -103,18 +104,17 @@ impl Triggers {
         &self,
         trigger: &Trigger,
         event: TriggerEvent,
-        changed: &ChangedRows,
+        changed: &TransitionTables,
     ) -> Vec<GivenTable> {
         if trigger.old_table.is_none() && trigger.new_table.is_none() {
             return Vec::new();
         }
-        let rows = changed.get(&(self.table.oid, event)).cloned().unwrap_or_default();
+        let [old, new] = changed.get(&(self.table.oid, event)).cloned().unwrap_or_default();
         let columns = self.fields.iter().map(|(name, kind)| OutputColumn::computed(name, *kind));
         let columns: Vec<OutputColumn> = columns.collect();
-        let tables = [(&trigger.old_table, rows.old), (&trigger.new_table, rows.new)];
+        let tables = [(&trigger.old_table, old), (&trigger.new_table, new)];
         let named = tables.into_iter().enumerate().filter_map(|(place, (name, rows))| {
             let (name, columns) = (name.clone()?, columns.clone());
-            let rows = Arc::new(crate::execute::RowSpool::from((*rows).clone()));
             Some(GivenTable { name, id: usize::MAX - place, columns, rows })
         });
         named.collect()
@@ -251,7 +251,7 @@ impl Triggers {
                 });
             }
         }
-        Ok(())
+        context.spill_queues()
     }
 
     /// Fires or queues the triggers that fire once for a statement.
@@ -300,10 +300,33 @@ pub(crate) fn fire_for_truncate(
 }
 
 impl QueuedTrigger {
-    pub(super) fn fire(self, changed: &ChangedRows, context: &mut Context) -> Result<()> {
+    pub(super) fn fire(self, changed: &TransitionTables, context: &mut Context) -> Result<()> {
         let bound = &self.triggers.all[self.position];
         let (old, new) = (self.old.as_ref(), self.new.as_ref());
         let tables = self.triggers.tables(&bound.trigger, self.event, changed);
         self.triggers.fire(bound, self.event, old, new, tables, context).map(drop)
+    }
+}
+
+impl Queued for QueuedTrigger {
+    fn bytes(&self) -> usize {
+        self.old.bytes() + self.new.bytes()
+    }
+
+    fn is_like(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.triggers, &other.triggers)
+            && (self.position, self.event) == (other.position, other.event)
+            && self.old.is_like(&other.old)
+            && self.new.is_like(&other.new)
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.old.encode(out);
+        self.new.encode(out);
+    }
+
+    fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
+        let (old, new) = (self.old.decode(bytes)?, self.new.decode(bytes)?);
+        Ok(Self { triggers: self.triggers.clone(), old, new, ..*self })
     }
 }

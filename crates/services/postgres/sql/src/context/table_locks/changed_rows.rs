@@ -1,0 +1,126 @@
+//! Changed rows: how a statement keeps other writers away from the existing rows that it changes.
+//!
+//! Up to `LOCKED_ROWS` rows are locked one by one. For more, the statement takes the leader's lock
+//! of their table, has the span from the first row to the last reserved, and begins anew. Commits
+//! that meet the span then wait for that lock. Nothing relies on the reservation: the commit checks
+//! each row, and would be refused again and again without it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use mutants::Threshold;
+use rows::Span;
+use sql_types::error::state;
+use transactions::Patience;
+
+use super::leader_lock;
+use crate::context::Context;
+use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
+use crate::locks::Strength;
+use crate::outcome::{Fail, Result};
+use crate::step::Need;
+
+/// The keys of such rows, but for those that are reserved already.
+#[derive(Default)]
+pub(crate) struct ChangedRows {
+    count: usize,
+    /// Those that `spans` do not cover yet.
+    keys: Vec<Bytes>,
+    /// By storage.
+    spans: BTreeMap<[u8; 4], Span>,
+}
+
+impl ChangedRows {
+    pub(crate) fn add(&mut self, key: &Bytes, context: &Context) {
+        if context.transaction.table_locks.reserved.values().any(|span| span.contains(key)) {
+            return;
+        }
+        self.count += 1;
+        self.keys.push(key.clone());
+        if self.keys.len() > LOCKED_ROWS {
+            self.cover_keys();
+        }
+    }
+
+    fn cover_keys(&mut self) {
+        self.keys.sort_unstable();
+        for keys in self.keys.chunk_by(|one, next| one.first_chunk::<4>() == next.first_chunk()) {
+            let Some(storage) = keys[0].first_chunk() else { continue };
+            let span = Span { start: keys[0].clone(), ..Span::key(&keys[keys.len() - 1]) };
+            widen(self.spans.entry(*storage).or_insert_with(|| span.clone()), span);
+        }
+        self.keys.clear();
+    }
+}
+
+fn widen(span: &mut Span, other: Span) {
+    *span =
+        Span { start: other.start.min(span.start.clone()), end: other.end.max(span.end.clone()) };
+}
+
+impl Context {
+    /// Locks or reserves rows that the statement is about to change.
+    pub(crate) fn lock_changed(&mut self, rows: ChangedRows) -> Result<()> {
+        let keys = self.reserve_if_many(rows)?;
+        self.lock_all(keys.iter())
+    }
+
+    /// Has the statement begin anew if it gets a reservation. Returns the keys if they are few.
+    pub(crate) fn reserve_if_many(&mut self, mut rows: ChangedRows) -> Result<Vec<Bytes>> {
+        if !Threshold::ReservedRows.is_exceeded(rows.count, LOCKED_ROWS) {
+            return Ok(rows.keys);
+        }
+        let restarts = self.transaction.table_locks.restarts;
+        if restarts >= TABLE_LOCK_RESTARTS || !self.can_unwind() || !self.transaction()?.may_stage()
+        {
+            return Ok(Vec::new());
+        }
+        rows.cover_keys();
+        let (catalog, locks) = (self.catalog()?, &mut self.transaction.table_locks);
+        for table in catalog.relations.values().filter(|table| table.has_rows()) {
+            let storage = table.storage.to_be_bytes();
+            let Some(span) = rows.spans.remove(&storage) else { continue };
+            let is_own =
+                locks.created.contains(&table.oid) || locks.granted.contains_key(&table.oid);
+            if !is_own && !table.is_temporary() {
+                // A program that changes a table piece by piece would begin anew for each piece.
+                let is_again = restarts > 1 && locks.reserved.contains_key(&table.oid);
+                locks
+                    .wanted
+                    .insert(table.oid, if is_again { Span::prefix(&storage) } else { span });
+            }
+        }
+        self.reserve_wanted().map(|()| Vec::new())
+    }
+
+    /// Goes on with the reservation that an earlier attempt has asked for. It comes before rows are
+    /// looked for, so that a wait does not repeat the search.
+    pub(crate) fn reserve_wanted(&mut self) -> Result<()> {
+        if self.transaction.table_locks.wanted.is_empty() {
+            return Ok(());
+        }
+        let tables = self.transaction.table_locks.wanted.keys();
+        let keys: Vec<Bytes> = tables.map(|table| leader_lock(*table)).collect();
+        match self.claim_all(&keys, Strength::Exclusive, Patience::Waits, usize::MAX) {
+            // The holder waits for this transaction, so it goes without.
+            Err(Fail::Error(error)) if error.code == state::DEADLOCK_DETECTED => {
+                self.transaction.table_locks.wanted.clear();
+                self.transaction.table_locks.restarts = TABLE_LOCK_RESTARTS;
+                return Ok(());
+            }
+            claimed => claimed?,
+        }
+        for key in keys {
+            self.hold(&key);
+            self.hold_to_the_end(key);
+        }
+        let locks = &mut self.transaction.table_locks;
+        for (table, span) in std::mem::take(&mut locks.wanted) {
+            widen(locks.reserved.entry(table).or_insert_with(|| span.clone()), span);
+        }
+        locks.restarts += 1;
+        let spans = locks.spans();
+        self.renew_unused_view();
+        Err(Need::Reserve(spans).into())
+    }
+}

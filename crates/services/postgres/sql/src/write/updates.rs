@@ -1,0 +1,256 @@
+//! Updates: changed rows are written in passes over a queue, so there may be any number of them.
+//!
+//! All old entries go before new ones come, so that rows can exchange their values. Checks and
+//! conditions can call functions that write: none runs while a row lacks entries.
+
+use bytes::Bytes;
+use sql_types::error::state;
+use sql_types::value::datum::Row;
+use transactions::Phase;
+
+use super::{Queue, Queued, TableWriter};
+use crate::catalog::TriggerEvent;
+use crate::context::Context;
+use crate::outcome::{Fail, Result};
+
+/// A row before and after.
+#[derive(Clone, Debug)]
+pub(crate) struct Change {
+    pub(crate) key: Bytes,
+    pub(crate) old: Row,
+    pub(crate) new: Row,
+    /// What the statement has joined to the row. It passes through unchanged.
+    pub(crate) joined: Row,
+    /// The row was deleted from its partition, and is to be inserted into another one.
+    pub(super) leaves: bool,
+}
+
+impl Change {
+    pub(crate) fn new(key: Bytes, old: Row, new: Row) -> Self {
+        Self { key, old, new, joined: Row::new(), leaves: false }
+    }
+}
+
+impl Queued for Change {
+    fn bytes(&self) -> usize {
+        self.key.len() + self.old.bytes() + self.new.bytes() + self.joined.bytes()
+    }
+
+    fn is_like(&self, other: &Self) -> bool {
+        self.leaves == other.leaves
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.key.encode(out);
+        [&self.old, &self.new, &self.joined].into_iter().for_each(|row| row.encode(out));
+    }
+
+    fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
+        Ok(Self {
+            key: self.key.decode(bytes)?,
+            old: self.old.decode(bytes)?,
+            new: self.new.decode(bytes)?,
+            joined: self.joined.decode(bytes)?,
+            leaves: self.leaves,
+        })
+    }
+}
+
+/// A pass over changes that stay in their tables.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    ClearOld,
+    WriteNew,
+    /// AFTER triggers and the conditions of views.
+    Follow,
+}
+
+/// Writes rows one after the other, so that functions see what became of the rows before. Rows can
+/// exchange unique values, though not in that way: then all are written at once.
+pub(crate) fn in_turn<Given: Queued, Written: Default>(
+    rows: Queue<Given>,
+    context: &mut Context,
+    mut write: impl FnMut(Queue<Given>, &mut Written, &mut Context) -> Result<()>,
+) -> Result<Written> {
+    let (before, mut written) = (context.mark(), Written::default());
+    let one_by_one = rows.items(0).enumerate().try_for_each(|(number, row)| {
+        context.report(Phase::Writing, number);
+        write(Queue::of(row?.into_owned()), &mut written, context)
+    });
+    match one_by_one {
+        Err(Fail::Error(error)) if error.code == state::UNIQUE_VIOLATION && rows.len() > 1 => {
+            context.go_back_to(&before);
+            written = Written::default();
+            write(rows, &mut written, context)?;
+        }
+        other => other?,
+    }
+    Ok(written)
+}
+
+/// The changes that `step` does not leave out, as it returns them.
+fn map(
+    changes: Queue<Change>,
+    context: &mut Context,
+    mut step: impl FnMut(Change, &mut Context) -> Result<Option<Change>>,
+) -> Result<Queue<Change>> {
+    let mut mapped = Queue::default();
+    for change in changes.into_items() {
+        context.burn(1)?;
+        if let Some(change) = step(change?, context)? {
+            mapped.add(change, context)?;
+        }
+    }
+    Ok(mapped)
+}
+
+impl TableWriter {
+    /// Writes changed rows. `set` are the columns that the statement names. Returns those that no
+    /// trigger has left out, as they were stored.
+    pub(crate) fn update(
+        &self,
+        changes: Queue<Change>,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<Queue<Change>> {
+        if changes.len() < 2 || !self.precede_updates() {
+            return self.update_at_once(changes, set, context);
+        }
+        // The triggers of a row see what became of the rows before it.
+        in_turn(changes, context, |changes, written: &mut Queue<Change>, context| {
+            written.append(self.update_at_once(changes, set, context)?, context)
+        })
+    }
+
+    /// Returns the new row as it was stored; `None` if a trigger leaves it out.
+    pub(crate) fn update_one(
+        &self,
+        change: Change,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<Option<Row>> {
+        let written = self.update_at_once(Queue::of(change), set, context)?.into_items().next();
+        Ok(written.transpose()?.map(|change| change.new))
+    }
+
+    fn update_at_once(
+        &self,
+        mut changes: Queue<Change>,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<Queue<Change>> {
+        if self.precede_updates() {
+            changes = map(changes, context, |one, context| self.before_update(one, set, context))?;
+        }
+        let mut some_leave = false;
+        let changes = map(changes, context, |change, context| {
+            let settled = self.settled(change, context)?;
+            some_leave |= settled.as_ref().is_some_and(|change| change.leaves);
+            Ok(settled)
+        })?;
+        let follows = self.parts.is_some() || self.triggers.is_some() || !self.views.is_empty();
+        let passes = [Pass::ClearOld, Pass::WriteNew].into_iter();
+        for pass in passes.chain(follows.then_some(Pass::Follow)) {
+            for (number, change) in changes.items(0).enumerate() {
+                let change = change?;
+                context.burn(1)?;
+                context.report(Phase::Writing, number);
+                if !change.leaves {
+                    self.pass(pass, &change, set, context)?;
+                }
+            }
+        }
+        if !some_leave {
+            return Ok(changes);
+        }
+        map(changes, context, |change, context| match change.leaves {
+            true => Ok(self.insert(change.new, context)?.map(|new| Change { new, ..change })),
+            false => Ok(Some(change)),
+        })
+    }
+
+    /// Whether triggers fire for single rows before they are changed.
+    fn precede_updates(&self) -> bool {
+        match &self.parts {
+            Some(parts) => parts.precede_updates,
+            None => self.triggers.as_ref().is_some_and(|all| all.precede(TriggerEvent::Update)),
+        }
+    }
+
+    pub(super) fn before_update(
+        &self,
+        mut change: Change,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<Option<Change>> {
+        if let Some(parts) = &self.parts {
+            return parts.before_update(change, set, context);
+        }
+        let Some(triggers) = self.triggers.as_ref().filter(|_| self.precede_updates()) else {
+            return Ok(Some(change));
+        };
+        let (event, old) = (TriggerEvent::Update, Some(&change.old));
+        let Some(new) = triggers.before_row(event, old, Some(change.new), set, context)? else {
+            return Ok(None);
+        };
+        change.new = new;
+        Ok(Some(change))
+    }
+
+    /// Completes and checks the new row, or deletes the old one if it leaves its partition.
+    pub(super) fn settled(&self, change: Change, context: &mut Context) -> Result<Option<Change>> {
+        match &self.parts {
+            Some(parts) => parts.settled(change, context),
+            None => Ok(Some(Change { new: self.completed(change.new, context)?, ..change })),
+        }
+    }
+
+    pub(super) fn pass(
+        &self,
+        pass: Pass,
+        change: &Change,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<()> {
+        if let Some(parts) = &self.parts {
+            return parts.pass(pass, change, set, context);
+        }
+        match pass {
+            Pass::ClearOld | Pass::WriteNew if self.is_view() => Ok(()),
+            Pass::ClearOld => self.clear_old(change, context),
+            Pass::WriteNew => self.write_new(change, context),
+            Pass::Follow => {
+                if let Some(triggers) = self.triggers.as_ref().filter(|_| !self.is_view()) {
+                    let (old, new) = (Some(&change.old), Some(&change.new));
+                    triggers.after_row(TriggerEvent::Update, old, new, set, context)?;
+                }
+                self.check_views(&change.new, context)
+            }
+        }
+    }
+
+    /// Removes what a changed row no longer has: entries, and its place if its key changes.
+    fn clear_old(&self, change: &Change, context: &mut Context) -> Result<()> {
+        self.take_row("updated", &change.key, &change.old, context)?;
+        let moves = self.moves(&change.old, &change.new);
+        if moves {
+            context.transaction()?.delete(change.key.clone());
+            self.remove_witness(&change.key, context)?;
+        }
+        self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)
+    }
+
+    /// Writes a changed row whose old entries are gone.
+    fn write_new(&self, change: &Change, context: &mut Context) -> Result<()> {
+        let mut key = change.key.clone();
+        if self.moves(&change.old, &change.new) {
+            key = self.new_key(&change.new, context)?;
+            self.write_witness(&key, context)?;
+            context.note_written(&key)?;
+        }
+        self.write_changed_entries(&key, change, context)?;
+        context.put_row(key, &change.new)?;
+        self.queue_references(&change.new, Some(&change.old), context)?;
+        self.queue_referring(&change.old, Some(&change.new), context)
+    }
+}
