@@ -522,6 +522,7 @@ impl Session {
         self.task = None;
         self.context.temp_space.progress.begin(None);
         self.copy_input.clear();
+        self.context.abandon_statement(&error);
         self.context.sequences.end_statement();
         self.context.end_session_locks();
         self.context.end_attempts(true);
