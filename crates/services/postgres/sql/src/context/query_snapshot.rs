@@ -36,17 +36,21 @@ impl QuerySnapshot {
 
 impl Context {
     pub(crate) fn query_snapshot(&mut self, _: &[Span], _: usize) -> Result<Option<QuerySnapshot>> {
+        self.snapshot_for_query().map(Some)
+    }
+
+    pub(crate) fn snapshot_for_query(&mut self) -> Result<QuerySnapshot> {
         let catalog = self.catalog()?;
         let transaction = self.transaction()?;
         let is_held = transaction.feature_level() >= STAGES_LEVEL;
-        Ok(Some(QuerySnapshot {
+        Ok(QuerySnapshot {
             rows: transaction.snapshot(),
             catalog,
             settings: self.settings.clone(),
             isolation: self.transaction.isolation,
             random_state: self.random_state,
             due_at: (!is_held).then_some(self.now + CURSOR_SNAPSHOT_MICROS),
-        }))
+        })
     }
 
     /// Runs code that only reads, as of the snapshot.
