@@ -1,24 +1,34 @@
 //! Execution: cursors that compute the rows of a plan, one after another.
+//!
+//! An operator keeps up to `work_mem` in memory, and spills the rest to temporary files. Invariant:
+//! when it spills follows from its rows alone, so a query that begins again gives the same order.
 
 mod aggregate;
+mod aggregate_state;
 mod append;
 mod combine;
+mod distinct;
 pub(crate) mod evaluate;
 mod function_scan;
+mod intersection;
 mod join;
 mod lists;
 mod lock;
 mod locked_rows;
 mod lookup;
+mod members;
 mod merge;
 mod meter;
+mod paged_rows;
 mod recursion;
 mod restart;
+mod row_map;
 mod row_queue;
 mod row_spool;
 mod scan;
-mod sliding;
 mod sort;
+mod sorted_rows;
+mod sorter;
 pub(crate) mod spans;
 mod window;
 mod writes;
@@ -40,11 +50,12 @@ use crate::plan::{
 
 pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use lookup::Lookups;
+pub(crate) use members::Members;
 pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::{DetachedQuery, Restartable};
 pub(crate) use row_queue::{RowHistory, RowQueue};
 pub(crate) use row_spool::{RowSpool, SpooledRows};
-pub(crate) use scan::{read_rows, row_key, stored_row, visit_rows};
+pub(crate) use scan::{row_key, stored_row, visit_rows};
 
 pub(crate) trait Cursor: Send {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>>;
@@ -234,7 +245,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
             sort::open(input, keys, *presorted, demand, context)?
         }
         Node::Distinct { input, on } => {
-            combine::open_distinct(open_for(input, loose, context)?, on.clone())
+            distinct::open(open_for(input, loose, context)?, on.clone())
         }
         Node::Limit { input, offset, count, ties } => {
             open_limit(input, [offset, count], ties, context)?

@@ -1,7 +1,7 @@
 //! Inverted Index: the elements of a value, by which a GIN index finds its row.
 //!
-//! A row has one entry for each element. A search reads the entries of one element, or of a few,
-//! and the condition is checked again. Elements are hashes: values that share one cost time only.
+//! A row has one entry for each element. A search intersects the entries of some elements, and
+//! the condition is checked again. Elements are hashes: values that share one cost time only.
 //! Those of lexemes begin with their first bytes, so that a search for a beginning is a range.
 //!
 //! What the elements of a value are never changes: entries are removed by computing them again.
@@ -14,9 +14,13 @@ use sql_types::value::json::Json;
 use sql_types::value::key_encoding;
 
 use crate::catalog::{IndexKey, storage_prefix};
+use crate::functions::word_trigrams;
 
 /// The method's name in descriptors and in `pg_am`.
 pub(crate) const METHOD: &str = "gin";
+
+/// The length of an [`entry_prefix`]. The place of a row follows it.
+pub(crate) const ENTRY_PREFIX_BYTES: usize = 13;
 
 /// What the elements of a column are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,13 +77,13 @@ impl Elements {
             Self::Array => &["@>", "&&"],
             Self::Document => &["@>", "?", "?|", "?&"],
             Self::Paths => &["@>"],
-            Self::Trigrams => &["=", "~~", "~~*"],
+            Self::Trigrams => &["=", "~~", "~~*", "%"],
             Self::Lexemes => &["@@"],
         };
         operators.contains(&operator)
     }
 
-    /// `value` is what the column is compared with.
+    /// `value` is what the column is compared with. For `%`, see [`similar`].
     pub(crate) fn search(self, operator: &str, value: &Datum) -> Clauses {
         if value.is_null() {
             return any_of(Vec::new());
@@ -114,6 +118,24 @@ impl Elements {
             (Self::Whole, _) => vec![LEAF.datum(value).0],
         })
     }
+}
+
+/// Trigrams of a text that a search for similar ones reads.
+const SIMILAR_ELEMENTS: usize = 256;
+
+/// For `%`: some elements, and how many of them each text has whose similarity to this one reaches
+/// the threshold. `None` if such a text may have none.
+///
+/// The similarity is at most the share of this text's trigrams that the other one has. The index
+/// lacks those at the edges of words, so they all count as shared.
+pub(crate) fn similar(text: &str, threshold: f64) -> Option<(Vec<Range>, usize)> {
+    let all = word_trigrams(text);
+    let shared = (0..all.len()).filter(|few| (*few as f64 / all.len() as f64) < threshold).count();
+    let inner = all.iter().filter(|three| !three.contains(&' '));
+    let mut elements = sorted(inner.flat_map(|three| trigrams(three.iter().copied())).collect());
+    elements.truncate(SIMILAR_ELEMENTS);
+    let needed = (shared + elements.len()).checked_sub(all.len()).filter(|needed| *needed > 0)?;
+    Some((elements.into_iter().map(|element| (element, element)).collect(), needed))
 }
 
 /// Ranges in one clause; more are no help.
@@ -333,6 +355,7 @@ mod tests {
         let (first, last) = lexemes_from("wor", true);
         assert!(found.iter().all(|element| (first..=last).contains(element)));
         assert_eq!(entry_prefix(17, 1, 2), [0, 0, 0, 17, 1, 0, 0, 0, 0, 0, 0, 0, 2]);
+        assert_eq!(entry_prefix(17, 1, 2).len(), ENTRY_PREFIX_BYTES);
     }
 
     #[test]

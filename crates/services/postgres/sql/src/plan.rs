@@ -26,7 +26,7 @@ pub(crate) use node::{
     FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation, SortKey, Waiting,
     WindowCall, WindowFunction,
 };
-pub(crate) use scan::{Access, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan};
+pub(crate) use scan::{Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan};
 
 use crate::catalog::Relation;
 use crate::planner::KeptPlan;

@@ -26,6 +26,7 @@ pub mod pattern;
 mod percentile;
 pub mod range;
 mod regression;
+pub mod series;
 pub mod set;
 pub mod text;
 pub mod time_arithmetic;

@@ -19,5 +19,3 @@ pub const SHORT_TURN: usize = 4000;
 pub const VALUE_BYTES: usize = 256 << 20;
 /// Bytes of the text of a value, or of a row that is sent, as in PostgreSQL.
 pub const TEXT_BYTES: usize = 1 << 30;
-/// Rows that a function such as `generate_series` returns.
-pub const SERIES_ROWS: usize = 20_000_000;

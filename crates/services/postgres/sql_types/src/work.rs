@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use memory::{Account, Pool, Share};
+use memory::{Account, Pool, Share, Shortage};
 
 use crate::error::{Error, state};
 use crate::limits::SHORT_TURN;
@@ -79,6 +79,8 @@ pub struct Work {
     pub is_long: bool,
     interrupt: Arc<AtomicU8>,
     account: Account,
+    /// The most that the session may take, however much is free.
+    memory_limit: usize,
     /// For what the open transaction has written.
     written: Share,
 }
@@ -94,6 +96,7 @@ impl Default for Work {
             is_long: false,
             interrupt: Arc::default(),
             account: Account::new(pool.clone(), usize::MAX),
+            memory_limit: usize::MAX,
             written: Share::new(pool),
         }
     }
@@ -104,8 +107,15 @@ impl Work {
         Interrupter(self.interrupt.clone())
     }
 
-    pub fn set_memory(&mut self, account: Account, written: Share) {
+    pub fn set_memory(&mut self, mut account: Account, written: Share) {
+        if let Err(Shortage::Own(most)) = account.check(usize::MAX) {
+            self.memory_limit = most;
+        }
         (self.account, self.written) = (account, written);
+    }
+
+    pub fn memory_limit(&self) -> usize {
+        self.memory_limit
     }
 
     /// The open transaction has written so much.

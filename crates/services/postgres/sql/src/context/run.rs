@@ -1,11 +1,11 @@
 //! Run: the state of one execution of a plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
-use crate::execute::{Lists, Lookups, Meter, RowSpool};
+use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::plan::CommonTable;
 
 /// What belongs to one execution of a plan.
@@ -19,7 +19,7 @@ pub(crate) struct Run {
     /// Recursive tables of WITH of which only the beginning is read, so none are kept.
     pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
     /// The rows of such subqueries, where others are looked for among them.
-    pub(crate) members: BTreeMap<usize, Arc<BTreeSet<Row>>>,
+    pub(crate) members: BTreeMap<usize, Arc<Members>>,
     /// What such subqueries give as `array(select …)`.
     pub(crate) arrays: BTreeMap<usize, Datum>,
     pub(crate) lists: Lists,

@@ -1,83 +1,27 @@
 //! Grouping and aggregates. The groups lie in a map until the input ends, or until its order shows
 //! that they are complete.
+//!
+//! Beyond `work_mem`, the map takes no further groups. Their rows are sorted by group, and added up
+//! one group at a time. So are all further rows if an aggregate keeps its arguments. No accumulator
+//! is written to a file, and each one sees its rows in the input's order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use mutants::Threshold;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::work::units;
+use sql_types::work::footprint;
 
-use super::sort::{burn_for, order};
-use super::{Cursor, Demand, Ready, evaluate, evaluate_all, is_true, open_for};
+use super::aggregate_state::{State, is_sorted};
+use super::sorter::{Keep, RowOrder, Sorted, Sorter};
+use super::{Cursor, Demand, RowQueue, RowSpool, evaluate_all, open_for};
 use crate::context::Context;
-use crate::functions::Accumulator;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Node};
 
-/// One aggregate of one group.
-pub(super) struct State {
-    pub(super) accumulator: Accumulator,
-    /// With DISTINCT, the arguments that were counted.
-    seen: BTreeSet<Vec<Datum>>,
-    /// With ORDER BY, what is added at the end.
-    waiting: Vec<(Vec<Datum>, Vec<Datum>)>,
-}
-
-impl State {
-    pub(super) fn new(call: &AggregateCall) -> Self {
-        let accumulator = call.aggregate.start(&call.types, call.result);
-        Self { accumulator, seen: BTreeSet::new(), waiting: Vec::new() }
-    }
-
-    pub(super) fn add(
-        &mut self,
-        call: &AggregateCall,
-        row: &[Datum],
-        context: &mut Context,
-    ) -> Result<()> {
-        if let Some(filter) = &call.filter
-            && !is_true(filter, row, context)?
-        {
-            return Ok(());
-        }
-        let arguments = evaluate_all(&call.arguments, row, context)?;
-        context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
-        if call.distinct && !self.seen.insert(arguments.clone()) {
-            return Ok(());
-        }
-        if call.order.is_empty() && !call.distinct {
-            return Ok(self.accumulator.add(&arguments, &mut context.for_call())?);
-        }
-        let mut keys = Vec::new();
-        for key in &call.order {
-            keys.push(evaluate(&key.value, row, context)?);
-        }
-        self.waiting.push((keys, arguments));
-        Ok(())
-    }
-
-    /// The same state once more; `None` if that would cost too much.
-    pub(super) fn copied(&self) -> Option<Self> {
-        let accumulator = self.accumulator.copied()?;
-        let small = self.seen.is_empty() && self.waiting.is_empty();
-        small.then(|| Self { accumulator, seen: BTreeSet::new(), waiting: Vec::new() })
-    }
-
-    pub(super) fn finish(mut self, call: &AggregateCall, context: &mut Context) -> Result<Datum> {
-        burn_for(self.waiting.len(), context)?;
-        if call.order.is_empty() {
-            // DISTINCT sorts.
-            self.waiting.sort_by(|left, right| left.1.cmp(&right.1));
-        } else {
-            self.waiting.sort_by(|left, right| order(&call.order, &left.0, &right.0));
-        }
-        for (_, arguments) in &self.waiting {
-            self.accumulator.add(arguments, &mut context.for_call())?;
-        }
-        Ok(self.accumulator.finish(&mut context.for_call())?)
-    }
-}
+/// What a group takes in a map, beside its key and states.
+const GROUP_BYTES: usize = 80;
 
 /// GROUPING: a bit for each argument, which is set if the grouping set leaves it out.
 fn left_out(arguments: &[Expr], groups: &[Expr], set: &[usize]) -> Result<Datum> {
@@ -98,11 +42,8 @@ struct Grouping {
     input: Box<dyn Cursor>,
     /// The first row of the groups that come next.
     ahead: Option<Row>,
-    ready: Ready,
+    ready: RowQueue,
 }
-
-/// The groups of one grouping set.
-type Groups = BTreeMap<Vec<Datum>, Vec<State>>;
 
 pub(super) fn open(
     node: &Arc<Node>,
@@ -113,7 +54,7 @@ pub(super) fn open(
     let mut input =
         open_for(input, if presorted.is_empty() { Demand::All } else { demand }, context)?;
     let ahead = input.next(context)?;
-    let mut grouping = Grouping { node: node.clone(), input, ahead, ready: Ready([].into()) };
+    let mut grouping = Grouping { node: node.clone(), input, ahead, ready: RowQueue::default() };
     grouping.read_groups(context)?;
     Ok(Box::new(grouping))
 }
@@ -124,22 +65,15 @@ impl Grouping {
         let Node::Aggregate { groups, sets, calls, presorted, .. } = &*self.node else {
             unreachable!("it aggregates")
         };
-        let mut found: Vec<Groups> = sets.iter().map(|_| BTreeMap::new()).collect();
-        let start = || calls.iter().map(State::new).collect::<Vec<State>>();
-        for (set, found) in sets.iter().zip(&mut found) {
-            // Without groups there is a result even without rows.
-            if set.is_empty() {
-                found.insert(vec![Datum::Null; groups.len()], start());
-            }
-        }
+        let mut found = Groups::new(groups, sets, calls);
         while let Some(row) = &self.ahead {
             context.burn(1)?;
             let mut values = evaluate_all(groups, row, context)?;
-            let differs = |first: &Vec<Datum>| presorted.iter().any(|at| first[*at] != values[*at]);
-            if !presorted.is_empty() && found[0].keys().next().is_some_and(differs) {
+            let differs = |first: &Row| presorted.iter().any(|at| first[*at] != values[*at]);
+            if !presorted.is_empty() && found.maps[0].keys().next().is_some_and(differs) {
                 break;
             }
-            for (set, found) in sets.iter().zip(&mut found) {
+            for (number, set) in sets.iter().enumerate() {
                 let mut key =
                     if sets.len() == 1 { std::mem::take(&mut values) } else { values.clone() };
                 for (position, value) in key.iter_mut().enumerate() {
@@ -147,32 +81,131 @@ impl Grouping {
                         *value = Datum::Null;
                     }
                 }
-                for (state, call) in found.entry(key).or_insert_with(start).iter_mut().zip(calls) {
-                    state.add(call, row, context)?;
-                }
+                found.add(number, key, row, context)?;
             }
             self.ahead = self.input.next(context)?;
         }
-        for (set, found) in sets.iter().zip(found) {
-            for (mut row, states) in found {
-                for (state, call) in states.into_iter().zip(calls) {
-                    row.push(match call.aggregate.is_grouping() {
-                        true => left_out(&call.arguments, groups, set)?,
-                        false => state.finish(call, context)?,
-                    });
-                }
-                self.ready.0.push_back(row);
-            }
-        }
+        self.ready = found.finish(context)?.into_rows();
         Ok(())
     }
 }
 
 impl Cursor for Grouping {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        if self.ready.0.is_empty() && self.ahead.is_some() {
+        if self.ready.is_empty() && self.ahead.is_some() {
             self.read_groups(context)?;
         }
-        self.ready.next(context)
+        self.ready.next_row()
     }
+}
+
+struct Groups<'a> {
+    groups: &'a [Expr],
+    sets: &'a [Vec<usize>],
+    calls: &'a [AggregateCall],
+    /// See [`State::among`].
+    sorts: usize,
+    /// Whether states take more memory with each row.
+    grows: bool,
+    /// One for each grouping set.
+    maps: Vec<BTreeMap<Row, Vec<State>>>,
+    /// What the maps take.
+    bytes: usize,
+    /// Rows that the full maps have not taken, each behind the number of its set and its key.
+    later: Option<Sorter>,
+}
+
+impl<'a> Groups<'a> {
+    fn new(groups: &'a [Expr], sets: &'a [Vec<usize>], calls: &'a [AggregateCall]) -> Self {
+        let sorts = calls.iter().filter(|call| is_sorted(call)).count();
+        let grows = sorts > 0 || calls.iter().any(|call| call.aggregate.collects());
+        let map = |set: &Vec<usize>| {
+            // Without groups there is a result even without rows.
+            let only = || (vec![Datum::Null; groups.len()], start(calls, sorts));
+            BTreeMap::from_iter(set.is_empty().then(only))
+        };
+        let maps = sets.iter().map(map).collect();
+        Self { groups, sets, calls, sorts, grows, maps, bytes: 0, later: None }
+    }
+
+    fn add(&mut self, set: usize, key: Row, row: &[Datum], context: &mut Context) -> Result<()> {
+        let (map, calls) = (&mut self.maps[set], self.calls);
+        if let Some(later) = &mut self.later {
+            // The states of an only group spill by themselves.
+            let takes_rows = !self.grows || map.len() == 1;
+            return match map.get_mut(&key).filter(|_| takes_rows) {
+                Some(states) => add(states, calls, row, context),
+                None => later.push([&[Datum::Int(set as i64)], &key[..], row].concat(), context),
+            };
+        }
+        let states = map.entry(key).or_insert_with_key(|key| {
+            self.bytes += footprint(key) + calls.len() * size_of::<State>() + GROUP_BYTES;
+            start(calls, self.sorts)
+        });
+        let memory = |states: &[State]| match self.grows {
+            true => states.iter().map(State::memory).sum(),
+            false => 0,
+        };
+        self.bytes -= memory(states);
+        add(states, calls, row, context)?;
+        self.bytes += memory(states);
+        if Threshold::WorkMemory.crossed_if(self.bytes > context.work_memory()) {
+            let order = RowOrder::ascending(0..1 + self.groups.len());
+            self.later = Some(Sorter::new(order, Keep::All, context.work_memory() / 2));
+        }
+        Ok(())
+    }
+
+    /// The rows of all groups, in the order of sets and keys.
+    fn finish(self, context: &mut Context) -> Result<RowSpool> {
+        let Self { groups, calls, .. } = self;
+        let mut later =
+            self.later.map_or_else(|| Ok(Sorted::default()), |all| all.finish(context))?;
+        let (mut ahead, mut rows) = (later.next(context)?, RowSpool::for_query(context));
+        for ((set, mut map), number) in self.sets.iter().zip(self.maps).zip(0..) {
+            let key_of = |row: &Option<Row>| {
+                let row = row.as_ref().filter(|row| row[0].as_int() == Some(number))?;
+                Some(row[1..=groups.len()].to_vec())
+            };
+            loop {
+                let is_before = |key: &Row| map.keys().next().is_none_or(|first| key < first);
+                let (mut row, mut states) = match key_of(&ahead).filter(is_before) {
+                    Some(key) => (key, start(calls, self.sorts)),
+                    None => match map.pop_first() {
+                        Some(group) => group,
+                        None => break,
+                    },
+                };
+                let is_of_group = |next: &mut Row| {
+                    next[0].as_int() == Some(number) && next[1..].starts_with(&row)
+                };
+                while let Some(next) = ahead.take_if(is_of_group) {
+                    add(&mut states, calls, &next[1 + groups.len()..], context)?;
+                    ahead = later.next(context)?;
+                }
+                row.reserve_exact(calls.len());
+                for (state, call) in states.into_iter().zip(calls) {
+                    row.push(match call.aggregate.is_grouping() {
+                        true => left_out(&call.arguments, groups, set)?,
+                        false => state.finish(call, context)?,
+                    });
+                }
+                rows.push(row, context)?;
+            }
+        }
+        Ok(rows)
+    }
+}
+
+fn start(calls: &[AggregateCall], sorts: usize) -> Vec<State> {
+    calls.iter().map(|call| State::among(call, sorts)).collect()
+}
+
+fn add(
+    states: &mut [State],
+    calls: &[AggregateCall],
+    row: &[Datum],
+    context: &mut Context,
+) -> Result<()> {
+    states.iter_mut().zip(calls).try_for_each(|(state, call)| state.add(call, row, context))
 }

@@ -1,45 +1,17 @@
-//! DISTINCT, UNION, INTERSECT and EXCEPT, and the tables of WITH.
+//! UNION, INTERSECT and EXCEPT, and the tables of WITH.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
 use super::append::merged;
+use super::distinct::{self, InputOrder};
 use super::recursion::Recursion;
-use super::{
-    Cursor, Demand, Ready, RowSpool, collect, evaluate_all, open as open_node, open_for, spooled,
-    writes,
-};
+use super::sorter::{Keep, RowOrder, Sorted, Sorter};
+use super::{Cursor, Demand, RowSpool, open as open_node, open_for, spooled, writes};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::plan::{CommonTable, CommonTablePlan, Expr, Node, SetOperation};
-
-struct Distinct {
-    input: Box<dyn Cursor>,
-    on: Option<Vec<Expr>>,
-    seen: BTreeSet<Vec<Datum>>,
-}
-
-pub(super) fn open_distinct(input: Box<dyn Cursor>, on: Option<Vec<Expr>>) -> Box<dyn Cursor> {
-    Box::new(Distinct { input, on, seen: BTreeSet::new() })
-}
-
-impl Cursor for Distinct {
-    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        while let Some(row) = self.input.next(context)? {
-            let key = match &self.on {
-                Some(on) => evaluate_all(on, &row, context)?,
-                None => row.clone(),
-            };
-            context.burn(1)?;
-            if self.seen.insert(key) {
-                return Ok(Some(row));
-            }
-        }
-        Ok(None)
-    }
-}
+use crate::plan::{CommonTable, CommonTablePlan, Node, SetOperation};
 
 struct Chain {
     first: Option<Box<dyn Cursor>>,
@@ -77,30 +49,51 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
             }
             false => merged(vec![first, open_for(right, demand, context)?], order),
         };
-        return Ok(if all { both } else { open_distinct(both, None) });
+        return Ok(if all { both } else { distinct::open(both, None) });
     }
-    let mut first = open_node(left, context)?;
-    let mut second = open_node(right, context)?;
-    let mut counts: BTreeMap<Row, usize> = BTreeMap::new();
-    for row in collect(second.as_mut(), context)? {
-        context.burn(1)?;
-        *counts.entry(row).or_default() += 1;
-    }
-    let mut seen = BTreeSet::new();
-    let mut rows = Vec::new();
-    for row in collect(first.as_mut(), context)? {
-        context.burn(1)?;
-        let count = counts.get_mut(&row).filter(|count| **count > 0);
-        let found = count.is_some();
-        if all && let Some(count) = count {
-            *count -= 1;
+    let (left, right) = (open_node(left, context)?, open_node(right, context)?);
+    let (mut sorted, mut wanted) = (together(left, right, context)?, InputOrder::sorter(context));
+    // Of the rows that equal `group`: how many right ones are unused, and whether a left one came.
+    let (mut group, mut partners, mut has_left) = (None::<Row>, 0_usize, false);
+    while let Some(row) = sorted.next(context)? {
+        if group.as_deref() != Some(&row[1..]) {
+            (group, partners, has_left) = (Some(row[1..].to_vec()), 0, false);
         }
-        let wanted = found == (operation == SetOperation::Intersect);
-        if wanted && (all || seen.insert(row.clone())) {
-            rows.push(row);
+        if row[0].is_null() {
+            partners += 1;
+            continue;
         }
+        if (all || !has_left) && (partners > 0) == (operation == SetOperation::Intersect) {
+            wanted.push(row, context)?;
+        }
+        (partners, has_left) = (partners.saturating_sub(1), true);
     }
-    Ok(Box::new(Ready(rows.into())))
+    Ok(Box::new(InputOrder(wanted.finish(context)?)))
+}
+
+/// The rows of both sides, sorted. A left row has its number in front, a right one NULL. Of equal
+/// rows, the right ones come first.
+fn together(
+    mut left: Box<dyn Cursor>,
+    mut right: Box<dyn Cursor>,
+    context: &mut Context,
+) -> Result<Sorted> {
+    let (mut sorter, budget) = (None, context.work_memory());
+    let mut push = |number: Datum, row: Row, context: &mut Context| {
+        context.burn(1)?;
+        let new = || Sorter::new(RowOrder::ascending(1..1 + row.len()), Keep::All, budget);
+        let sorter = sorter.get_or_insert_with(new);
+        sorter.push(std::iter::once(number).chain(row).collect(), context)
+    };
+    while let Some(row) = right.next(context)? {
+        push(Datum::Null, row, context)?;
+    }
+    let mut number = 0;
+    while let Some(row) = left.next(context)? {
+        number += 1;
+        push(Datum::Int(number), row, context)?;
+    }
+    sorter.map_or_else(|| Ok(Sorted::default()), |sorter| sorter.finish(context))
 }
 
 /// The rows of a table of WITH.

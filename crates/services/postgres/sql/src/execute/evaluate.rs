@@ -1,7 +1,6 @@
 //! Evaluation of expressions.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::state;
@@ -11,6 +10,7 @@ use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
 use crate::context::Context;
+use crate::execute::members::is_member;
 use crate::execute::{Demand, RowSpool, lists, open_for, spooled};
 use crate::limits;
 use crate::outcome::{Result, refuse};
@@ -272,19 +272,15 @@ fn subquery_rows(
 /// More rows than these are sorted before anything is looked for among them.
 const SEARCHED_ROWS: usize = 16;
 
-/// `values IN (SELECT …)` for values without NULL. `None` if the rows have to be compared.
-fn is_member(values: &Row, subquery: usize, rows: &[Row], context: &mut Context) -> Option<Datum> {
-    let sorted = || {
-        let mut members: BTreeSet<Row> = rows.iter().cloned().collect();
-        // The empty row says that some row has a NULL, which may leave the answer open.
-        members.extend(rows.iter().flatten().any(Datum::is_null).then(Row::new));
-        Arc::new(members)
-    };
-    let members = context.statement.run.members.entry(subquery).or_insert_with(sorted);
-    match (members.contains(values), members.contains(&Row::new())) {
-        (true, _) => Some(Datum::Bool(true)),
-        (false, false) => Some(Datum::Bool(false)),
-        (false, true) => (values.len() == 1).then_some(Datum::Null),
+/// Whether an array is made of a subquery whose rows exceed `work_mem`.
+pub(super) fn is_spilled(array: &Expr, context: &mut Context) -> Result<bool> {
+    match array {
+        Expr::Subquery(subquery)
+            if matches!(subquery.kind, SubqueryKind::Array(_)) && !subquery.correlated =>
+        {
+            Ok(subquery_rows(subquery, &[], context)?.in_memory().is_none())
+        }
+        _ => Ok(false),
     }
 }
 
@@ -336,12 +332,7 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
                 && !subquery.correlated
                 && rows.len() > SEARCHED_ROWS
                 && !values.iter().any(Datum::is_null)
-                && let Some(answer) = is_member(
-                    &values,
-                    subquery.id,
-                    &rows.rows_from(0).collect::<Result<Vec<_>>>()?,
-                    context,
-                )
+                && let Some(answer) = is_member(&values, subquery.id, &rows, context)?
             {
                 return Ok(answer);
             }

@@ -1,13 +1,65 @@
 //! Functions that return rows, in FROM and in the select list.
+//!
+//! A series is computed as it is read. Other functions return all their rows as one array.
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 
-use sql_types::value::datum::{Datum, Row};
+use sql_types::functions::series::Series;
+use sql_types::value::datum::{Array, Datum, Row};
 
-use super::{Cursor, Ready, evaluate};
+use super::{Cursor, evaluate, evaluate_all};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::Expr;
+
+/// What is left of the rows of one call.
+enum Results {
+    Series(Series),
+    Elements { array: Arc<Array>, next: usize },
+    Single(Option<Datum>),
+}
+
+impl Results {
+    fn of(call: &Expr, row: &[Datum], context: &mut Context) -> Result<Self> {
+        if let Expr::Call(call) = call
+            && call.function.name == "generate_series"
+        {
+            let arguments = evaluate_all(&call.arguments, row, context)?;
+            return Ok(match arguments.iter().any(Datum::is_null) {
+                true => Self::Single(None),
+                false => Self::Series(Series::new(&arguments, call.function.result)?),
+            });
+        }
+        Ok(match evaluate(call, row, context)? {
+            Datum::Array(array) if call.returns_set() => Self::Elements { array, next: 0 },
+            Datum::Null if call.returns_set() => Self::Single(None),
+            value => Self::Single(Some(value)),
+        })
+    }
+
+    fn next(&mut self, context: &mut Context) -> Result<Option<Datum>> {
+        match self {
+            Self::Series(series) => Ok(series.next(&mut context.for_call())?),
+            Self::Elements { array, next } => {
+                context.burn(1)?;
+                *next += 1;
+                Ok(array.values.get(*next - 1).cloned())
+            }
+            Self::Single(value) => Ok(value.take()),
+        }
+    }
+}
+
+fn begin(calls: &[Expr], row: &[Datum], context: &mut Context) -> Result<Vec<Results>> {
+    calls.iter().map(|call| Results::of(call, row, context)).collect()
+}
+
+struct FunctionScan {
+    results: Vec<Results>,
+    widths: Vec<usize>,
+    /// WITH ORDINALITY: the number of the last row.
+    number: Option<i64>,
+}
 
 /// The rows of several functions, side by side. `widths` tells how many fields their records have.
 pub(super) fn open(
@@ -16,70 +68,59 @@ pub(super) fn open(
     ordinality: bool,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
-    let mut results = Vec::new();
-    for call in calls {
-        let returns_set = call.returns_set();
-        results.push(match evaluate(call, &[], context)? {
-            Datum::Array(array) if returns_set => array.values.clone(),
-            Datum::Null if returns_set => Vec::new(),
-            value => vec![value],
-        });
-    }
-    let longest = results.iter().map(Vec::len).max().unwrap_or(0);
-    let mut rows = VecDeque::with_capacity(longest);
-    for position in 0..longest {
-        context.burn(1)?;
-        let mut row = Row::new();
-        for (values, &width) in results.iter().zip(widths) {
-            match (values.get(position), width) {
+    let results = begin(calls, &[], context)?;
+    Ok(Box::new(FunctionScan { results, widths: widths.to_vec(), number: ordinality.then_some(0) }))
+}
+
+impl Cursor for FunctionScan {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        let (mut row, mut has_value) = (Row::with_capacity(self.widths.len()), false);
+        for (results, &width) in self.results.iter_mut().zip(&self.widths) {
+            let value = results.next(context)?;
+            has_value |= value.is_some();
+            match (value, width) {
                 (Some(Datum::Record(record)), 1..) => {
                     let values = record.values.iter().cloned();
                     row.extend(values.chain(std::iter::repeat(Datum::Null)).take(width));
                 }
-                (value, 0) => row.push(value.cloned().unwrap_or_default()),
+                (value, 0) => row.push(value.unwrap_or_default()),
                 (_, width) => row.extend(std::iter::repeat_n(Datum::Null, width)),
             }
         }
-        if ordinality {
-            row.push(Datum::Int(i64::try_from(position + 1).unwrap_or(i64::MAX)));
-        }
-        rows.push_back(row);
+        self.number = self.number.map(|number| number + 1);
+        row.extend(self.number.map(Datum::Int));
+        Ok(has_value.then_some(row))
     }
-    Ok(Box::new(Ready(rows)))
 }
 
 struct ProjectSet {
     input: Box<dyn Cursor>,
     calls: Vec<Expr>,
-    ready: VecDeque<Row>,
+    /// The row of the input that the results belong to.
+    row: Row,
+    results: Vec<Results>,
 }
 
 pub(super) fn open_set(input: Box<dyn Cursor>, calls: Vec<Expr>) -> Box<dyn Cursor> {
-    Box::new(ProjectSet { input, calls, ready: VecDeque::new() })
+    Box::new(ProjectSet { input, calls, row: Row::new(), results: Vec::new() })
 }
 
 impl Cursor for ProjectSet {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         loop {
-            if let Some(row) = self.ready.pop_front() {
+            let (mut row, mut has_value) = (self.row.clone(), false);
+            row.reserve_exact(self.results.len());
+            for results in &mut self.results {
+                let value = results.next(context)?;
+                has_value |= value.is_some();
+                row.push(value.unwrap_or_default());
+            }
+            if has_value {
                 return Ok(Some(row));
             }
             let Some(row) = self.input.next(context)? else { return Ok(None) };
-            let mut results = Vec::new();
-            for call in &self.calls {
-                results.push(match evaluate(call, &row, context)? {
-                    Datum::Array(array) => array.values.clone(),
-                    _ => Vec::new(),
-                });
-            }
-            let longest = results.iter().map(Vec::len).max().unwrap_or(0);
-            for position in 0..longest {
-                context.burn(1)?;
-                let mut next = row.clone();
-                let values = results.iter().map(|values| values.get(position).cloned());
-                next.extend(values.map(Option::unwrap_or_default));
-                self.ready.push_back(next);
-            }
+            self.results = begin(&self.calls, &row, context)?;
+            self.row = row;
         }
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! Not here: whether an index or a map finds the partners (`lookup`).
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
 use super::lookup::Finder;
-use super::{Cursor, Demand, Ready, is_true, open_for};
+use super::sorter::Sorted;
+use super::{Cursor, Demand, is_true, open_for};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{Join, JoinKind, Node};
@@ -20,10 +20,10 @@ struct JoinCursor {
     finder: Finder,
     /// The left row whose partners are being read, and whether it has had one.
     current: Option<(Row, bool)>,
-    /// Places of the right rows that have had a partner, if the others are returned too.
-    matched: BTreeSet<usize>,
-    /// What follows the last left row.
-    rest: Option<Ready>,
+    /// A bit for the place of each right row that has had a partner, if the others are returned too.
+    matched: Vec<u64>,
+    /// The right rows that follow the last left row, each behind a number.
+    rest: Option<Sorted>,
 }
 
 pub(super) fn open(
@@ -37,7 +37,7 @@ pub(super) fn open(
         demand,
         finder: Finder::default(),
         current: None,
-        matched: BTreeSet::new(),
+        matched: Vec::new(),
         rest: None,
     }))
 }
@@ -64,7 +64,10 @@ impl JoinCursor {
             }
             if is_true(&join.condition, left, context)? {
                 *has_partner = true;
-                self.matched.extend(place.filter(|_| keeps_right(join)));
+                if let Some(place) = place.filter(|_| keeps_right(join)) {
+                    self.matched.resize(self.matched.len().max(place / 64 + 1), 0);
+                    self.matched[place / 64] |= 1 << (place % 64);
+                }
                 if place.is_some() && self.finder.next_place().is_none() {
                     // The last partner takes the row with it.
                     return Ok(self.current.take().map(|(pair, _)| pair));
@@ -82,16 +85,16 @@ impl JoinCursor {
     }
 
     /// Right rows that no left row has matched.
-    fn unmatched(&mut self, context: &mut Context) -> Result<Ready> {
+    fn unmatched(&mut self, context: &mut Context) -> Result<Sorted> {
         let join = join_of(&self.node);
         let map = match keeps_right(join) {
             true => self.finder.map(&join.right, &join.lookup, context)?,
             false => None,
         };
-        let rows = map.iter().flat_map(|map| map.rows.iter().enumerate());
-        let alone = rows.filter(|(place, _)| !self.matched.contains(place));
-        let nulls = vec![Datum::Null; join.left_width];
-        Ok(Ready(alone.map(|(_, right)| [&nulls[..], right].concat()).collect()))
+        let is_alone = |place: usize| {
+            self.matched.get(place / 64).is_none_or(|bits| bits & (1 << (place % 64)) == 0)
+        };
+        map.map_or_else(|| Ok(Sorted::default()), |map| map.numbered(is_alone, context))
     }
 }
 
@@ -99,7 +102,9 @@ impl Cursor for JoinCursor {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         loop {
             if let Some(rest) = &mut self.rest {
-                return rest.next(context);
+                let nulls = std::iter::repeat_n(Datum::Null, join_of(&self.node).left_width);
+                let right = rest.next(context)?;
+                return Ok(right.map(|right| nulls.chain(right.into_iter().skip(1)).collect()));
             }
             if let Some(pair) = self.next_pair(context)? {
                 return Ok(Some(pair));

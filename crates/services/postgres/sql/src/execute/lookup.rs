@@ -2,7 +2,8 @@
 //!
 //! It asks an index until that has cost as much as reading all rows. Then it reads them into a map.
 //! So it costs at most about twice the better method, whatever the planner has estimated.
-//! It stays with the index if the map fails on a row that no search may ask for.
+//! It stays with the index if the map fails on a row that no search may ask for. It also stays
+//! with an index whose searches are cheap if the map exceeds `work_mem`.
 //!
 //! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
 //! begins again after a wait therefore gives its rows in the same order.
@@ -12,17 +13,17 @@ use std::sync::Arc;
 
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::work::bytes_of;
 use transactions::Savepoint;
 
 use super::evaluate::with_outer;
-use super::{Cursor, Demand, evaluate_all, open as open_node, open_for};
+use super::row_map::{Alternative, RowMap};
+use super::{Cursor, Demand, evaluate_all, open_for};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
-use crate::plan::{Expr, Lookup, Node};
+use crate::plan::{Lookup, Node};
 
-/// A map that an index can replace asks for memory after so many rows.
-const ROWS_PER_CHECK: usize = 1024;
+/// What a search by index may cost on average, in the planner's unit, to beat a map in a file.
+const CHEAP_SEARCH_COST: u64 = 64;
 
 /// The class of SQLSTATE for wrong values, such as a text that is no number.
 const DATA_ERRORS: &str = "22";
@@ -49,51 +50,13 @@ impl Lookups {
 struct Progress {
     /// What the index has cost so far.
     spent: u64,
+    searches: u64,
     map: Option<Arc<RowMap>>,
     /// What the transaction had written when the map was built.
     written: Savepoint,
     is_refused: bool,
-}
-
-/// All rows of an input. Those with equal keys form a chain, in the input's order.
-#[derive(Default)]
-pub(super) struct RowMap {
-    pub(super) rows: Vec<Row>,
-    next: Vec<Option<usize>>,
-    /// The first and the last row of each chain.
-    chains: BTreeMap<Vec<Datum>, (usize, usize)>,
-}
-
-impl RowMap {
-    /// With `leaves_room`, it fails unless as much memory again stays free.
-    fn of(
-        input: &Arc<Node>,
-        keys: &[Expr],
-        leaves_room: bool,
-        context: &mut Context,
-    ) -> Result<Self> {
-        let (mut map, mut bytes) = (Self::default(), 0);
-        let mut input = open_node(input, context)?;
-        while let Some(row) = input.next(context)? {
-            context.burn(1)?;
-            let (key, place) = (evaluate_all(keys, &row, context)?, map.rows.len());
-            if !key.iter().any(Datum::is_null) {
-                let (_, last) = map.chains.entry(key).or_insert((place, place));
-                if let Some(next) = map.next.get_mut(std::mem::replace(last, place)) {
-                    *next = Some(place);
-                }
-            }
-            if leaves_room {
-                bytes += bytes_of(&row);
-                if (place + 1).is_multiple_of(ROWS_PER_CHECK) {
-                    context.work.reserve(bytes)?;
-                }
-            }
-            map.rows.push(row);
-            map.next.push(None);
-        }
-        Ok(map)
-    }
+    /// The map would lie in a file.
+    is_large: bool,
 }
 
 /// Runs one [`Lookup`], for one set of values after the other.
@@ -137,13 +100,14 @@ impl Finder {
         }
         match (self.map(input, lookup, context)?, &lookup.by_index) {
             (Some(map), _) => {
-                let next = map.chains.get(key).map(|(first, _)| *first);
+                let next = map.first(key)?;
                 self.matches = Matches::InMap { map, next };
                 Ok(())
             }
             (None, Some(by_index)) => {
                 let progress = self.progress(context);
                 progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
+                progress.searches += 1;
                 self.run(by_index, values, demand, context)
             }
             (None, None) => unreachable!("a lookup without an index has a map"),
@@ -172,8 +136,7 @@ impl Finder {
             Matches::InMap { map, next } => {
                 let Some(place) = *next else { return Ok(false) };
                 context.burn(1)?;
-                row.extend_from_slice(&map.rows[place]);
-                *next = map.next[place];
+                *next = map.append(place, row)?;
                 Ok(true)
             }
             Matches::OfPlan { cursor, values } => {
@@ -209,12 +172,24 @@ impl Finder {
             *progress = Progress::default();
         }
         let has_index = lookup.by_index.is_some();
-        let stays_with_index = has_index && (progress.spent < lookup.budget || progress.is_refused);
-        if progress.map.is_some() || stays_with_index {
+        // Without keys, each search would read the whole file.
+        let is_cheap =
+            lookup.keys.is_empty() || progress.spent <= progress.searches * CHEAP_SEARCH_COST;
+        let is_ruled_out = progress.is_refused || progress.is_large && is_cheap;
+        if progress.map.is_some() || has_index && (progress.spent < lookup.budget || is_ruled_out) {
             return Ok(progress.map.clone());
         }
-        let map = match RowMap::of(input, &lookup.keys, has_index, context) {
-            Ok(map) => Some(Arc::new(map)),
+        let alternative = match (has_index, is_cheap) {
+            (false, _) => Alternative::None,
+            (true, false) => Alternative::CostlyIndex,
+            (true, true) => Alternative::CheapIndex,
+        };
+        let map = match RowMap::of(input, &lookup.keys, alternative, context) {
+            Ok(Some(map)) => Some(Arc::new(map)),
+            Ok(None) => {
+                self.progress(context).is_large = true;
+                return Ok(None);
+            }
             Err(Fail::Error(error)) if has_index && error.code == state::OUT_OF_MEMORY => {
                 context.statement.run.lookups.was_refused = true;
                 None

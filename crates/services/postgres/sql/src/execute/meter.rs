@@ -21,6 +21,8 @@ pub(crate) struct Meter {
     plan: Option<Arc<ChosenPlan>>,
     /// Rows that conditions have dropped since the innermost measured node was called.
     removed: u64,
+    /// Bytes that sorts have written to files since then.
+    spilled: u64,
     /// By the number of a [`Node::Measured`].
     pub(crate) measures: BTreeMap<usize, Measure>,
 }
@@ -31,6 +33,8 @@ pub(crate) struct Measure {
     pub(crate) loops: u64,
     pub(crate) rows: u64,
     pub(crate) removed: u64,
+    /// Bytes of sorted runs.
+    pub(crate) spilled: u64,
 }
 
 impl Meter {
@@ -49,6 +53,10 @@ impl Meter {
         if let Some(plan) = &self.plan {
             plan.note_reads(self.reads);
         }
+    }
+
+    pub(super) fn note_spilled(&mut self, bytes: usize) {
+        self.spilled += bytes as u64;
     }
 
     pub(super) fn note_removed(&mut self) {
@@ -72,16 +80,20 @@ pub(super) fn open(
     Ok(Box::new(Measured { input, id }))
 }
 
-/// Gives a node the rows that are dropped inside, unless a node below takes them.
+/// Gives a node what is dropped and spilled inside, unless a node below takes it.
 fn measured<T>(
     id: usize,
     context: &mut Context,
     inside: impl FnOnce(&mut Context) -> Result<T>,
 ) -> Result<T> {
-    let outer = std::mem::take(&mut context.statement.run.meter.removed);
+    let meter = &mut context.statement.run.meter;
+    let outer = (std::mem::take(&mut meter.removed), std::mem::take(&mut meter.spilled));
     let result = inside(context);
     let meter = &mut context.statement.run.meter;
-    meter.measures.entry(id).or_default().removed += std::mem::replace(&mut meter.removed, outer);
+    let measure = meter.measures.entry(id).or_default();
+    measure.removed += meter.removed;
+    measure.spilled += meter.spilled;
+    (meter.removed, meter.spilled) = outer;
     result
 }
 

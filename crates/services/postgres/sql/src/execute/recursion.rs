@@ -3,12 +3,13 @@
 //! Under a LIMIT, the steps go no further than the rows that are asked for. So a query may read the
 //! beginning of an endless table.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use sql_types::value::datum::Row;
 
-use super::{Cursor, Ready, collect, open};
+use super::sorted_rows::RowSet;
+use super::{Cursor, Ready, RowSpool, SpooledRows, open};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{CommonTable, CommonTablePlan, Expr, Node};
@@ -19,11 +20,10 @@ pub(super) struct Recursion {
     first: Arc<Node>,
     step: Arc<Node>,
     /// Rows that came before, for UNION without ALL.
-    seen: Option<BTreeSet<Row>>,
-    begun: bool,
-    /// What the last step has added.
-    added: Vec<Row>,
-    ready: VecDeque<Row>,
+    seen: Option<RowSet>,
+    /// What the last step has added, and the rest of it that is not returned yet. `None` before the
+    /// first step.
+    added: Option<(Arc<RowSpool>, SpooledRows<Arc<RowSpool>>)>,
 }
 
 impl Recursion {
@@ -34,43 +34,42 @@ impl Recursion {
             id: table.id,
             first: first.clone(),
             step: step.clone(),
-            seen: (!all).then(BTreeSet::new),
-            begun: false,
-            added: Vec::new(),
-            ready: VecDeque::new(),
+            seen: (!all).then(RowSet::default),
+            added: None,
         })
     }
 
-    /// Whether there are more rows.
-    fn go_on(&mut self, context: &mut Context) -> Result<bool> {
-        let mut rows = if std::mem::replace(&mut self.begun, true) {
-            let added = std::mem::take(&mut self.added);
-            if added.is_empty() {
-                return Ok(false);
+    /// The rows of a plan that did not come before.
+    fn new_rows(&mut self, plan: &Arc<Node>, context: &mut Context) -> Result<RowSpool> {
+        let (mut cursor, mut rows) = (open(plan, context)?, RowSpool::for_query(context));
+        while let Some(row) = cursor.next(context)? {
+            context.burn(1)?;
+            if self.seen.as_mut().map_or(Ok(true), |seen| seen.insert(row.clone(), context))? {
+                rows.push(row, context)?;
             }
-            context.statement.run.results.insert(self.id, Arc::new(added.into()));
-            let rows = collect(open(&self.step, context)?.as_mut(), context);
-            context.statement.run.results.remove(&self.id);
-            rows?
-        } else {
-            collect(open(&self.first, context)?.as_mut(), context)?
-        };
-        if let Some(seen) = &mut self.seen {
-            rows.retain(|row| seen.insert(row.clone()));
         }
-        context.burn(rows.len())?;
-        self.added.clone_from(&rows);
-        self.ready = rows.into();
-        Ok(!self.ready.is_empty())
+        Ok(rows)
     }
 }
 
 impl Cursor for Recursion {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        if self.ready.is_empty() && !self.go_on(context)? {
-            return Ok(None);
-        }
-        Ok(self.ready.pop_front())
+        let rows = match &mut self.added {
+            None => self.new_rows(&self.first.clone(), context)?,
+            Some((added, rest)) => {
+                let row = Cursor::next(rest, context)?;
+                if row.is_some() || added.is_empty() {
+                    return Ok(row);
+                }
+                context.statement.run.results.insert(self.id, added.clone());
+                let rows = self.new_rows(&self.step.clone(), context);
+                context.statement.run.results.remove(&self.id);
+                rows?
+            }
+        };
+        let rows = Arc::new(rows);
+        let (_, rest) = self.added.insert((rows.clone(), SpooledRows::new(rows, 0)));
+        Cursor::next(rest, context)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::outcome::Result;
 pub(crate) struct RowQueue {
     first: VecDeque<Row>,
     slices: VecDeque<Slice>,
-    last: RowSpool,
+    last: Option<Box<RowSpool>>,
 }
 
 /// Some rows of a spool; never none.
@@ -39,7 +39,7 @@ impl RowQueue {
     /// See [`RowSpool::push`].
     pub(crate) fn push(&mut self, row: Row, context: &Context) -> Result<()> {
         if !self.is_empty() {
-            return self.last.push(row, context);
+            return self.last.get_or_insert_default().push(row, context);
         }
         self.first.push_back(row);
         Ok(())
@@ -47,21 +47,25 @@ impl RowQueue {
 
     pub(crate) fn len(&self) -> usize {
         let sliced: usize = self.slices.iter().map(|slice| slice.range.len()).sum();
-        self.first.len() + sliced + self.last.len()
+        self.first.len() + sliced + self.last.as_ref().map_or(0, |last| last.len())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.first.is_empty() && self.slices.is_empty() && self.last.is_empty()
+        self.len() == 0
     }
 
     /// What its own rows take in memory.
     pub(crate) fn memory(&self) -> usize {
-        self.first.iter().map(|row| footprint(row)).sum::<usize>() + self.last.memory()
+        let first: usize = self.first.iter().map(|row| footprint(row)).sum();
+        first + self.last.as_ref().map_or(0, |last| last.memory())
     }
 
     pub(crate) fn next_row(&mut self) -> Result<Option<Row>> {
-        if self.first.is_empty() && self.slices.is_empty() && !self.last.is_empty() {
-            *self = std::mem::take(&mut self.last).into_rows();
+        if self.first.is_empty()
+            && self.slices.is_empty()
+            && let Some(last) = self.last.take()
+        {
+            *self = last.into_rows();
         }
         if let Some(row) = self.first.pop_front() {
             return Ok(Some(row));
@@ -132,7 +136,7 @@ impl RowHistory {
             assert!(forward.is_some(), "only FETCH reads backward, and no cursor reads a FETCH");
             self.parts.push((spool, range));
         }
-        self.parts.push(whole(last));
+        self.parts.extend(last.map(|last| whole(*last)));
         self.parts.retain(|(_, range)| range.start < range.end);
     }
 

@@ -35,7 +35,7 @@ impl Default for RowSpool {
 impl RowSpool {
     /// Keeps up to `work_mem` in memory.
     pub(crate) fn for_query(context: &Context) -> Self {
-        Self::new(Threshold::WorkMemory, context.settings.work_memory)
+        Self::new(Threshold::WorkMemory, context.work_memory())
     }
 
     fn new(threshold: Threshold, bytes: usize) -> Self {

@@ -3,7 +3,7 @@
 //! A scan reads in chunks that grow, and relies only on the chunks that it has fetched. Not here:
 //! where the rows lie (`spans`).
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -14,6 +14,8 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
 use transactions::{Check, Direction, Pieces};
 
+use super::intersection::{self, Intersection, Method, is_element};
+use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
 use super::{Cursor, Demand, Ready, evaluate, is_true, sort};
 use crate::bind::{bind_indexes, partition_rows};
@@ -36,16 +38,49 @@ const SYSTEM_SEARCH_COST: u64 = 50;
 
 struct TableScan {
     node: Arc<Node>,
-    check: Check,
+    reader: Reader,
     /// What is still to be read, in order.
     spans: VecDeque<Span>,
+    /// They name the rows that follow those of the spans.
+    intersections: Vec<Intersection>,
     /// Rows, or index entries whose values name rows.
     ready: VecDeque<(Bytes, Bytes)>,
     chunk: usize,
+    /// Rows that several spans may name, and that were found already.
+    seen: Option<RowSet>,
+}
+
+/// How a scan reads.
+#[derive(Clone, Copy)]
+pub(super) struct Reader {
+    check: Check,
     /// See `Run::sees_earlier`.
     sees_earlier: bool,
-    /// Rows that several spans may name, and that were found already.
-    seen: Option<BTreeSet<Bytes>>,
+}
+
+impl Reader {
+    pub(super) fn scan(
+        self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+        context: &mut Context,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
+        let found = match self.sees_earlier {
+            true => context.scan_earlier(span, direction, limit, self.check)?,
+            false => context.scan(span, direction, limit, self.check)?,
+        };
+        context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
+        Ok(found)
+    }
+
+    fn get(self, key: &Bytes, context: &mut Context) -> Result<Option<Bytes>> {
+        context.statement.run.meter.note_read(1, GET_COST);
+        match self.sees_earlier {
+            true => Ok(context.transaction()?.get_earlier(key, self.check)?),
+            false => context.get(key, self.check),
+        }
+    }
 }
 
 pub(super) fn open(
@@ -115,25 +150,36 @@ fn table_scan(
         }
         access => access,
     };
-    let Spans { mut spans, keeps_order, repeats } =
+    let Spans { mut spans, searches, keeps_order, mut repeats } =
         match compares_with_null(scan.condition.as_ref(), context)? {
             true => Spans::none(),
             false => Spans::of(&scan.table, access, context)?,
         };
+    let reader = Reader { check, sees_earlier: context.statement.run.sees_earlier };
+    let mut intersections = Vec::new();
+    for clauses in searches {
+        match intersection::choose(clauses, reader, context)? {
+            Method::Intersection(intersection) => intersections.push(intersection),
+            Method::Spans(more) => {
+                repeats |= more.len() > 1 || !more.iter().all(is_element);
+                spans.extend(more);
+            }
+        }
+    }
     if scan.direction == Direction::Descending && !planted(Bug::RangesNotReversed) {
         spans.reverse();
     }
     let cursor = Box::new(TableScan {
         node: node.clone(),
-        check,
+        reader,
         spans: spans.into(),
+        intersections,
         ready: VecDeque::new(),
         chunk: match demand {
             Demand::All => FIRST_CHUNK,
             Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
         },
-        sees_earlier: context.statement.run.sees_earlier,
-        seen: repeats.then(BTreeSet::new),
+        seen: repeats.then(RowSet::default),
     });
     match keeps_order || scan.order.is_empty() {
         true => Ok(cursor),
@@ -164,18 +210,14 @@ impl TableScan {
     /// Reads some more rows or entries; false if there are none.
     fn fill(&mut self, context: &mut Context) -> Result<bool> {
         let direction = scan_of(&self.node).direction;
-        while let Some(span) = self.spans.pop_front() {
+        while let Some(span) = self.next_span(context)? {
             if span.is_key() {
-                let Some(value) = self.get(&span.start, context)? else { continue };
+                let Some(value) = self.reader.get(&span.start, context)? else { continue };
                 self.ready.push_back((span.start, value));
                 return Ok(true);
             }
             let chunk = Threshold::ScanChunk.of(self.chunk);
-            let found = match self.sees_earlier {
-                true => context.scan_earlier(&span, direction, chunk, self.check)?,
-                false => context.scan(&span, direction, chunk, self.check)?,
-            };
-            context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
+            let found = self.reader.scan(&span, direction, chunk, context)?;
             let Some((last, _)) = found.last() else { continue };
             if Threshold::ScanChunk.crossed_if(found.len() == chunk) {
                 self.spans.push_front(match direction {
@@ -190,12 +232,17 @@ impl TableScan {
         Ok(false)
     }
 
-    fn get(&self, key: &Bytes, context: &mut Context) -> Result<Option<Bytes>> {
-        context.statement.run.meter.note_read(1, GET_COST);
-        match self.sees_earlier {
-            true => Ok(context.transaction()?.get_earlier(key, self.check)?),
-            false => context.get(key, self.check),
+    fn next_span(&mut self, context: &mut Context) -> Result<Option<Span>> {
+        if let Some(span) = self.spans.pop_front() {
+            return Ok(Some(span));
         }
+        while let Some(intersection) = self.intersections.last_mut() {
+            if let Some(place) = intersection.next(self.reader, context)? {
+                return Ok(Some(Span::key(&row_key(&scan_of(&self.node).table, &place))));
+            }
+            self.intersections.pop();
+        }
+        Ok(None)
     }
 
     /// The next row that the access finds, with its key if that is wanted.
@@ -213,10 +260,12 @@ impl TableScan {
             }
             let is_row = key.starts_with(&table.storage.to_be_bytes());
             let key = if is_row { key } else { row_key(table, &value) };
-            if self.seen.as_mut().is_some_and(|seen| !seen.insert(Bytes::copy_from_slice(&key))) {
+            if let Some(seen) = &mut self.seen
+                && !seen.insert(vec![Datum::Bytes(key[..].into())], context)?
+            {
                 continue;
             }
-            let stored = if is_row { Some(value) } else { self.get(&key, context)? };
+            let stored = if is_row { Some(value) } else { self.reader.get(&key, context)? };
             if let Some(stored) = stored {
                 let row = stored_columns(table, &key, &stored, columns.as_deref(), context)?;
                 return Ok(keyed(row, &key));
@@ -321,23 +370,8 @@ fn stored_columns(
     Ok(row)
 }
 
-/// Rows of a table in which columns have these values, with their keys as last column. They are
-/// checked at commit, whatever the isolation.
-pub(crate) fn read_rows(
-    table: &Arc<Relation>,
-    columns: &[usize],
-    values: &[Datum],
-    context: &mut Context,
-) -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    visit_rows(table, columns, values, context, |row, _| {
-        rows.push(row);
-        Ok(ControlFlow::Continue(()))
-    })?;
-    Ok(rows)
-}
-
-/// Passes the rows of [`read_rows`] one by one. `visit` must not write.
+/// Visits the rows of a table in which columns have these values, with their keys as last
+/// column. They are checked at commit, whatever the isolation. `visit` must not write.
 pub(crate) fn visit_rows(
     table: &Arc<Relation>,
     columns: &[usize],

@@ -2,33 +2,34 @@
 //!
 //! Invariant: the spans hold all wanted rows. Where a value has no key of its own, they hold more.
 
+use std::borrow::Cow;
+
 use rows::Span;
 use sql_types::matcher::beginning_of_matches;
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::{DataType, category, is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding;
-use transactions::{Check, Direction};
 
-use super::evaluate;
+use super::evaluate::{evaluate, is_spilled};
+use super::intersection::{self, Clause};
 use super::scan::has_more_entries;
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
-use crate::inverted::{Elements, Range, entry_prefix};
+use crate::inverted::{Elements, Range, entry_prefix, similar};
 use crate::outcome::Result;
-use crate::plan::{Access, Comparison, KeyBound, KeyPart, KeyRange, Pattern};
+use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
 
-/// How many entries of an element are counted, and of how many elements.
-const COUNTED_ENTRIES: usize = 128;
-const COUNTED_ELEMENTS: usize = 16;
 /// How the keys of [`transactions::Pieces`] go on behind their storage. No row's key does.
 const PIECES: [u8; 8] = [0xff; 8];
 
 pub(crate) struct Spans {
     /// In the table or its indexes. The span of a single key is read with a get.
-    pub(crate) spans: Vec<Span>,
+    pub(super) spans: Vec<Span>,
+    /// Searches in inverted indexes, each of which finds further rows.
+    pub(super) searches: Vec<Vec<Clause>>,
     /// The rows come in the order that the planner expects of the access.
     pub(super) keeps_order: bool,
     /// Several spans may name the same row.
@@ -37,24 +38,30 @@ pub(crate) struct Spans {
 
 impl Spans {
     pub(super) fn none() -> Self {
-        Self { spans: Vec::new(), keeps_order: true, repeats: false }
+        Self { spans: Vec::new(), searches: Vec::new(), keeps_order: true, repeats: false }
+    }
+
+    fn unordered(spans: Vec<Span>) -> Self {
+        Self { spans, keeps_order: false, ..Self::none() }
     }
 
     fn whole(table: &Relation) -> Self {
-        let spans = vec![Span::prefix(&storage_prefix(table.storage))];
-        Self { spans, keeps_order: false, repeats: false }
+        Self::unordered(vec![Span::prefix(&storage_prefix(table.storage))])
+    }
+
+    /// Spans with about as many entries as the access finds rows.
+    pub(crate) fn to_count(&self, context: &mut Context) -> Result<Cow<'_, [Span]>> {
+        let mut spans = Cow::Borrowed(&self.spans[..]);
+        for clauses in &self.searches {
+            spans.to_mut().extend(intersection::sample(clauses, context)?);
+        }
+        Ok(spans)
     }
 
     pub(crate) fn of(table: &Relation, access: &Access, context: &mut Context) -> Result<Self> {
-        let is_english = |index: usize| {
-            let known = table.indexes[index].bound.get();
-            known.is_some_and(|known| known.dependence == Dependence::SearchLanguage)
-        };
         match access {
             Access::All => Ok(Self::whole(table)),
-            Access::Inverted { index, .. } | Access::Index { index, .. }
-                if !context.settings.searches_english && is_english(*index) =>
-            {
+            Access::Index { index, .. } if has_other_language(&table.indexes[*index], context) => {
                 Ok(Self::whole(table))
             }
             Access::Index { index, ranges } => {
@@ -64,28 +71,34 @@ impl Spans {
                 }
                 Ok(Self { spans: without_overlaps(all.spans), ..all })
             }
-            Access::Inverted { index, key, operator, value } => {
-                let value = evaluate(value, &[], context)?;
-                let key = Key::of(table, &table.indexes[*index], *key);
-                let Some(spans) = element_spans(&key, operator, value, context)? else {
-                    return Ok(Self::whole(table));
-                };
-                // A row may have several elements of those that are wanted.
-                let repeats =
-                    spans.len() > 1 || spans.iter().any(|one| *one != Span::prefix(&one.start));
-                Ok(Self { spans, keeps_order: false, repeats })
+            Access::Inverted(searches) => {
+                let mut clauses = clauses_of(table, &searches[0], context)?;
+                for search in &searches[1..] {
+                    // The conditions before it may leave no row for which it is computed.
+                    let more = unless_refused(clauses_of(table, search, context))?;
+                    clauses.extend(more.into_iter().flatten());
+                }
+                Ok(match clauses.is_empty() {
+                    true => Self::whole(table),
+                    false => Self { searches: vec![clauses], ..Self::unordered(Vec::new()) },
+                })
+            }
+            Access::Keys(KeyPart::Any(keys)) if is_spilled(keys, context)? => {
+                Ok(Self::whole(table))
             }
             Access::Keys(keys) => {
                 let keys = values_of(keys, context)?;
                 let spans = keys.iter().filter_map(|key| span_of_row(table, key)).collect();
-                Ok(Self { spans: without_overlaps(spans), keeps_order: false, repeats: false })
+                Ok(Self::unordered(without_overlaps(spans)))
             }
             Access::Union(accesses) => {
-                let mut spans = Vec::new();
+                let (mut spans, mut searches) = (Vec::new(), Vec::new());
                 for access in accesses {
-                    spans.extend(Self::of(table, access, context)?.spans);
+                    let own = Self::of(table, access, context)?;
+                    spans.extend(own.spans);
+                    searches.extend(own.searches);
                 }
-                Ok(Self { spans: without_overlaps(spans), keeps_order: false, repeats: true })
+                Ok(Self { searches, repeats: true, ..Self::unordered(without_overlaps(spans)) })
             }
             Access::Guarded { guards, access, otherwise } => {
                 if guards.iter().all(|guard| guard.holds(&context.statement.run.parameters)) {
@@ -98,7 +111,7 @@ impl Spans {
                 let Some(counted) = unless_refused(Self::of(table, access, context))? else {
                     return Self::of(table, otherwise, context);
                 };
-                match has_more_entries(&counted.spans, *entries_max, context)? {
+                match has_more_entries(&counted.to_count(context)?, *entries_max, context)? {
                     true => Self::of(table, otherwise, context),
                     false => Ok(Self { keeps_order: false, ..counted }),
                 }
@@ -268,6 +281,8 @@ impl<'a> Key<'a> {
                     KeyValue::Unknown => false,
                 });
             }
+            // A span for each value would take more memory than the values.
+            KeyPart::Any(array) if is_spilled(array, context)? => return Ok(false),
             KeyPart::Any(array) => match evaluate(array, &[], context)? {
                 Datum::Array(array) => array.values.clone(),
                 _ => Vec::new(),
@@ -358,58 +373,45 @@ fn beginning_of_like(pattern: &str) -> String {
     std::iter::from_fn(next).collect()
 }
 
-/// The entries of an inverted index that name all wanted rows; `None` if all rows may be wanted.
-fn element_spans(
-    key: &Key<'_>,
-    operator: &str,
-    mut value: Datum,
+/// Whether the entries of an index were made with another language than the session's.
+fn has_other_language(index: &Index, context: &Context) -> bool {
+    !context.settings.searches_english
+        && index.bound.get().is_some_and(|known| known.dependence == Dependence::SearchLanguage)
+}
+
+/// What entries all rows have that meet a condition. Without clauses, any row may meet it.
+fn clauses_of(
+    table: &Relation,
+    search: &ElementSearch,
     context: &mut Context,
-) -> Result<Option<Vec<Span>>> {
-    if operator == "=" {
+) -> Result<Vec<Clause>> {
+    let key = Key::of(table, &table.indexes[search.index], search.key);
+    let Key { index, position, data_type } = key;
+    if has_other_language(index, context) {
+        return Ok(Vec::new());
+    }
+    let mut value = evaluate(&search.value, &[], context)?;
+    if search.operator == "=" {
         value = match key.fitted(value, context)? {
             KeyValue::Fits(value) => value,
             KeyValue::Never => Datum::Null,
-            KeyValue::Unknown => return Ok(None),
+            KeyValue::Unknown => return Ok(Vec::new()),
         };
     }
-    let Key { index, position, data_type } = *key;
-    let span = |(first, last): &Range| {
+    let span = |(first, last): Range| {
         let [first, last] = [first, last]
-            .map(|element| Span::prefix(&entry_prefix(index.storage, position, *element)));
+            .map(|element| Span::prefix(&entry_prefix(index.storage, position, element)));
         Span { start: first.start, end: last.end }
     };
-    let elements = Elements::of(&index.keys[position], data_type.unwrap_or(0));
-    let clauses = elements.search(operator, &value);
-    let clauses = clauses.iter().map(|ranges| ranges.iter().map(span).collect());
-    rarest(clauses.take(COUNTED_ELEMENTS).collect(), context)
-}
-
-/// The clause with the fewest entries, as far as a short look tells.
-fn rarest(mut clauses: Vec<Vec<Span>>, context: &mut Context) -> Result<Option<Vec<Span>>> {
-    let Some(mut best) = clauses.pop() else { return Ok(None) };
-    if clauses.is_empty() {
-        return Ok(Some(best));
-    }
-    let mut count = |spans: &[Span], limit: usize| -> Result<usize> {
-        let mut entries = 0;
-        for span in spans {
-            let left = limit - entries;
-            entries += context.scan(span, Direction::Ascending, left, Check::Never)?.len();
-            if entries >= limit {
-                break;
-            }
-        }
-        Ok(entries)
+    let clause = |ranges: Vec<Range>, needed| Clause {
+        spans: ranges.into_iter().map(span).collect(),
+        needed,
     };
-    let mut fewest = count(&best, COUNTED_ENTRIES)?;
-    for spans in clauses {
-        if fewest == 0 {
-            break;
-        }
-        let entries = count(&spans, fewest)?;
-        if entries < fewest {
-            (best, fewest) = (spans, entries);
-        }
+    if search.operator == "%" && !value.is_null() {
+        let shared = similar(value.as_text(), context.settings.similarity_threshold);
+        return Ok(Vec::from_iter(shared.map(|(ranges, needed)| clause(ranges, needed))));
     }
-    Ok(Some(best))
+    let elements = Elements::of(&index.keys[position], data_type.unwrap_or(0));
+    let clauses = elements.search(search.operator, &value);
+    Ok(clauses.into_iter().map(|ranges| clause(ranges, 1)).collect())
 }

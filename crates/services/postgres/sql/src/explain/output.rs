@@ -42,6 +42,15 @@ impl Shown {
             None => {}
         }
         lines.push(line);
+        if let Some(Measure { spilled: spilled @ 1.., .. }) = measure {
+            let name =
+                if is_sort(step) { "Sort Method: external merge  Disk" } else { "Disk Usage" };
+            lines.push(format!(
+                "{}{name}: {}kB",
+                " ".repeat(depth * 6 + 2),
+                spilled.div_ceil(1024)
+            ));
+        }
         if let Some(Measure { removed: removed @ 1.., .. }) = measure {
             lines.push(format!("{}{}: {removed}", " ".repeat(depth * 6 + 2), removed_name(step)));
         }
@@ -58,12 +67,20 @@ impl Shown {
             fields.push(("Total Cost", number(format!("{total:.2}"))));
             fields.push(("Plan Rows", number(format!("{rows:.0}"))));
         }
-        if let Some(Measure { loops, rows, removed }) =
+        if let Some(Measure { loops, rows, removed, spilled }) =
             step.measure.filter(|_| self.actual).map(means)
         {
             let counts =
                 [("Actual Rows", rows), ("Actual Loops", loops), (removed_name(step), removed)];
             fields.extend(counts.map(|(name, count)| (name, number(count.to_string()))));
+            let kilobytes = number(spilled.div_ceil(1024).to_string());
+            if spilled > 0 && is_sort(step) {
+                fields.push(("Sort Method", Json::String("external merge".to_owned())));
+                fields.push(("Sort Space Type", Json::String("Disk".to_owned())));
+                fields.push(("Sort Space Used", kilobytes));
+            } else if spilled > 0 {
+                fields.push(("Disk Usage", kilobytes));
+            }
         }
         if !step.below.is_empty() {
             let below = step.below.iter().map(|below| self.object(below));
@@ -73,9 +90,13 @@ impl Shown {
     }
 }
 
-fn means(Measure { loops, rows, removed }: Measure) -> Measure {
+fn is_sort(step: &Step) -> bool {
+    matches!(step.kind, "Sort" | "Incremental Sort")
+}
+
+fn means(Measure { loops, rows, removed, spilled }: Measure) -> Measure {
     let mean = |sum: u64| (sum + loops / 2) / loops.max(1);
-    Measure { loops, rows: mean(rows), removed: mean(removed) }
+    Measure { loops, rows: mean(rows), removed: mean(removed), spilled: mean(spilled) }
 }
 
 fn removed_name(step: &Step) -> &'static str {

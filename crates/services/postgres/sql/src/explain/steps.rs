@@ -142,9 +142,14 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
             let below = accesses.iter().map(|access| of_scan(scan, access)).collect();
             return Step::on("Bitmap Heap Scan", table, vec![Step::new("BitmapOr", below)]);
         }
-        Access::Index { index, .. } | Access::Inverted { index, .. } => {
-            &scan.table.indexes[*index].name
+        Access::Inverted(searches) if searches.iter().any(|one| one.index != searches[0].index) => {
+            let of_index = searches.chunk_by(|one, next| one.index == next.index);
+            let below = of_index.map(|own| of_scan(scan, &Access::Inverted(own.to_vec())));
+            let both = Step::new("BitmapAnd", below.collect());
+            return Step::on("Bitmap Heap Scan", table, vec![both]);
         }
+        Access::Inverted(searches) => &scan.table.indexes[searches[0].index].name,
+        Access::Index { index, .. } => &scan.table.indexes[*index].name,
     };
     let (direction, shown) = match scan.direction {
         Direction::Ascending => ("Forward", ""),

@@ -38,7 +38,7 @@ impl Covering {
             Access::Counted { access, otherwise, .. } => {
                 return Self::of(scan, otherwise).or_else(|| Self::of(scan, access));
             }
-            Access::All | Access::Keys(_) | Access::Inverted { .. } | Access::Union(_) => {
+            Access::All | Access::Keys(_) | Access::Inverted(_) | Access::Union(_) => {
                 return None;
             }
         };

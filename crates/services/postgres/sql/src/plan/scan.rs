@@ -37,15 +37,8 @@ pub(crate) enum Access {
         index: usize,
         ranges: Vec<KeyRange>,
     },
-    /// Those that an inverted index finds by elements of a value.
-    Inverted {
-        index: usize,
-        /// Position of the column in the index.
-        key: usize,
-        /// Stands between column and value.
-        operator: &'static str,
-        value: Expr,
-    },
+    /// Those that inverted indexes find for all of these. There is at least one.
+    Inverted(Vec<ElementSearch>),
     /// Those that lie under these keys, which `ctid` shows.
     Keys(KeyPart),
     /// Those that any of these finds, each row once.
@@ -68,6 +61,18 @@ pub(crate) enum Access {
         /// If there are more. Only this one gives the scan's order.
         otherwise: Box<Access>,
     },
+}
+
+/// A condition that an inverted index serves by the elements of a value.
+#[derive(Clone, Debug)]
+pub(crate) struct ElementSearch {
+    /// Position among the table's indexes.
+    pub(crate) index: usize,
+    /// Position of the column in the index.
+    pub(crate) key: usize,
+    /// Stands between column and value.
+    pub(crate) operator: &'static str,
+    pub(crate) value: Expr,
 }
 
 /// Keys whose first columns have certain values, and whose next one meets the bounds.
@@ -157,7 +162,9 @@ macro_rules! expressions {
                     }
                 }
             }
-            Access::Inverted { value, .. } => all.push(value),
+            Access::Inverted(searches) => {
+                all.extend(IntoIterator::into_iter(searches).map(|one| &$($mutable)? one.value));
+            }
             Access::Union(accesses) => {
                 all.extend(IntoIterator::into_iter(accesses).flat_map(Access::$method));
             }

@@ -11,8 +11,8 @@ use crate::catalog::{Index, Relation};
 use crate::inverted::Elements;
 use crate::plan::indexed::{EntryKey, is_implied, is_same};
 use crate::plan::{
-    Access, Comparison, Expr, Guard, KeyBound, KeyPart, KeyRange, Pattern, Quantifier, Subquery,
-    SubqueryKind,
+    Access, Comparison, ElementSearch, Expr, Guard, KeyBound, KeyPart, KeyRange, Pattern,
+    Quantifier, Subquery, SubqueryKind,
 };
 
 /// Conditions with OR or with a subquery that each get paths of their own.
@@ -59,6 +59,7 @@ pub(super) fn paths(
     let numbered: Numbered<'_> = conditions.iter().map(Expr::stated).enumerate().collect();
     let indexes: Vec<&Usable> = indexes.iter().flatten().collect();
     let mut all: Vec<Path> = indexes.iter().filter_map(|one| one.path(table, &numbered)).collect();
+    intersect(&mut all);
     // Scans that return the row's key have it behind the columns.
     if let Some((place, keys)) = values_for(table.columns.len(), conditions) {
         all.push(Path { access: Access::Keys(keys), guards: Vec::new(), used: vec![place] });
@@ -74,6 +75,25 @@ pub(super) fn paths(
         all.extend(split_paths(table, &indexes, &numbered, place, &branches));
     }
     all
+}
+
+/// Makes one path of those through inverted indexes, whose entries all have the order of the rows.
+fn intersect(paths: &mut Vec<Path>) {
+    let is_inverted =
+        |path: &mut Path| matches!(path.access, Access::Inverted(_)) && path.guards.is_empty();
+    let (mut searches, mut used) = (Vec::new(), Vec::new());
+    for path in paths.extract_if(.., is_inverted) {
+        // Two indexes over one column have the same to say.
+        if let Access::Inverted(own) = path.access
+            && !path.used.iter().all(|place| used.contains(place))
+        {
+            searches.extend(own);
+            used.extend(path.used);
+        }
+    }
+    if !searches.is_empty() {
+        paths.push(Path { access: Access::Inverted(searches), guards: Vec::new(), used });
+    }
 }
 
 /// The values that a column has to have, and the place of the condition that says so.
@@ -162,7 +182,7 @@ pub(super) fn worth(table: &Relation, access: &Access) -> usize {
         }
         Access::Keys(KeyPart::Equal(_)) => 1002,
         Access::Keys(_) => 10,
-        Access::Inverted { .. } => 8,
+        Access::Inverted(_) => 8,
         _ => 0,
     }
 }
@@ -209,13 +229,17 @@ impl Usable {
         path: &mut Path,
     ) -> Option<Access> {
         let keys = table.indexes[self.position].keys.iter().zip(&self.keys);
-        keys.enumerate().find_map(|(place, (stored, key))| {
+        let mut searches = Vec::new();
+        for (place, (stored, key)) in keys.enumerate() {
             let elements = Elements::of(stored, key.data_type);
-            let (operator, value) = path.find(conditions, |one, guards| {
-                searched(one, &key.value, guards).filter(|(operator, _)| elements.serves(operator))
-            })?;
-            Some(Access::Inverted { index: self.position, key: place, operator, value })
-        })
+            let serves = |one: &Expr, guards: &mut Vec<Guard>| {
+                let (operator, value) = searched(one, &key.value, guards)?;
+                let search = ElementSearch { index: self.position, key: place, operator, value };
+                elements.serves(operator).then_some(search)
+            };
+            searches.extend(conditions.iter().filter_map(|one| path.find(&[*one], serves)));
+        }
+        (!searches.is_empty()).then_some(Access::Inverted(searches))
     }
 }
 
@@ -312,7 +336,7 @@ fn searched(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<(&'
     let (operator, value) = match name {
         // The value may stand first.
         "<@" if is_text_or_plain(right, key, guards) => ("@>", left),
-        "@@" if is_text_or_plain(right, key, guards) => ("@@", left),
+        "@@" | "%" | "&&" if is_text_or_plain(right, key, guards) => (name, left),
         _ if is_text_or_plain(left, key, guards) => (name, right),
         _ => return None,
     };

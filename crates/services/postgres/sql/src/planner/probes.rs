@@ -158,10 +158,10 @@ impl Planner<'_> {
         if !access.expressions().into_iter().all(|value| self.is_known(value)) {
             return Ok(None);
         }
-        let Some(Spans { spans, .. }) = unless_refused(Spans::of(table, access, self.context))?
-        else {
+        let Some(spans) = unless_refused(Spans::of(table, access, self.context))? else {
             return Ok(None);
         };
+        let spans = spans.to_count(self.context)?.into_owned();
         self.statistics.has_probed = true;
         let probed = spans.iter().step_by(spans.len().div_ceil(PROBED_SPANS).max(1));
         let (count, mut entries) = (probed.len().max(1), 0.0);

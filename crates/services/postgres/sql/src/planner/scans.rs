@@ -153,7 +153,8 @@ impl Planner<'_> {
     fn entry_cost(&mut self, scan: &Scan, access: &Access) -> Result<f64> {
         let table = &scan.table;
         let index = match access {
-            Access::Index { index, .. } | Access::Inverted { index, .. } => &table.indexes[*index],
+            Access::Index { index, .. } => &table.indexes[*index],
+            Access::Inverted(searches) => &table.indexes[searches[0].index],
             _ => return Ok(1.0),
         };
         if index.primary {
@@ -204,7 +205,7 @@ impl Planner<'_> {
     fn reading(&mut self, scan: &Scan, access: &Access, probed: usize) -> Result<Reading> {
         let (table, seek, get) = (&*scan.table, SEEK_COST as f64, GET_COST as f64);
         let each = match access {
-            Access::Index { .. } | Access::Inverted { .. } => self.entry_cost(scan, access)?,
+            Access::Index { .. } | Access::Inverted(_) => self.entry_cost(scan, access)?,
             Access::Union(accesses) => {
                 // Its rows are read whatever their columns.
                 let (scan, mut all) = (&Scan::of(&scan.table, false), Reading::default());

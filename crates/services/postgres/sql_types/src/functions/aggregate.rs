@@ -6,12 +6,12 @@ use crate::error::{Error, state};
 use crate::functions::{CallContext, refuse};
 use crate::value::cast::{fits, integer_out_of_range};
 use crate::value::data_type::{DataType, array_of, category, display_name, element_of, oid};
-use crate::value::datum::{Array, Datum};
+use crate::value::datum::{Array, Datum, Row};
 use crate::value::interval::Interval;
 use crate::value::json::Json;
 use crate::value::numeric::{Numeric, square_root_to};
 use crate::value::range::{self, Range};
-use crate::work::Result;
+use crate::work::{Result, Stop};
 
 use super::bits;
 use super::regression::{Moments, Statistic};
@@ -141,6 +141,17 @@ impl Aggregate {
         self.kind == Kind::Grouping
     }
 
+    /// Whether its accumulator keeps something of each row.
+    pub fn collects(&self) -> bool {
+        use Kind::{Array, Json, JsonObject, Ranges, Text};
+        matches!(self.kind, Array | Text | Json | JsonObject | Ranges { intersects: false })
+    }
+
+    /// For percentiles and the mode: the argument among whose values it [picks](Accumulator::pick).
+    pub fn picked_argument(&self) -> Option<usize> {
+        matches!(self.kind, Kind::Percentile { .. } | Kind::Mode).then(|| self.arguments - 1)
+    }
+
     /// For `min` and `max`: how its value compares with the others.
     pub fn extreme(&self) -> Option<std::cmp::Ordering> {
         match self.kind {
@@ -263,13 +274,6 @@ pub struct Accumulator {
     values: Vec<Datum>,
 }
 
-/// What some rows have added to an aggregate that [can be divided](Accumulator::is_divisible).
-pub struct Partial {
-    count: i64,
-    value: Datum,
-    exact_squares: Option<Box<(Numeric, Numeric)>>,
-}
-
 impl Accumulator {
     /// Whether runs of rows can be added up apart. Floats cannot: they would be rounded otherwise.
     pub fn is_divisible(&self) -> bool {
@@ -290,23 +294,42 @@ impl Accumulator {
         }
     }
 
-    pub fn partial(&self) -> Partial {
-        let has_squares = matches!(self.kind, Kind::Variance { .. });
-        let exact_squares = has_squares.then(|| Box::new(self.exact_squares.clone()));
-        Partial { count: self.count, value: self.value.clone(), exact_squares }
+    /// What its rows have added, if it [can be divided](Self::is_divisible).
+    pub fn partial(&self) -> Row {
+        let mut partial = vec![Datum::Int(self.count), self.value.clone()];
+        if matches!(self.kind, Kind::Variance { .. }) {
+            let (sum, squares) = self.exact_squares.clone();
+            partial.extend([sum, squares].map(Datum::numeric));
+        }
+        partial
     }
 
-    /// Adds rows that follow those which it has.
-    pub fn add_partial(&mut self, later: &Partial, context: &mut CallContext<'_>) -> Result<()> {
-        let count = self.count + later.count;
-        if let Some(later) = &later.exact_squares {
+    /// Adds the [partial](Self::partial) of rows that follow those which it has.
+    pub fn add_partial(&mut self, later: &[Datum], context: &mut CallContext<'_>) -> Result<()> {
+        let count = self.count + later[0].as_int().unwrap_or(0);
+        if let [_, _, Datum::Numeric(later_sum), Datum::Numeric(later_squares)] = later {
             let (sum, squares) = &self.exact_squares;
-            self.exact_squares = (sum.add(&later.0)?, squares.add(&later.1)?);
+            self.exact_squares = (sum.add(later_sum)?, squares.add(later_squares)?);
         }
         // The sum or extreme of some rows counts as one row does.
-        self.add(std::slice::from_ref(&later.value), context)?;
+        self.add(&later[1..2], context)?;
         self.count = count;
         Ok(())
+    }
+
+    /// A percentile or the mode of `count` sorted values without NULL, which `value_at` reads. No
+    /// rows are added for these.
+    pub fn pick<E: From<Stop>>(
+        &self,
+        fraction: &Datum,
+        count: usize,
+        value_at: impl FnMut(usize) -> Result<Datum, E>,
+    ) -> Result<Datum, E> {
+        let Kind::Percentile { continuous } = self.kind else {
+            return super::percentile::most_frequent(count, value_at);
+        };
+        let element = element_of(self.result.oid).unwrap_or(self.result.oid);
+        super::percentile::percentile(fraction, count, value_at, continuous, element)
     }
 
     pub fn copied(&self) -> Option<Self> {
@@ -336,11 +359,6 @@ impl Accumulator {
                 self.add_json(value, first, context)?;
                 return Ok(());
             }
-            Kind::Percentile { .. } => {
-                self.value = value.clone();
-                self.values.extend(arguments.get(1).filter(|value| !value.is_null()).cloned());
-                return Ok(());
-            }
             _ if value.is_null() => return Ok(()),
             Kind::Pairs(_) if arguments.get(1).is_none_or(Datum::is_null) => return Ok(()),
             _ => {}
@@ -362,7 +380,7 @@ impl Accumulator {
                 }
                 self.values.push(value.clone());
             }
-            Kind::Mode | Kind::Ranges { intersects: false } => self.values.push(value.clone()),
+            Kind::Ranges { intersects: false } => self.values.push(value.clone()),
             Kind::Ranges { .. } if first => self.value = value.clone(),
             Kind::Ranges { .. } => self.intersect(value, context)?,
             Kind::Variance { .. } => self.add_square(value)?,
@@ -505,11 +523,6 @@ impl Accumulator {
                 Ok(range::multirange(parts))
             }
             Kind::Pairs(statistic) => Ok(self.moments.statistic(statistic, self.count)),
-            Kind::Mode => Ok(super::percentile::most_frequent(&self.values)),
-            Kind::Percentile { continuous } => {
-                let element = element_of(self.result.oid).unwrap_or(self.result.oid);
-                super::percentile::percentile(&self.value, &self.values, continuous, element)
-            }
             _ => Ok(self.value),
         }
     }

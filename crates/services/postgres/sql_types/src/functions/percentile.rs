@@ -3,30 +3,35 @@
 use crate::error::state;
 use crate::functions::refuse;
 use crate::value::datum::Datum;
-use crate::work::Result;
+use crate::work::{Result, Stop};
 
 /// The value at a fraction of the way, or one for each fraction of an array. `element` is the
 /// type of a value.
-pub(super) fn percentile(
+pub(super) fn percentile<E: From<Stop>>(
     fraction: &Datum,
-    sorted: &[Datum],
+    count: usize,
+    mut value_at: impl FnMut(usize) -> Result<Datum, E>,
     continuous: bool,
     element: u32,
-) -> Result<Datum> {
-    if sorted.is_empty() {
+) -> Result<Datum, E> {
+    if count == 0 {
         return Ok(Datum::Null);
     }
-    let at = |fraction: &Datum| match (fraction, continuous) {
+    let mut at = |fraction: &Datum| match (fraction, continuous) {
         (Datum::Null, _) => Ok(Datum::Null),
-        (fraction, true) => between(checked(fraction)?, sorted),
+        (fraction, true) => {
+            let place = checked(fraction)? * (count - 1) as f64;
+            let (low, high) = (value_at(place.floor() as usize)?, value_at(place.ceil() as usize)?);
+            Ok(between(&low, &high, place.fract())?)
+        }
         (fraction, false) => {
             // The first value that is not before the fraction.
-            let place = (checked(fraction)? * sorted.len() as f64).ceil() as usize;
-            Ok(sorted[place.max(1) - 1].clone())
+            let place = (checked(fraction)? * count as f64).ceil() as usize;
+            value_at(place.max(1) - 1)
         }
     };
     let Datum::Array(fractions) = fraction else { return at(fraction) };
-    let values = fractions.values.iter().map(at).collect::<Result<Vec<Datum>>>()?;
+    let values = fractions.values.iter().map(at).collect::<Result<Vec<Datum>, E>>()?;
     Ok(Datum::array(element, values))
 }
 
@@ -39,11 +44,8 @@ fn checked(fraction: &Datum) -> Result<f64> {
     Ok(fraction)
 }
 
-/// Between two values, as far from both as the fraction is.
-fn between(fraction: f64, sorted: &[Datum]) -> Result<Datum> {
-    let place = fraction * (sorted.len() - 1) as f64;
-    let (low, high) = (&sorted[place.floor() as usize], &sorted[place.ceil() as usize]);
-    let part = place.fract();
+/// The value that lies `part` of the way from `low` to `high`.
+fn between(low: &Datum, high: &Datum, part: f64) -> Result<Datum> {
     if let (Datum::Interval(low), Datum::Interval(high)) = (low, high) {
         let distance = low.negate().and_then(|low| high.plus(low));
         let found = distance.and_then(|distance| distance.multiply(part)?.plus(*low));
@@ -57,12 +59,20 @@ fn between(fraction: f64, sorted: &[Datum]) -> Result<Datum> {
 }
 
 /// The first one of those that come most often.
-pub(super) fn most_frequent(sorted: &[Datum]) -> Datum {
-    let mut best: Option<&[Datum]> = None;
-    for same in sorted.chunk_by(|one, next| one == next) {
-        if best.is_none_or(|best| same.len() > best.len()) {
-            best = Some(same);
+pub(super) fn most_frequent<E>(
+    count: usize,
+    mut value_at: impl FnMut(usize) -> Result<Datum, E>,
+) -> Result<Datum, E> {
+    let (mut best, mut current) = ((Datum::Null, 0), (Datum::Null, 0));
+    for place in 0..count {
+        let value = value_at(place)?;
+        if value != current.0 {
+            current = (value, 0);
+        }
+        current.1 += 1;
+        if current.1 > best.1 {
+            best = current.clone();
         }
     }
-    best.and_then(<[Datum]>::first).cloned().unwrap_or_default()
+    Ok(best.0)
 }

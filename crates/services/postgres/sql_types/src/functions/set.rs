@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::error::{Error, state};
+use crate::error::state;
 use crate::functions::{CallContext, Function, Signature, fields, function, refuse};
-use crate::limits;
 use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::{Datum, Record};
 use crate::value::json::Json;
@@ -12,23 +11,17 @@ use crate::value::json_text;
 use crate::work::Result;
 
 use super::operator::{document, elements, plain};
+use super::series::Series;
 
 pub static FUNCTIONS: &[Function] = &[
-    function("generate_series", &[INT4, INT4], INT4, |c, a, _| integers(c, a, INT4)).set(),
-    function("generate_series", &[INT4, INT4, INT4], INT4, |c, a, _| integers(c, a, INT4)).set(),
-    function("generate_series", &[INT8, INT8], INT8, |c, a, _| integers(c, a, INT8)).set(),
-    function("generate_series", &[INT8, INT8, INT8], INT8, |c, a, _| integers(c, a, INT8)).set(),
-    function("generate_series", &[NUMERIC, NUMERIC], NUMERIC, |c, a, _| numerics(c, a)).set(),
-    function("generate_series", &[NUMERIC, NUMERIC, NUMERIC], NUMERIC, |c, a, _| numerics(c, a))
-        .set(),
-    function("generate_series", &[TIMESTAMP, TIMESTAMP, INTERVAL], TIMESTAMP, |c, a, _| {
-        times(c, a, false)
-    })
-    .set(),
-    function("generate_series", &[TIMESTAMPTZ, TIMESTAMPTZ, INTERVAL], TIMESTAMPTZ, |c, a, _| {
-        times(c, a, true)
-    })
-    .set(),
+    function("generate_series", &[INT4, INT4], INT4, series).set(),
+    function("generate_series", &[INT4, INT4, INT4], INT4, series).set(),
+    function("generate_series", &[INT8, INT8], INT8, series).set(),
+    function("generate_series", &[INT8, INT8, INT8], INT8, series).set(),
+    function("generate_series", &[NUMERIC, NUMERIC], NUMERIC, series).set(),
+    function("generate_series", &[NUMERIC, NUMERIC, NUMERIC], NUMERIC, series).set(),
+    function("generate_series", &[TIMESTAMP, TIMESTAMP, INTERVAL], TIMESTAMP, series).set(),
+    function("generate_series", &[TIMESTAMPTZ, TIMESTAMPTZ, INTERVAL], TIMESTAMPTZ, series).set(),
     function("unnest", &[ANYARRAY], ANYELEMENT, |_, a, _| match &a[0] {
         Datum::Array(array) => Ok(Datum::array(array.element, array.values.clone())),
         _ => Ok(Datum::Null),
@@ -187,70 +180,17 @@ fn keywords(signature: &Signature) -> Datum {
     Datum::array(RECORD, rows)
 }
 
-fn next_row(context: &mut CallContext<'_>, count: usize) -> Result<()> {
-    context.burn(1)?;
-    if count > limits::SERIES_ROWS {
-        return refuse(state::PROGRAM_LIMIT, "a function may return up to 20,000,000 rows");
+/// Queries read a [`Series`] row by row instead.
+fn series(
+    context: &mut CallContext<'_>,
+    arguments: &[Datum],
+    signature: &Signature,
+) -> Result<Datum> {
+    let (mut series, mut values) = (Series::new(arguments, signature.result.oid)?, Vec::new());
+    while let Some(value) = series.next(context)? {
+        values.push(value);
     }
-    Ok(())
-}
-
-fn zero_step() -> Error {
-    Error::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
-}
-
-fn integers(context: &mut CallContext<'_>, arguments: &[Datum], kind: u32) -> Result<Datum> {
-    let [start, end] = [0, 1].map(|at| arguments[at].as_int().unwrap_or(0));
-    let step = arguments.get(2).and_then(Datum::as_int).unwrap_or(1);
-    if step == 0 {
-        return Err(zero_step().into());
-    }
-    let (mut values, mut next) = (Vec::new(), Some(start));
-    while let Some(value) = next.filter(|&value| if step > 0 { value <= end } else { value >= end })
-    {
-        values.push(Datum::Int(value));
-        next_row(context, values.len())?;
-        next = value.checked_add(step);
-    }
-    Ok(Datum::array(kind, values))
-}
-
-fn numerics(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
-    let [mut value, end] = [0, 1].map(|at| arguments[at].as_numeric());
-    let step = arguments.get(2).map_or(1.into(), Datum::as_numeric);
-    for (what, number) in [("start value", &value), ("stop value", &end), ("step size", &step)] {
-        if !number.is_finite() {
-            let kind = if number.is_nan() { "NaN" } else { "infinity" };
-            return refuse(state::INVALID_PARAMETER_VALUE, format!("{what} cannot be {kind}"));
-        }
-    }
-    if step.is_zero() {
-        return Err(zero_step().into());
-    }
-    let mut values = Vec::new();
-    while if step.is_negative() { value >= end } else { value <= end } {
-        let next = value.add(&step);
-        values.push(Datum::numeric(value));
-        next_row(context, values.len())?;
-        value = next?;
-    }
-    Ok(Datum::array(NUMERIC, values))
-}
-
-fn times(context: &mut CallContext<'_>, arguments: &[Datum], with_zone: bool) -> Result<Datum> {
-    let Datum::Interval(step) = &arguments[2] else { return Ok(Datum::Null) };
-    let forward = match step.length() {
-        0 => return Err(zero_step().into()),
-        length => length > 0,
-    };
-    let (mut value, mut values) = (arguments[0].clone(), Vec::new());
-    while if forward { value <= arguments[1] } else { value >= arguments[1] } {
-        values.push(value.clone());
-        next_row(context, values.len())?;
-        let (now, step) = (value, arguments[2].clone());
-        value = super::time_arithmetic::shift(context, &[now, step], 1, with_zone)?;
-    }
-    Ok(Datum::array(if with_zone { TIMESTAMPTZ } else { TIMESTAMP }, values))
+    Ok(Datum::array(signature.result.oid, values))
 }
 
 fn array_elements(value: &Datum, form: fn(&Json) -> Result<Datum>) -> Result<Datum> {

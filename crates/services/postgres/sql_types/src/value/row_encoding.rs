@@ -17,7 +17,7 @@ use super::numeric::Numeric;
 use crate::error::{Error, state};
 use crate::work::check_memory;
 
-pub use exact::{decode_exact, encode_exact};
+pub use exact::{decode_exact, decode_exact_first, encode_exact};
 
 const NULL: u8 = 0;
 const FALSE: u8 = 1;

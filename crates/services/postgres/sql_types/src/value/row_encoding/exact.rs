@@ -26,7 +26,16 @@ pub fn decode_exact(bytes: &mut &[u8]) -> Result<Row, Error> {
     let mut reader = Reader { rest: bytes, failure: None };
     let row = list(&mut reader, value);
     *bytes = reader.rest;
-    row.ok_or_else(|| Error::new(state::IO_ERROR, "a temporary file is damaged"))
+    row.ok_or_else(damaged)
+}
+
+/// Up to so many of the first values that [`encode_exact`] has written.
+pub fn decode_exact_first(bytes: &[u8], count: usize) -> Result<Row, Error> {
+    first_of_list(&mut Reader { rest: bytes, failure: None }, count, value).ok_or_else(damaged)
+}
+
+fn damaged() -> Error {
+    Error::new(state::IO_ERROR, "a temporary file is damaged")
 }
 
 fn put_value(value: &Datum, out: &mut Vec<u8>) {
@@ -99,7 +108,15 @@ fn list<'a, T>(
     reader: &mut Reader<'a>,
     item: impl Fn(&mut Reader<'a>) -> Option<T>,
 ) -> Option<Vec<T>> {
-    let count = usize::try_from(reader.number()?).ok()?;
+    first_of_list(reader, usize::MAX, item)
+}
+
+fn first_of_list<'a, T>(
+    reader: &mut Reader<'a>,
+    most: usize,
+    item: impl Fn(&mut Reader<'a>) -> Option<T>,
+) -> Option<Vec<T>> {
+    let count = usize::try_from(reader.number()?).ok()?.min(most);
     let mut items = Vec::with_capacity(count.min(reader.rest.len()));
     for _ in 0..count {
         items.push(item(reader)?);

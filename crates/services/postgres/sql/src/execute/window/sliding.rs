@@ -7,67 +7,71 @@
 
 use std::ops::Range;
 
-use sql_types::functions::aggregate::Partial;
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::Datum;
 
-use super::aggregate::State;
+use super::partition::Partition;
 use crate::context::Context;
+use crate::execute::aggregate_state::State;
+use crate::execute::paged_rows::PagedRows;
 use crate::outcome::Result;
 use crate::plan::{AggregateCall, Expr};
 use crate::planner::PlanChoice;
 
-pub(super) struct Sliding<'a> {
-    call: &'a AggregateCall,
+pub(super) struct Sliding {
     /// Of the last row before the middle, of the last two, and so on.
-    before: Vec<Partial>,
+    before: PagedRows,
     middle: usize,
     /// Of the rows from the middle to `end`.
     behind: State,
     end: usize,
 }
 
-impl<'a> Sliding<'a> {
+impl Sliding {
     /// `None` if each frame has to be added up by itself.
-    pub(super) fn of(call: &'a AggregateCall, context: &Context) -> Option<Self> {
+    pub(super) fn of(call: &AggregateCall, context: &Context) -> Option<Self> {
         let behind = State::new(call);
         let slides = behind.accumulator.is_divisible()
             && !call.distinct
             && call.order.is_empty()
             && !call.arguments.iter().chain(&call.filter).any(Expr::is_volatile)
             && context.settings.plan_choice != PlanChoice::Plain;
-        slides.then_some(Self { call, before: Vec::new(), middle: 0, behind, end: 0 })
+        slides.then_some(Self { before: PagedRows::new(0), middle: 0, behind, end: 0 })
     }
 
     /// The aggregate over the rows at these places.
-    pub(super) fn value<'r>(
+    pub(super) fn value(
         &mut self,
+        call: &AggregateCall,
         frame: Range<usize>,
-        row: impl Fn(usize) -> &'r Row,
+        partition: &Partition,
         context: &mut Context,
     ) -> Result<Datum> {
-        let call = self.call;
         let known = self.middle - self.before.len()..self.middle;
         if !known.contains(&frame.start) || frame.end < self.end {
-            self.before.clear();
-            for place in frame.clone().rev() {
+            self.before = PagedRows::new(context.work_memory() / 4);
+            for (later, place) in frame.clone().rev().enumerate() {
                 let mut state = State::new(call);
-                state.add(call, row(place), context)?;
-                if let Some(later) = self.before.last() {
-                    state.accumulator.add_partial(later, &mut context.for_call())?;
-                }
-                self.before.push(state.accumulator.partial());
+                partition.add(place, &mut state, call, context)?;
+                self.add_last(later, &mut state, context)?;
+                self.before.push(state.accumulator.partial(), context)?;
             }
             (self.middle, self.end, self.behind) = (frame.end, frame.end, State::new(call));
         }
         for place in self.end..frame.end {
-            self.behind.add(call, row(place), context)?;
+            partition.add(place, &mut self.behind, call, context)?;
         }
         self.end = frame.end;
-        self.before.truncate(self.middle - frame.start);
         let mut state = State::new(call);
-        for part in self.before.last().into_iter().chain([&self.behind.accumulator.partial()]) {
-            state.accumulator.add_partial(part, &mut context.for_call())?;
-        }
+        self.add_last(self.middle - frame.start, &mut state, context)?;
+        state
+            .accumulator
+            .add_partial(&self.behind.accumulator.partial(), &mut context.for_call())?;
         state.finish(call, context)
+    }
+
+    /// Adds so many of the last rows before the middle.
+    fn add_last(&self, rows: usize, state: &mut State, context: &mut Context) -> Result<()> {
+        let Some(place) = rows.checked_sub(1) else { return Ok(()) };
+        Ok(state.accumulator.add_partial(&self.before.get(place)?, &mut context.for_call())?)
     }
 }

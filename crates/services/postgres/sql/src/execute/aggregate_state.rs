@@ -1,0 +1,128 @@
+//! Aggregate state: one aggregate of one group or frame.
+//!
+//! With DISTINCT or ORDER BY, the arguments wait in a sort that can spill, and are added at the end.
+
+use sql_types::value::datum::{Datum, Row};
+use sql_types::work::{footprint, units};
+
+use super::paged_rows::PagedRows;
+use super::sorter::{Keep, RowOrder, SortColumn, Sorted, Sorter};
+use super::{Cursor, evaluate, evaluate_all, is_true};
+use crate::context::Context;
+use crate::functions::Accumulator;
+use crate::outcome::Result;
+use crate::plan::AggregateCall;
+
+pub(super) struct State {
+    pub(super) accumulator: Accumulator,
+    /// The values of ORDER BY, then the arguments.
+    waiting: Option<Box<Sorter>>,
+    /// So many sorts share `work_mem` with this one, itself included.
+    sorts: usize,
+    /// What the accumulator keeps of the arguments.
+    collected: usize,
+}
+
+/// Whether the arguments of a call wait until all are there.
+pub(super) fn is_sorted(call: &AggregateCall) -> bool {
+    call.distinct || !call.order.is_empty() || call.aggregate.picked_argument().is_some()
+}
+
+impl State {
+    pub(super) fn new(call: &AggregateCall) -> Self {
+        Self::among(call, 1)
+    }
+
+    /// For an operator with so many calls that [sort](is_sorted).
+    pub(super) fn among(call: &AggregateCall, sorts: usize) -> Self {
+        let accumulator = call.aggregate.start(&call.types, call.result);
+        Self { accumulator, waiting: None, sorts, collected: 0 }
+    }
+
+    /// What it keeps of its rows, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        let waiting = self.waiting.as_ref();
+        self.collected + waiting.map_or(0, |rows| size_of::<Sorter>() + rows.memory())
+    }
+
+    pub(super) fn add(
+        &mut self,
+        call: &AggregateCall,
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
+        if let Some(filter) = &call.filter
+            && !is_true(filter, row, context)?
+        {
+            return Ok(());
+        }
+        let arguments = evaluate_all(&call.arguments, row, context)?;
+        context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+        if !is_sorted(call) {
+            if call.aggregate.collects() {
+                self.collected += footprint(&arguments);
+            }
+            return Ok(self.accumulator.add(&arguments, &mut context.for_call())?);
+        }
+        let mut keyed = Row::with_capacity(call.order.len() + arguments.len());
+        for key in &call.order {
+            keyed.push(evaluate(&key.value, row, context)?);
+        }
+        keyed.extend(arguments);
+        let budget = context.work_memory() / self.sorts;
+        self.waiting.get_or_insert_with(|| Box::new(sorter(call, budget))).push(keyed, context)
+    }
+
+    /// The same state once more; `None` if that would cost too much.
+    pub(super) fn copied(&self) -> Option<Self> {
+        let accumulator = self.accumulator.copied()?;
+        self.waiting.is_none().then_some(Self { accumulator, waiting: None, ..*self })
+    }
+
+    pub(super) fn finish(mut self, call: &AggregateCall, context: &mut Context) -> Result<Datum> {
+        if let Some(waiting) = self.waiting.take() {
+            let mut sorted = waiting.finish(context)?;
+            if let Some(argument) = call.aggregate.picked_argument() {
+                return self.pick(sorted, call.order.len(), argument, context);
+            }
+            while let Some(keyed) = sorted.next(context)? {
+                self.accumulator.add(&keyed[call.order.len()..], &mut context.for_call())?;
+            }
+        }
+        Ok(self.accumulator.finish(&mut context.for_call())?)
+    }
+
+    /// A percentile or the mode, of rows that have so many keys before their arguments.
+    fn pick(
+        &self,
+        mut sorted: Sorted,
+        keys: usize,
+        argument: usize,
+        context: &mut Context,
+    ) -> Result<Datum> {
+        let (mut values, mut fraction) = (PagedRows::new(context.work_memory()), Datum::Null);
+        while let Some(keyed) = sorted.next(context)? {
+            fraction = keyed[keys].clone();
+            if !keyed[keys + argument].is_null() {
+                values.push(vec![keyed[keys + argument].clone()], context)?;
+            }
+        }
+        self.accumulator.pick(&fraction, values.len(), |place| {
+            context.burn(1)?;
+            Ok(values.get(place)?[0].clone())
+        })
+    }
+}
+
+/// With DISTINCT, the keys are among the arguments. So equal arguments come together.
+fn sorter(call: &AggregateCall, budget: usize) -> Sorter {
+    let keys = call.order.iter().enumerate().map(|(column, key)| SortColumn {
+        column,
+        descending: key.descending,
+        nulls_first: key.nulls_first,
+    });
+    let (keep, compared) =
+        if call.distinct { (Keep::Unique, call.arguments.len()) } else { (Keep::All, 0) };
+    let arguments = (call.order.len()..call.order.len() + compared).map(SortColumn::ascending);
+    Sorter::new(RowOrder(keys.chain(arguments).collect()), keep, budget)
+}

@@ -1,0 +1,172 @@
+//! Row map: all rows of an input, found by their keys. Beyond `work_mem` they are sorted in a file.
+//!
+//! Invariant: rows with equal keys are found in the input's order. Not here: when a map is built
+//! (`lookup`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mutants::Threshold;
+use sql_types::value::datum::{Datum, Row};
+use sql_types::work::footprint;
+
+use super::sorted_rows::SortedRows;
+use super::sorter::{Keep, RowOrder, Sorted, Sorter};
+use super::{Cursor, evaluate_all, open};
+use crate::context::Context;
+use crate::outcome::Result;
+use crate::plan::{Expr, Node};
+
+/// A map that an index can replace asks for memory after so many rows.
+const ROWS_PER_CHECK: usize = 1024;
+
+pub(super) enum RowMap {
+    InMemory(Chains),
+    /// Each row has its key and its number in the input in front of it.
+    InFile {
+        rows: SortedRows,
+        key_width: usize,
+    },
+}
+
+/// Rows with equal keys form a chain.
+#[derive(Default)]
+pub(super) struct Chains {
+    rows: Vec<Row>,
+    next: Vec<Option<usize>>,
+    /// The first and the last row of each chain.
+    ends: BTreeMap<Row, (usize, usize)>,
+}
+
+/// What a search can do without the map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Alternative {
+    None,
+    /// It is better than a map that leaves less memory free than it takes.
+    CostlyIndex,
+    /// It is also better than a map in a file.
+    CheapIndex,
+}
+
+impl RowMap {
+    /// `None` if the rows exceed `work_mem` and there is a cheap index.
+    pub(super) fn of(
+        input: &Arc<Node>,
+        keys: &[Expr],
+        alternative: Alternative,
+        context: &mut Context,
+    ) -> Result<Option<Self>> {
+        let (mut chains, mut bytes) = (Chains::default(), 0);
+        let mut input = open(input, context)?;
+        while let Some(row) = input.next(context)? {
+            context.burn(1)?;
+            let key = evaluate_all(keys, &row, context)?;
+            bytes += footprint(&row) + footprint(&key);
+            chains.push(key, row);
+            if Threshold::WorkMemory.crossed_if(bytes > context.work_memory()) {
+                return match alternative {
+                    Alternative::CheapIndex => Ok(None),
+                    _ => Self::spilled(chains, input, keys, context).map(Some),
+                };
+            }
+            if alternative != Alternative::None && chains.rows.len().is_multiple_of(ROWS_PER_CHECK)
+            {
+                context.work.reserve(bytes)?;
+            }
+        }
+        Ok(Some(Self::InMemory(chains)))
+    }
+
+    fn spilled(
+        chains: Chains,
+        mut rest: Box<dyn Cursor>,
+        keys: &[Expr],
+        context: &mut Context,
+    ) -> Result<Self> {
+        let key_width = keys.len();
+        let order = RowOrder::ascending(0..key_width);
+        let mut sorter = Sorter::new(order, Keep::All, context.work_memory());
+        let mut push = |key: &[Datum], number: usize, row: Row, context: &mut Context| {
+            context.burn(1)?;
+            sorter.push([key, &[Datum::Int(number as i64)], &row].concat(), context)
+        };
+        let Chains { rows, next, ends } = chains;
+        let (mut number, mut rows) = (rows.len(), Vec::from_iter(rows.into_iter().map(Some)));
+        for (key, (first, _)) in ends {
+            for place in std::iter::successors(Some(first), |place| next[*place]) {
+                push(&key, place, rows[place].take().unwrap_or_default(), context)?;
+            }
+        }
+        // Rows with NULL in their key are in no chain.
+        let nulls = vec![Datum::Null; key_width];
+        for (place, row) in rows.into_iter().enumerate() {
+            row.map_or(Ok(()), |row| push(&nulls, place, row, context))?;
+        }
+        while let Some(row) = rest.next(context)? {
+            push(&evaluate_all(keys, &row, context)?, number, row, context)?;
+            number += 1;
+        }
+        Ok(Self::InFile { rows: SortedRows::of(sorter, key_width, context)?, key_width })
+    }
+
+    /// The place of the first row with a key, which has no NULL.
+    pub(super) fn first(&self, key: &[Datum]) -> Result<Option<usize>> {
+        match self {
+            Self::InMemory(chains) => Ok(chains.ends.get(key).map(|(first, _)| *first)),
+            Self::InFile { rows, .. } => rows.find(key),
+        }
+    }
+
+    /// Appends the row at a place, and returns the place of the next one with its key.
+    pub(super) fn append(&self, place: usize, row: &mut Row) -> Result<Option<usize>> {
+        match self {
+            Self::InMemory(chains) => {
+                row.extend_from_slice(&chains.rows[place]);
+                Ok(chains.next[place])
+            }
+            Self::InFile { rows, key_width } => {
+                let stored = rows.rows.get(place)?;
+                row.extend_from_slice(&stored[key_width + 1..]);
+                Ok(rows.has_key(place + 1, &stored[..*key_width])?.then_some(place + 1))
+            }
+        }
+    }
+
+    /// The rows at some places in the input's order, each behind its number there.
+    pub(super) fn numbered(
+        &self,
+        is_wanted: impl Fn(usize) -> bool,
+        context: &mut Context,
+    ) -> Result<Sorted> {
+        let mut sorter = Sorter::new(RowOrder::ascending(0..1), Keep::All, context.work_memory());
+        let length = match self {
+            Self::InMemory(chains) => chains.rows.len(),
+            Self::InFile { rows, .. } => rows.rows.len(),
+        };
+        for place in (0..length).filter(|place| is_wanted(*place)) {
+            context.burn(1)?;
+            let row = match self {
+                Self::InMemory(chains) => {
+                    [&[Datum::Int(place as i64)], &chains.rows[place][..]].concat()
+                }
+                Self::InFile { rows, key_width } => rows.rows.get(place)?[*key_width..].to_vec(),
+            };
+            sorter.push(row, context)?;
+        }
+        sorter.finish(context)
+    }
+}
+
+impl Chains {
+    fn push(&mut self, key: Row, row: Row) {
+        let place = self.rows.len();
+        if !key.iter().any(Datum::is_null) {
+            let (_, last) = self.ends.entry(key).or_insert((place, place));
+            if let Some(next) = self.next.get_mut(std::mem::replace(last, place)) {
+                *next = Some(place);
+            }
+        }
+        self.rows.push(row);
+        self.next.push(None);
+    }
+}
