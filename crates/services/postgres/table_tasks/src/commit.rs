@@ -123,7 +123,7 @@ impl Tables {
         host: &SharedHost,
         attempts: &Attempts,
         commit: Commit,
-    ) -> Result<Ending, Blocked> {
+    ) -> Result<Ending, Box<Blocked>> {
         self.commit_or(host, attempts, (commit, &[]), IfBlocked::Return).await
     }
 
@@ -133,7 +133,7 @@ impl Tables {
         attempts: &Attempts,
         (commit, stages): (Commit, &[(GroupId, Staged)]),
         if_blocked: IfBlocked,
-    ) -> Result<Ending, Blocked> {
+    ) -> Result<Ending, Box<Blocked>> {
         let weight = commit.weight();
         if weight > TRANSACTION_BYTES_MAX {
             return Ok(Ending::Refused(Refused::TooLarge(weight)));
@@ -144,7 +144,7 @@ impl Tables {
             Some(Command::Commit(commit)) => commit,
             _ => unreachable!("it is a commit"),
         };
-        let blocked = |by| Err(Blocked { commit: content().clone(), by });
+        let blocked = |by| Err(Box::new(Blocked { commit: content().clone(), by }));
         let is_small = weight <= self.part_bytes && stages.is_empty();
         let mut give_up = host.now().after(CLUSTER_TIMEOUT);
         loop {

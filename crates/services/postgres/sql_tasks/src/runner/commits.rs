@@ -158,7 +158,7 @@ impl SessionRunner {
             Blocked { commit, by } =
                 match tables.commit_unless_blocked(&self.host, &attempts, commit).await {
                     Ok(ending) => return table_answers::outcome(ending),
-                    Err(blocked) => blocked,
+                    Err(blocked) => *blocked,
                 };
             if let Blocker::Stage(stage) = by {
                 match Box::pin(self.outwait(client, session, Obstacle::Staged(stage))).await {
