@@ -523,6 +523,7 @@ impl Session {
         self.context.temp_space.progress.begin(None);
         self.copy_input.clear();
         self.context.abandon_statement(&error);
+        self.context.statement.run = crate::context::Run::default();
         self.context.sequences.end_statement();
         self.context.end_session_locks();
         self.context.end_attempts(true);
