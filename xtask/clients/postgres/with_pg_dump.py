@@ -199,7 +199,8 @@ def rows_move_without_triggers():
     """The foreign keys form a cycle, and the trigger would change the rows."""
     schema = dump(STOCK, "shop", "--schema-only")
     shop_moves("only_rows", ["-Fc", "--data-only"], ["--data-only", "--disable-triggers"], before=schema)
-    orphan = "do $$ begin insert into shop.orders (customer) values (9); exception when foreign_key_violation then end $$"
+    orphan = """do $$ begin insert into shop.orders (customer) values (9);
+        exception when foreign_key_violation then null; end $$"""
     equal(psql(HERE, "only_rows", f"{orphan}; select count(*), max(changes) from shop.orders"), "20|1\n")
 
 

@@ -158,17 +158,7 @@ pub(crate) fn rows(
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
-        "pg_am" => {
-            let indexes = ["btree", "hash", inverted::METHOD, "brin"];
-            let indexes = indexes.map(|name| (access_method(name), name, 'i'));
-            for (oid, name, kind) in [(2, "heap", 't')].into_iter().chain(indexes) {
-                table.add(&[
-                    ("oid", number(oid)),
-                    ("amname", Datum::text(name)),
-                    ("amtype", letter(kind)),
-                ]);
-            }
-        }
+        "pg_am" => access_methods(&mut table),
         "pg_proc" => {
             functions::procedures(&mut table);
             functions::routines(&catalog, &mut table);
@@ -192,6 +182,14 @@ pub(crate) fn rows(
         _ => session::rows(context, &catalog, &mut table),
     }
     Ok(table.rows)
+}
+
+fn access_methods(table: &mut Table) {
+    let indexes = ["btree", "hash", inverted::METHOD, "brin"];
+    let indexes = indexes.map(|name| (access_method(name), name, 'i'));
+    for (oid, name, kind) in [(2, "heap", 't')].into_iter().chain(indexes) {
+        table.add(&[("oid", number(oid)), ("amname", Datum::text(name)), ("amtype", letter(kind))]);
+    }
 }
 
 fn enum_labels(catalog: &Catalog, table: &mut Table) {

@@ -83,8 +83,10 @@ fn change(
     operations: &[AlterTableOperation],
 ) -> Result<Option<Arc<Relation>>> {
     let before = match super::find_table(context, name) {
-        Err(Fail::Error(error)) if if_exists && error.code == state::UNDEFINED_TABLE => {
-            skipping(context, state::SUCCESS, error.message.clone() + ", skipping");
+        Err(Fail::Error(error)) if if_exists && drops::is_missing(&error) => {
+            let (_, name) = qualified(name)?;
+            let message = format!("relation \"{name}\" does not exist, skipping");
+            skipping(context, state::SUCCESS, message);
             return Ok(None);
         }
         found => found?,

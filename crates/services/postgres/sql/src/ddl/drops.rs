@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
+use rows::Span;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{relation_of_rows, row_type};
 use sqlparser::ast::{CascadeOption, ObjectName, ObjectType, Truncate, TruncateIdentityOption};
+use transactions::{Check, Direction};
 
 use super::{dependents, find_in, kind_name, rebuild, sequences, skipping};
 use crate::bind::{views_of, views_of_column};
-use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine};
-use crate::context::Context;
+use crate::catalog::{
+    Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine, storage_prefix,
+};
+use crate::context::{Context, TableLock, TableMode};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::partitions;
@@ -62,7 +66,7 @@ pub(super) fn drop(
     Ok(tag.to_owned())
 }
 
-fn is_missing(error: &Error) -> bool {
+pub(super) fn is_missing(error: &Error) -> bool {
     [state::UNDEFINED_TABLE, state::UNDEFINED_OBJECT, state::INVALID_SCHEMA].contains(&error.code)
 }
 
@@ -623,14 +627,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
     for table in &tables {
         fire_for_truncate(context, table, true)?;
     }
-    context.change_catalog(|context, catalog| {
-        for table in &tables {
-            let mut table = (**table).clone();
-            rebuild::new_storages(context, catalog, &mut table)?;
-            catalog.put_relation(table);
-        }
-        Ok(())
-    })?;
+    remove_rows(context, &tables)?;
     // Writers come to the tables first, and so does the lock.
     if truncate.identity == Some(TruncateIdentityOption::Restart) {
         for relation in catalog.relations.values() {
@@ -645,4 +642,39 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
         fire_for_truncate(context, table, false)?;
     }
     end_statement(context)
+}
+
+/// Gives the tables new storages. A single empty table is only locked.
+///
+/// `pg_restore --jobs` truncates each new table before its COPY, which cannot be repeated. If that
+/// changed the catalog, two jobs that commit at once would refuse each other.
+fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
+    if let [table] = tables
+        && table.is_table()
+        && has_no_keys(context, table)?
+    {
+        // The statement runs again once it has the lock, which relies on the rows.
+        let lock = TableLock { table: table.clone(), mode: TableMode::Exclusive };
+        return context.lock_tables(vec![lock], true);
+    }
+    context.change_catalog(|context, catalog| {
+        for table in tables {
+            let mut table = (**table).clone();
+            rebuild::new_storages(context, catalog, &mut table)?;
+            catalog.put_relation(table);
+        }
+        Ok(())
+    })
+}
+
+/// Entries and witnesses can outlast their rows.
+fn has_no_keys(context: &mut Context, table: &Relation) -> Result<bool> {
+    let indexes = table.indexes.iter().map(|index| index.storage);
+    for storage in std::iter::once(table.storage).chain(table.witness).chain(indexes) {
+        let span = Span::prefix(&storage_prefix(storage));
+        if !context.scan(&span, Direction::Ascending, 1, Check::Never)?.is_empty() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

@@ -1,6 +1,6 @@
 //! Index build: CREATE INDEX CONCURRENTLY and REINDEX, as several transactions of one statement.
 //!
-//! 1. *Define* commits the index as `building`. Each commit relies on the descriptors of its tables,
+//! 1. *Define* commits the index as `building`. Each commit relies on its tables' descriptors,
 //!    so all later ones maintain the index.
 //! 2. *Fill* passes the table in batches. A batch relies on its rows and writes their entries.
 //! 3. *Publish* commits that the index is valid.

@@ -89,3 +89,13 @@ create index on children (id);
 create index all_children_parent_idx on all_children (parent);
 alter index children_parent attach partition all_children_parent_idx;
 select indexname from pg_indexes where tablename = 'all_children' order by 1;
+-- pg_restore --clean --if-exists, in an empty database.
+alter table if exists only absent.orders drop constraint if exists orders_pkey;
+-- What pg_restore --jobs has to wait for.
+create table needy(a int unique, b int references parents, c int check (c > 0));
+create index on needy (c) include (b);
+select coalesce(c.relname, k.conname) as object, d.classid::regclass, coalesce(rc.relname, rk.conname) as needs, d.refclassid::regclass, refobjsubid, deptype
+  from pg_depend d left join pg_class c on c.oid = objid left join pg_constraint k on k.oid = objid
+  left join pg_class rc on rc.oid = refobjid left join pg_constraint rk on rk.oid = refobjid
+  where coalesce(c.relname, k.conname) ~ '^(needy_|all_children_id)' and (k.contype is distinct from 'c' or deptype = 'a')
+  order by 1, 3, 5, 6;

@@ -7,7 +7,8 @@ use crate::memory_host::{Client, MemoryHost};
 use crate::migrations::works;
 
 const ORDERS: &str = "
-    create table customer (id serial primary key, code smallint unique, serial int generated always as identity);
+    create table customer (id serial primary key, code smallint unique,
+        serial int generated always as identity);
     create table orders (id int primary key, customer int references customer, n int, m int);
     create index on orders (customer desc);
     insert into customer (code) select g from generate_series(1, 40) g;
@@ -81,6 +82,29 @@ fn foreign_keys_stay_in_force_while_older_members_check_them() {
     let mut client = client(&mut host, ORDERS);
     works(&mut client, "alter table orders disable trigger all");
     fails(&client.query("insert into orders values (41, 99)", ""), "23503");
+}
+
+#[test]
+fn jobs_of_a_restore_commit_at_once() {
+    let mut host = MemoryHost::with_shared_locks();
+    let mut first = client(&mut host, "create table a (n int primary key); create table b (n int)");
+    let mut second = host.connect();
+    for (job, table) in [(&mut first, "a"), (&mut second, "b")] {
+        let load = format!("begin; truncate table only {table}; copy {table} from stdin");
+        assert!(job.query(&load, "1\n").ends_with("COPY 1\n"));
+    }
+    first.rival = Some(Box::new(move || run(&mut second, "commit", "COMMIT")));
+    run(&mut first, "commit", "COMMIT");
+    run(&mut first, "select count(*) from a, b", "count\n1");
+}
+
+#[test]
+fn a_row_that_arrives_in_an_empty_table_does_not_survive_its_truncation() {
+    let mut host = MemoryHost::with_shared_locks();
+    let mut job = client(&mut host, "create table a (n int)");
+    works(&mut job, "begin; truncate a; insert into a values (1)");
+    works(&mut host.another_node().connect(), "insert into a values (2)");
+    fails(&job.query("commit", ""), "40001");
 }
 
 #[test]

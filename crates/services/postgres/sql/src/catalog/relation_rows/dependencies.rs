@@ -6,12 +6,14 @@ use sql_types::value::datum::Datum;
 use super::relations::{PG_CLASS, default_oid};
 use super::{Table, int, letter, number};
 use crate::bind::relations_of_view;
+use crate::catalog::definition::constraint_oid;
 use crate::catalog::stored_names::sequences_of;
-use crate::catalog::{Catalog, Relation, RelationKind};
+use crate::catalog::{Catalog, ConstraintKind, Index, Relation, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 
 const PG_ATTRDEF: u32 = 2604;
+const PG_CONSTRAINT: u32 = 2606;
 const PG_REWRITE: u32 = 2618;
 const PG_TYPE: u32 = 1247;
 pub(super) const PG_PROC: u32 = 1255;
@@ -35,17 +37,20 @@ pub(super) fn rules(catalog: &Catalog, table: &mut Table) {
     }
 }
 
+/// One object needs another. Each is named by the relation that lists it, and its number there.
+fn add_whole(table: &mut Table, object: (u32, u32), on: (u32, u32), kind: char) {
+    table.add(&[
+        ("classid", number(object.0)),
+        ("objid", number(object.1)),
+        ("refclassid", number(on.0)),
+        ("refobjid", number(on.1)),
+        ("deptype", letter(kind)),
+    ]);
+}
+
 /// Functions need types, triggers their table and function.
 fn programs(catalog: &Catalog, table: &mut Table) {
-    let mut add = |object: (u32, u32), on: (u32, u32), kind| {
-        table.add(&[
-            ("classid", number(object.0)),
-            ("objid", number(object.1)),
-            ("refclassid", number(on.0)),
-            ("refobjid", number(on.1)),
-            ("deptype", letter(kind)),
-        ]);
-    };
+    let mut add = |object, on, kind| add_whole(table, object, on, kind);
     for routine in catalog.routines.values() {
         let types = routine.parameters.iter().map(|parameter| parameter.data_type);
         for kind in types.chain([routine.result]).filter(|kind| kind.oid >= oid::FIRST_USER) {
@@ -87,9 +92,52 @@ impl Dependency {
     }
 }
 
+/// An object needs these columns, or the relation if there are none.
+fn add_columns(table: &mut Table, object: (u32, u32), on: u32, columns: &[usize], kind: char) {
+    for column in columns.iter().map(|column| column + 1).chain(columns.is_empty().then_some(0)) {
+        Dependency { object, on, column, kind }.add(table);
+    }
+}
+
+/// `pg_restore --jobs` learns from these rows what an index or constraint has to wait for.
+fn indexes_and_constraints(relation: &Relation, table: &mut Table) {
+    for index in &relation.indexes {
+        index_rows(relation, index, table);
+    }
+    for constraint in &relation.constraints {
+        let object = (PG_CONSTRAINT, constraint.oid);
+        match &constraint.kind {
+            ConstraintKind::Check(check) => {
+                add_columns(table, object, relation.oid, &check.columns, 'a');
+            }
+            ConstraintKind::ForeignKey(key) => {
+                add_columns(table, object, relation.oid, &key.columns, 'a');
+                add_columns(table, object, key.table, &key.referred, 'n');
+                add_whole(table, object, (PG_CLASS, key.index), 'n');
+            }
+        }
+    }
+}
+
+fn index_rows(relation: &Relation, index: &Index, table: &mut Table) {
+    let (object, constraint) = ((PG_CLASS, index.oid), (PG_CONSTRAINT, constraint_oid(index)));
+    let keys = index.keys.iter().filter_map(|key| key.column);
+    let columns: Vec<usize> = keys.chain(index.included.iter().copied()).collect();
+    if index.constraint {
+        add_whole(table, object, constraint, 'i');
+    }
+    let user = if index.constraint { constraint } else { object };
+    add_columns(table, user, relation.oid, &columns, 'a');
+    if let Some(parent) = index.parent {
+        add_whole(table, object, (PG_CLASS, parent), 'P');
+        add_whole(table, object, (PG_CLASS, relation.oid), 'S');
+    }
+}
+
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     programs(catalog, table);
     for relation in catalog.relations.values() {
+        indexes_and_constraints(relation, table);
         let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
         if let Some((owner, column)) = owner {
             let is_identity = |table: &Relation| table.columns[column].identity.is_some();
