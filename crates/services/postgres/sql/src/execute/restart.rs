@@ -8,27 +8,18 @@
 //! snapshot of its own. One that needs more than tables, the catalog and settings reads all its
 //! rows instead.
 
-use std::collections::BTreeSet;
 use std::mem::swap;
 use std::sync::Arc;
 
-use rows::Span;
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Row;
 
 use super::{Cursor, RowQueue, open};
-use crate::catalog::storage_prefix;
 use crate::context::{Context, QuerySnapshot, Run, SecretPlace};
 use crate::functions::{self, Body};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, Node};
 use crate::planner::unless_refused;
-
-/// Own writes that a snapshot copies for each row that its query has given. Copying them costs
-/// about as much as reading the row.
-const COPIED_PER_ROW: usize = 16;
-/// A query counts as having given so many rows at least.
-const LEAST_ROWS: usize = 16;
 
 pub(crate) struct Restartable {
     root: Arc<Node>,
@@ -95,19 +86,10 @@ impl Restartable {
         if self.is_detached() || self.error.is_some() {
             return Ok(());
         }
-        let mut storages = BTreeSet::new();
-        if !collect_storages(&self.root, &mut storages) {
+        if !is_covered(&self.root) {
             return self.fill(usize::MAX, context);
         }
-        let spans = storages.into_iter().map(|storage| Span::prefix(&storage_prefix(storage)));
-        let spans: Vec<Span> = spans.collect();
-        while !self.is_detached() {
-            let rows = self.taken.max(LEAST_ROWS);
-            match context.query_snapshot(&spans, COPIED_PER_ROW * rows)? {
-                Some(snapshot) => self.snapshot = Some(Box::new(snapshot)),
-                None => self.fill(self.kept.len() + rows, context)?,
-            }
-        }
+        self.snapshot = Some(Box::new(context.snapshot_for_query()?));
         context.statement.run.is_detached = true;
         Ok(())
     }
@@ -240,19 +222,15 @@ impl DetachedQuery {
     }
 }
 
-/// Adds the storages that a query reads. Returns whether a snapshot has all else that it needs.
-fn collect_storages(node: &Node, storages: &mut BTreeSet<u32>) -> bool {
-    if let Node::Scan(scan) = node {
-        storages.insert(scan.table.storage);
-        storages.extend(scan.table.indexes.iter().map(|index| index.storage));
-    }
+/// Whether a snapshot has all that a query needs.
+fn is_covered(node: &Node) -> bool {
     !matches!(node, Node::SystemScan { .. } | Node::Lock { .. })
-        && node.expressions().into_iter().all(|expr| collect_in_expression(expr, storages))
-        && node.inputs().into_iter().all(|(input, _)| collect_storages(input, storages))
+        && node.expressions().into_iter().all(is_expression_covered)
+        && node.inputs().into_iter().all(|(input, _)| is_covered(input))
 }
 
-fn collect_in_expression(expr: &Expr, storages: &mut BTreeSet<u32>) -> bool {
-    let is_covered = match expr {
+fn is_expression_covered(expr: &Expr) -> bool {
+    let is_own_covered = match expr {
         // Even a stable one may call another that writes.
         Expr::Program(_) => false,
         Expr::Call(call) => match call.function.body {
@@ -262,8 +240,8 @@ fn collect_in_expression(expr: &Expr, storages: &mut BTreeSet<u32>) -> bool {
             }
             Body::OfSession(_) => functions::reads_search_language(call.function),
         },
-        Expr::Subquery(subquery) => collect_storages(&subquery.plan, storages),
+        Expr::Subquery(subquery) => is_covered(&subquery.plan),
         _ => true,
     };
-    is_covered && expr.children().into_iter().all(|child| collect_in_expression(child, storages))
+    is_own_covered && expr.children().into_iter().all(is_expression_covered)
 }
