@@ -180,16 +180,6 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
     }
 }
 
-/// Reads all rows that are left into memory. See [`RowSpool`] for lists that may be long.
-pub(crate) fn collect(cursor: &mut dyn Cursor, context: &mut Context) -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    while let Some(row) = cursor.next(context)? {
-        context.burn(1)?;
-        rows.push(row);
-    }
-    Ok(rows)
-}
-
 /// All rows of a node. Beyond `work_mem` they lie in a file.
 fn spooled(node: &Arc<Node>, context: &mut Context) -> Result<RowSpool> {
     RowSpool::for_query(context).fill(open(node, context)?.as_mut(), context)
