@@ -218,3 +218,44 @@ fn a_statement_without_space_changes_nothing_and_frees_its_files() {
     fails(&client.query("update t set x = 1", ""), "53100");
     run(&mut client, "select count(*), count(x) from t", "count|count\n20|0");
 }
+
+#[test]
+fn effects_and_notifications_are_part_of_the_bulk() {
+    let _shrunk = spill_early(1000);
+    let (mut client, _) = clients(Nodes::One, TABLE);
+    let calls = [
+        "quorate.send('orders', 'k', 'v')",
+        "quorate.put('k', 'v')",
+        "quorate.start('Order', 'queue', 'id' || g)",
+        "pg_notify('channel', g::text)",
+    ];
+    for (before, call) in calls.into_iter().enumerate() {
+        works(&mut client, &format!("select {call} from generate_series(1, 20) g"));
+        assert_eq!(client.stages, before + 1, "{call}");
+    }
+    assert_eq!((client.effects(), client.notifications().len()), (60, 20));
+}
+
+#[test]
+fn long_rows_are_read_from_temporary_files() {
+    let _shrunk = spill_early(1000);
+    let (mut client, _) = clients(Nodes::One, "create table t (id int primary key, v text)");
+    works(&mut client, "begin; insert into t values (1, repeat('a', 600000)), (2, 'b')");
+    works(&mut client, "declare old cursor for select length(v) from t; savepoint s");
+    works(&mut client, "delete from t; rollback to s; update t set v = v || 'c', id = id + 1");
+    run(&mut client, "fetch all from old", "length\n600000\n1");
+    works(&mut client, "commit");
+    run(&mut client, "select id, length(v) from t order by id", "id|length\n2|600001\n3|2");
+}
+
+#[test]
+fn a_row_that_is_written_very_often_is_not_staged() {
+    let _shrunk = ShrunkThresholds::new(&[(Threshold::SpilledWriteBytes, 600)].into());
+    let (mut client, _) = clients(Nodes::One, FILLED);
+    let often = "for i in 1..100 loop update t set x = x + 1 where id = 1; end loop";
+    works(&mut client, &format!("begin; do $$ begin {often}; end $$"));
+    assert!(temporary_bytes(&client) > 0);
+    works(&mut client, "commit");
+    assert_eq!(client.stages, 0);
+    run(&mut client, "select x from t where id = 1", "x\n101");
+}

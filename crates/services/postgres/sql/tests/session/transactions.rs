@@ -30,8 +30,10 @@ fn a_transaction_that_begins_among_other_statements_stays_open() {
 }
 
 #[test]
-fn a_transaction_takes_bounded_memory_until_it_is_committed() {
-    let mut client = MemoryHost::default().connect();
+fn a_transaction_that_cannot_spill_takes_bounded_memory() {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(5);
+    let mut client = host.connect();
     run(&mut client, "create table t(id int, v text)", "CREATE TABLE");
     let large = "insert into t select i, repeat('x', 32000000) from generate_series(1, 10) i";
     fails(&client.query(large, ""), "54000");

@@ -26,6 +26,8 @@ pub(super) struct Run {
     /// No key is greater.
     last_key: Box<[u8]>,
     records: usize,
+    /// What `blocks` takes in memory.
+    index_bytes: usize,
     /// How many spills it was made of.
     pub(super) spills: usize,
     pub(super) least_number: u64,
@@ -52,7 +54,8 @@ impl Run {
         }
         let least_number = run.blocks.iter().map(|block| block.least_number).min().unwrap_or(0);
         let last_key = last.map(|last| last.key[..].into()).unwrap_or_default();
-        Ok(Run { last_key, least_number, spills: 1, ..run })
+        let index_bytes = index_bytes(&run.blocks);
+        Ok(Run { last_key, index_bytes, least_number, spills: 1, ..run })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -63,6 +66,7 @@ impl Run {
     pub(super) fn append(&mut self, later: &mut Run) {
         if later.blocks.first().is_some_and(|first| first.first_key > self.last_key) {
             self.blocks.append(&mut later.blocks);
+            self.index_bytes += later.index_bytes;
             self.last_key = std::mem::take(&mut later.last_key);
             (self.records, self.spills) = (self.records + later.records, self.spills + 1);
             (self.misses, self.filter) = Default::default();
@@ -72,13 +76,12 @@ impl Run {
     /// Drops the blocks that have no record below this number.
     pub(super) fn drop_from(&mut self, number: u64) {
         self.blocks.retain(|block| block.least_number < number);
+        self.index_bytes = index_bytes(&self.blocks);
     }
 
     /// Of its index and filter.
     pub(super) fn memory(&self) -> usize {
-        let index =
-            self.blocks.iter().map(|block| size_of::<BlockHandle>() + block.first_key.len());
-        index.sum::<usize>() + self.filter.get().map_or(0, Filter::bytes)
+        self.index_bytes + self.filter.get().map_or(0, Filter::bytes)
     }
 
     pub(super) fn meets(&self, span: &Span) -> bool {
@@ -146,6 +149,10 @@ impl Run {
         };
         std::iter::from_fn(move || step().transpose())
     }
+}
+
+fn index_bytes(blocks: &[BlockHandle]) -> usize {
+    size_of_val(blocks) + blocks.iter().map(|block| block.first_key.len()).sum::<usize>()
 }
 
 /// Stands before a record of a run, or at the end of a block.

@@ -31,7 +31,7 @@ pub(super) struct WriteSet {
     versions: usize,
     dead_versions: u64,
     runs: Runs,
-    /// No spilled write has this number, or a greater one.
+    /// A rollback to this number, or to a greater one, frees no blocks.
     spilled_below: u64,
     next: u64,
     /// Follows the last write that is not dead.
@@ -205,6 +205,7 @@ impl WriteSet {
         if top < self.spilled_below {
             let kept = top.max(self.pinned());
             self.runs.drop_from(kept);
+            self.spilled_below = self.spilled_below.min(kept);
         }
         // It passes all keys, so it waits until that is worth it.
         if 2 * self.dead_versions >= self.versions as u64 {

@@ -99,6 +99,9 @@ impl Context {
         if self.transaction.table_locks.wanted.is_empty() {
             return Ok(());
         }
+        if let Some(refusal) = &self.write_refusal {
+            return Err(refusal.clone().into());
+        }
         let tables = self.transaction.table_locks.wanted.keys();
         let keys: Vec<Bytes> = tables.map(|table| leader_lock(*table)).collect();
         match self.claim_all(&keys, Strength::Exclusive, Patience::Waits, usize::MAX) {
