@@ -176,7 +176,10 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
     }
     let mut read_bytes = 0;
     for Piece { start, end, since } in &reads.0 {
-        let span = Span { start: Bytes::clone(start), end: Bytes::clone(end) };
+        let span = Span { start: Bytes::clone(start), end: Bytes::clone(end) }.with_short_bounds();
+        if span.is_empty() {
+            continue;
+        }
         let [newest, _] = key_layout::of_span(batch.layout, &span);
         let (from, to) = as_slices(&newest);
         for pair in batch.overlay.scan(from, to) {

@@ -10,7 +10,7 @@ use crate::limits::{
 };
 use crate::settlement::Obstacle;
 use crate::{Tables, lock};
-use clocks::GroupId;
+use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
 use replica::RequestError;
 use rows::{Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write};
@@ -95,6 +95,9 @@ enum Unfinished {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IfBlocked {
     Wait,
+    WaitForReservations,
+    /// For a moment, and only for reservations.
+    WaitBriefly,
     Return,
 }
 
@@ -114,7 +117,20 @@ impl Tables {
         ending.unwrap_or_else(|_| unreachable!("it has waited"))
     }
 
-    /// As [`Tables::commit`], for a caller that has its own way to wait for locked tables.
+    /// As [`Tables::commit`], for a caller that has its own way to wait for stages.
+    ///
+    /// # Errors
+    /// It has met one.
+    pub async fn commit_unless_staged(
+        &self,
+        host: &SharedHost,
+        attempts: &Attempts,
+        commit: Commit,
+    ) -> Result<Ending, Box<Blocked>> {
+        self.commit_or(host, attempts, (commit, &[]), IfBlocked::WaitForReservations).await
+    }
+
+    /// The same for a caller that also has its own way to wait for locked tables.
     ///
     /// # Errors
     /// It has met a reservation or a stage.
@@ -170,24 +186,12 @@ impl Tables {
                     return Ok(Ending::Conflict);
                 }
                 Err(Unfinished::Ending(ending)) => return Ok(ending),
-                Err(Unfinished::Wait(Obstacle::Reserved(other))) => {
-                    self.give_back(host, attempts).await;
-                    if if_blocked == IfBlocked::Return {
-                        return blocked(Blocker::Reservation(other));
+                Err(Unfinished::Wait(obstacle)) => {
+                    match self.wait_for(host, attempts, obstacle, if_blocked, &mut give_up).await {
+                        Ok(waited) => waited,
+                        Err(by) => return blocked(by),
                     }
-                    let left = give_up.since(host.now());
-                    host.within(left, self.outwait(&**host, other)).await.unwrap_or(Ok(()))
                 }
-                Err(Unfinished::Wait(Obstacle::Staged(other))) => {
-                    self.give_back(host, attempts).await;
-                    if if_blocked == IfBlocked::Return {
-                        return blocked(Blocker::Stage(other));
-                    }
-                    let waited = self.outwait_stage(&**host, other).await;
-                    give_up = host.now().after(CLUSTER_TIMEOUT);
-                    waited
-                }
-                Err(Unfinished::Wait(obstacle)) => self.settle(&**host, obstacle).await,
                 Err(Unfinished::Moved) => Ok(()),
             };
             let looked = match waited {
@@ -199,6 +203,40 @@ impl Tables {
                 Ok(()) => return Ok(refused("the transaction could not be committed in time")),
                 Err(why) => return Ok(refused(why)),
             }
+        }
+    }
+
+    /// Waits for an obstacle, unless the caller wants to do that itself.
+    async fn wait_for(
+        &self,
+        host: &SharedHost,
+        attempts: &Attempts,
+        obstacle: Obstacle,
+        if_blocked: IfBlocked,
+        give_up: &mut Monotonic,
+    ) -> Result<Result<(), String>, Blocker> {
+        match obstacle {
+            Obstacle::Reserved(other) => {
+                self.give_back(host, attempts).await;
+                match if_blocked {
+                    IfBlocked::Wait | IfBlocked::WaitForReservations => {
+                        let left = give_up.since(host.now());
+                        Ok(host.within(left, self.outwait(&**host, other)).await.unwrap_or(Ok(())))
+                    }
+                    IfBlocked::WaitBriefly if self.ends_soon(&**host, other).await => Ok(Ok(())),
+                    IfBlocked::WaitBriefly | IfBlocked::Return => Err(Blocker::Reservation(other)),
+                }
+            }
+            Obstacle::Staged(other) => {
+                self.give_back(host, attempts).await;
+                if if_blocked != IfBlocked::Wait {
+                    return Err(Blocker::Stage(other));
+                }
+                let waited = self.outwait_stage(&**host, other).await;
+                *give_up = host.now().after(CLUSTER_TIMEOUT);
+                Ok(waited)
+            }
+            obstacle => Ok(self.settle(&**host, obstacle).await),
         }
     }
 

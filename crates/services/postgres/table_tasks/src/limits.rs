@@ -51,6 +51,8 @@ pub(crate) const RESERVING_PATIENCE: Duration = Duration::from_secs(10);
 
 /// After how long without a sign of life others discard a stage. An election takes less.
 pub(crate) const STAGE_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a transaction waits for a reservation before it gives up its stages.
+pub(crate) const STAGED_WAIT: Duration = Duration::from_secs(2);
 /// Pause before a transaction asks again whether a group has room for its stage.
 pub(crate) const CROWDED_INTERVAL: Duration = Duration::from_millis(20);
 /// Longest pause between two entries of a stage or of its folding.

@@ -7,7 +7,7 @@
 
 use crate::attempts::Attempts;
 use crate::commit::{Blocker, Ending, IfBlocked, Refused, refusal, refused};
-use crate::limits::{CROWDED_INTERVAL, STAGE_RESENDS};
+use crate::limits::{CROWDED_INTERVAL, STAGE_RESENDS, STAGED_WAIT};
 use crate::settlement::Obstacle;
 use crate::stage_care::{OpenStages, Pace};
 use crate::{Tables, is_notification};
@@ -18,8 +18,8 @@ use outbox::NOTIFICATION_STORAGE;
 use replica::RequestError;
 use rows::limits::{STAGED_BYTES, STAGED_KEYS};
 use rows::{
-    Command, Commit, Outcome, Read, Reader, Span, StageCommand, StageEntry, StageHolder, StagedKey,
-    Timestamp,
+    Command, Commit, Outcome, Read, Reader, Reservation, Span, StageCommand, StageEntry,
+    StageHolder, StagedKey, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -140,6 +140,10 @@ impl Tables {
                 }
                 Err(Setback::Again) => {}
             }
+            if staging.progress.rows() > 0 {
+                // Only the time counts in which it gets nowhere.
+                give_up = None;
+            }
             if host.now() > *give_up.get_or_insert(host.now().after(CLUSTER_TIMEOUT)) {
                 return Err(ended("the transaction could not be committed in time".to_owned()));
             }
@@ -167,7 +171,7 @@ impl Tables {
             commit.reads.push(Read { span: nothing, since: staging.last_read });
         }
         let names = stages.names();
-        let ended = self.commit_or(host, attempts, (commit, &names), IfBlocked::Return).await;
+        let ended = self.commit_or(host, attempts, (commit, &names), IfBlocked::WaitBriefly).await;
         ended.map_err(|blocked| blocked.by)
     }
 
@@ -254,7 +258,10 @@ impl Tables {
                 Ok(Outcome::Held(holder)) => Obstacle::Held(group, holder),
                 Ok(Outcome::Staged(other)) if is_younger(&other) => Obstacle::Staged(other),
                 Ok(Outcome::Staged(other)) => return blocked(Blocker::Stage(other)),
-                Ok(Outcome::Reserved(other)) => return blocked(Blocker::Reservation(other)),
+                Ok(Outcome::Reserved(other)) => match self.ends_soon(host, other).await {
+                    true => continue,
+                    false => return blocked(Blocker::Reservation(other)),
+                },
                 Ok(Outcome::Crowded) => {
                     host.pause(CROWDED_INTERVAL).await;
                     continue;
@@ -276,6 +283,12 @@ impl Tables {
             };
             self.settle(host, obstacle).await.map_err(refused)?;
         }
+    }
+
+    /// Waits for a moment with its stages kept. Most reservations are those of short statements,
+    /// which also give them up when they meet a stage.
+    pub(crate) async fn ends_soon(&self, host: &dyn Host, reservation: Reservation) -> bool {
+        host.within(STAGED_WAIT, self.outwait(host, reservation)).await == Some(Ok(()))
     }
 
     /// Checks the ranges that the transaction has read, at this member and beside the applier.

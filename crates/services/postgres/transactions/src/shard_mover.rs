@@ -167,6 +167,10 @@ impl ShardMover {
         // What was not answered is sent again.
         (self.then, self.sent) = (None, 0);
         if !self.has_departed && old.stage_in(&self.span)?.is_some() {
+            if self.stage == Stage::Depart {
+                // Transactions would wait while all that it writes is brought.
+                self.stage = Stage::CatchUp { looks: 0 };
+            }
             return Ok(Errand::Pause);
         }
         if self.needs_changes() && old.horizon() > self.known_until() {

@@ -7,7 +7,7 @@ use super::head::{Head, Lane};
 use crate::command::{get_writes, put_writes};
 use crate::commit::Write;
 use crate::key_layout;
-use crate::limits::STAGED_BLOCK_BYTES;
+use crate::limits::{KEY_BYTES_MAX, STAGED_BLOCK_BYTES};
 use crate::reader::Direction;
 use crate::row_counts::storage_of;
 use crate::span::Span;
@@ -139,7 +139,7 @@ pub(super) struct Probe<'a, 'h> {
 
 impl Probe<'_, '_> {
     pub(super) fn find(&mut self, key: &[u8]) -> Result<Option<&Write>, StoreFailure> {
-        if !self.head.may_have_key(self.lane, key) {
+        if key.len() > KEY_BYTES_MAX || !self.head.may_have_key(self.lane, key) {
             return Ok(None);
         }
         let covers = |(from, writes): &(Bytes, Vec<Write>)| {

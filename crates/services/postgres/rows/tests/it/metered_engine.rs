@@ -105,6 +105,11 @@ impl Snapshot {
         [from, to]: [Bound<&[u8]>; 2],
         direction: Direction,
     ) -> Pairs<'a> {
+        for bound in [from, to] {
+            if let Bound::Included(key) | Bound::Excluded(key) = bound {
+                assert!(u16::try_from(key.len()).is_ok(), "the real engine takes no such bound");
+            }
+        }
         let [mut from, mut to] = [from, to].map(|bound| bound.map(<[u8]>::to_vec));
         Box::new(std::iter::from_fn(move || {
             let Some(pair) = pairs.next() else {

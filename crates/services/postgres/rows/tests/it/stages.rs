@@ -214,3 +214,14 @@ fn only_entries_with_new_rows_need_room_on_the_disk() {
     assert!(!fold(1, 1).needs().takes_space);
     assert_eq!(fold(1, 1).needs().feature_level, STAGES_LEVEL);
 }
+
+/// Trap: after the commit of a stage, all older reads are checked against the engine.
+#[test]
+fn a_key_that_is_too_long_for_the_engine_can_be_read_beside_a_stage() {
+    let mut group = Group::of_level(STAGES_LEVEL);
+    let at = load(&mut group, 1, 0..9, &put("new"));
+    let long = Bytes::from([&row(3)[..], &[7; 70_000]].concat());
+    assert_eq!(group.reader().get(&long, at), Ok(None));
+    let outcome = group.commit(vec![read(Span::key(&long), 0)], vec![write(&row(20), Some(1))]);
+    assert!(matches!(outcome, Outcome::Committed(_)), "{outcome:?}");
+}

@@ -152,31 +152,33 @@ impl SessionRunner {
             true => commit.writes.iter().map(|write| write.key.clone()).collect(),
             false => session.used_table_locks(),
         };
-        let mut looks = 0;
-        while looks < DEADLOCK_LOOKS {
+        let (mut deadlocks, mut is_sharing) = (0, false);
+        while deadlocks < DEADLOCK_LOOKS {
+            let sent = match is_sharing {
+                false => tables.commit_unless_blocked(&self.host, &attempts, commit).await,
+                // What is still reserved belongs to a statement, or to a node that is gone.
+                true => Box::pin(tables.commit_unless_staged(&self.host, &attempts, commit)).await,
+            };
             let by;
-            Blocked { commit, by } =
-                match tables.commit_unless_blocked(&self.host, &attempts, commit).await {
-                    Ok(ending) => return table_answers::outcome(ending),
-                    Err(blocked) => *blocked,
-                };
+            Blocked { commit, by } = match sent {
+                Ok(ending) => return table_answers::outcome(ending),
+                Err(blocked) => *blocked,
+            };
             if let Blocker::Stage(stage) = by {
                 match Box::pin(self.outwait(client, session, Obstacle::Staged(stage))).await {
                     Ok(()) => continue,
                     Err(refused) => return refused,
                 }
             }
-            looks += 1;
             let locks = locks(session, &commit);
             match self.share_tables(client, session, locks).await {
-                // What is still reserved belongs to a statement, or to a node that is gone.
-                Ok(()) => {
-                    let ending = tables.commit(&self.host, &attempts, commit).await;
-                    return table_answers::outcome(ending);
-                }
+                Ok(()) => is_sharing = true,
                 Err(NotShared::Interrupted(error)) => return Outcome::Refused(error),
                 // The holder may wait for this session without being the one that has reserved.
-                Err(NotShared::Deadlock) => self.host.pause(DEADLOCK_PAUSE).await,
+                Err(NotShared::Deadlock) => {
+                    deadlocks += 1;
+                    self.host.pause(DEADLOCK_PAUSE).await;
+                }
             }
         }
         match session.is_on_errand() {
