@@ -649,8 +649,10 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
 /// `pg_restore --jobs` truncates each new table before its COPY, which cannot be repeated. If that
 /// changed the catalog, two jobs that commit at once would refuse each other.
 fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
+    // A trigger may not truncate the table that its statement writes, as `change_catalog` checks.
     if let [table] = tables
         && table.is_table()
+        && context.programs.triggers() == 0
         && has_no_keys(context, table)?
     {
         // The statement runs again once it has the lock, which relies on the rows.
