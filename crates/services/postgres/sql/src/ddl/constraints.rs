@@ -2,6 +2,7 @@
 //!
 //! Not here: what has to be done with rows that exist (`rebuild`).
 
+use rows::limits::STAGES_LEVEL;
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, oid};
@@ -524,7 +525,7 @@ fn add_foreign_key(
 }
 
 /// All but inverted indexes are built as B-trees.
-fn method(create: &CreateIndex) -> Result<&'static str> {
+fn method(create: &CreateIndex, feature_level: u32) -> Result<&'static str> {
     Ok(match &create.using {
         None | Some(ast::IndexType::BTree) => "btree",
         Some(ast::IndexType::Hash) => "hash",
@@ -532,7 +533,8 @@ fn method(create: &CreateIndex) -> Result<&'static str> {
             let message = "access method \"brin\" does not support unique indexes";
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
-        Some(ast::IndexType::BRIN) => "brin",
+        // Members below that level do not know the name.
+        Some(ast::IndexType::BRIN) if feature_level >= STAGES_LEVEL => "brin",
         // What finds texts by their words is one kind of index.
         Some(ast::IndexType::GIN | ast::IndexType::GiST) => crate::inverted::METHOD,
         Some(other) => return Err(Error::unsupported(format!("An index with {other}")).into()),
@@ -545,7 +547,7 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fi
         let message = format!("cannot create index on relation \"{}\"", before.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     }
-    let method = method(create)?;
+    let method = method(create, context.transaction()?.feature_level())?;
     let given = create.name.as_ref().and_then(|name| parts(name).pop());
     if let Some(name) = &given
         && create.if_not_exists

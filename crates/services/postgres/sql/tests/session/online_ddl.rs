@@ -76,12 +76,13 @@ fn a_new_foreign_key_relies_on_the_referred_table_as_a_whole() {
 }
 
 #[test]
-fn foreign_keys_stay_in_force_while_older_members_check_them() {
+fn descriptors_get_nothing_new_while_older_members_read_them() {
     let mut host = MemoryHost::default();
     host.set_feature_level(5);
     let mut client = client(&mut host, ORDERS);
     works(&mut client, "alter table orders disable trigger all");
     fails(&client.query("insert into orders values (41, 99)", ""), "23503");
+    fails(&client.query("create index on orders using brin (n)", ""), "0A000");
 }
 
 #[test]
