@@ -8,7 +8,7 @@ use crate::shard_command::ShardCommand;
 use crate::span::Span;
 use crate::stages::{StageCommand, StageHolder};
 use bytes::{BufMut, Bytes, BytesMut};
-use clocks::GroupId;
+use clocks::{GroupId, NodeId};
 use store::codec::{
     get_bytes, get_flags, get_u8, get_u32, get_u64, get_u128, put_bytes, put_count,
 };
@@ -52,6 +52,11 @@ pub enum Command {
     Forget(Vec<u128>),
     /// Later commits get later timestamps than this, so that readers can read at this one.
     Advance(Timestamp),
+    /// Keeps the horizon from passing the oldest snapshot of a member. `None` ends that.
+    Hold {
+        member: NodeId,
+        at: Option<Timestamp>,
+    },
     Shard(ShardCommand),
     Stage(StageCommand),
 }
@@ -64,6 +69,7 @@ const DECIDE: u8 = 84;
 const RESOLVE: u8 = 85;
 const FORGET: u8 = 86;
 const ADVANCE: u8 = 87;
+const HOLD: u8 = 104;
 
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -298,6 +304,7 @@ impl Command {
             code if StageCommand::CODES.contains(&code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
             }
+            HOLD => Command::Hold { member: NodeId(get_u64(input)?), at: get_timestamp(input)? },
             code => Command::Shard(ShardCommand::decode(code, input)?),
         };
         if bytes.is_empty() { Ok(command) } else { Err(DecodeError("bytes follow its end")) }
@@ -347,6 +354,11 @@ impl Proposable for Command {
                 out.put_u8(ADVANCE);
                 out.put_u64(clock.0);
             }
+            Command::Hold { member, at } => {
+                out.put_u8(HOLD);
+                out.put_u64(member.0);
+                put_timestamp(out, *at);
+            }
             Command::Shard(command) => command.encode(out),
             Command::Stage(command) => command.encode(out),
         }
@@ -375,6 +387,7 @@ impl Proposable for Command {
             Command::Part { .. } => true,
             Command::Stage(command) => command.takes_space(),
             Command::Shard(ShardCommand::Arrive { .. } | ShardCommand::Reserve { .. }) => true,
+            Command::Hold { at, .. } => at.is_some(),
             // What is prepared can always be resolved.
             _ => false,
         };
@@ -386,6 +399,7 @@ impl Proposable for Command {
             | Command::Prepare { commit: Commit { stage: Some(_), .. }, .. } => STAGES_LEVEL,
             Command::Commit(commit) | Command::Prepare { commit, .. } => level_of(&commit.writes),
             Command::Part { writes, .. } => level_of(writes),
+            Command::Hold { .. } => STAGES_LEVEL,
             _ => 3,
         };
         Needs { feature_level, takes_space, is_leaders }

@@ -30,6 +30,8 @@ pub(crate) const RESERVATIONS: u8 = 12;
 pub(crate) const STAGES: u8 = 13;
 /// Transaction, lane, last key → a block of staged keys.
 pub(crate) const STAGED: u8 = 14;
+/// Member → the oldest snapshot that it uses.
+pub(crate) const HOLDS: u8 = 15;
 
 /// Length of a transaction's number in a key.
 pub(crate) const TRANSACTION_BYTES: usize = 16;

@@ -33,6 +33,7 @@ mod deleted_runs;
 mod group_load;
 mod held_ranges;
 mod held_transactions;
+mod holds;
 mod horizon_clock;
 mod key_layout;
 pub mod limits;

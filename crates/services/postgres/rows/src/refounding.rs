@@ -194,6 +194,7 @@ impl RowMachine {
             self.main.places += 1;
         }
         self.stages.discard_after(batch, refounding.until);
+        self.holds.end_all(batch);
         if let Some(until) = refounding.until {
             self.go_back(batch, until)?;
         }

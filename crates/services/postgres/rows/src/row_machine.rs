@@ -8,6 +8,7 @@ use crate::command::{Command, Outcome, get_writes, put_writes};
 use crate::commit::{Commit, Parts, Read, Timestamp, Write, is_shared};
 use crate::conflict_check::{RecentChanges, has_conflict};
 use crate::held_transactions::HeldTransactions;
+use crate::holds::Holds;
 use crate::horizon_clock::HorizonClock;
 use crate::key_layout;
 use crate::limits::{
@@ -77,6 +78,7 @@ impl MachineKind for RowKind {
             held: HeldTransactions::open(view)?,
             shards: ShardTable::open(view)?,
             reservations: Reservations::open(view)?,
+            holds: Holds::open(view)?,
             told: None,
             collection: Collection::new(),
         }))
@@ -133,6 +135,7 @@ pub(crate) struct RowMachine {
     pub(crate) shards: ShardTable,
     pub(crate) reservations: Reservations,
     pub(crate) stages: Stages,
+    pub(crate) holds: Holds,
     /// The clock that the leader's side was told last.
     told: Option<Timestamp>,
     pub(crate) collection: Collection,
@@ -339,6 +342,19 @@ impl RowMachine {
         self.collection.on_list(at, part);
     }
 
+    fn move_horizon(&mut self, batch: &mut Batch, proposed: Timestamp) {
+        let horizon = self.holds.limit(batch, proposed);
+        if proposed <= self.main.horizon {
+            return;
+        }
+        if horizon > self.main.horizon {
+            self.main.horizon = horizon;
+            self.collection.begin();
+            batch.hash.note("horizon", &horizon.0.to_be_bytes());
+        }
+        self.reservations.end_until(batch, proposed);
+    }
+
     fn keep_part(&mut self, batch: &mut Batch, key: Bytes, writes: &[Write]) {
         // Its age decides when it is given up.
         self.main.clock.0 += 1;
@@ -383,13 +399,7 @@ impl Machine for RowMachine {
                 Outcome::Done
             }
             Command::MoveHorizon(horizon) => {
-                let horizon = horizon.min(self.main.clock);
-                if horizon > self.main.horizon {
-                    self.main.horizon = horizon;
-                    self.collection.begin();
-                    batch.hash.note("horizon", &horizon.0.to_be_bytes());
-                    self.reservations.end_until(batch, horizon);
-                }
+                self.move_horizon(batch, horizon.min(self.main.clock));
                 Outcome::Done
             }
             Command::Prepare { transaction, decided_in, participants, commit } => {
@@ -409,6 +419,10 @@ impl Machine for RowMachine {
             Command::Advance(clock) => {
                 self.main.clock = self.main.clock.max(clock);
                 batch.hash.note("advanced", &self.main.clock.0.to_be_bytes());
+                Outcome::Done
+            }
+            Command::Hold { member, at } => {
+                self.hold_snapshot(batch, member, at);
                 Outcome::Done
             }
             Command::Shard(command) => self.shard(batch, command)?,

@@ -3,9 +3,10 @@
 use crate::collection::read_changes;
 use crate::command::get_writes;
 use crate::held_transactions::{Held, decode_row};
+use crate::holds::Hold;
 use crate::key_layout::{
-    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, NOW, PARTS, PAST, RESERVATIONS, SHARDS, STAGED,
-    STAGES, is_first_list,
+    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, RESERVATIONS, SHARDS,
+    STAGED, STAGES, is_first_list,
 };
 use crate::participant::Decision;
 use crate::reservations;
@@ -35,6 +36,7 @@ const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: RESERVATIONS, tag: 49 },
         Space { space: STAGES, tag: 50 },
         Space { space: STAGED, tag: 51 },
+        Space { space: HOLDS, tag: 59 },
     ],
     before_sessions: 0,
     check,
@@ -80,6 +82,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         PAST => name >= 10,
         CHANGES => name == 12,
         COUNTS => name == 4,
+        HOLDS => name == 8,
         PARTS | HELD => name == 20,
         DECISIONS | RESERVATIONS | STAGES => name == 16,
         STAGED => name > 16,
@@ -99,6 +102,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         STAGES => Head::decode(record).map(drop),
         HELD | STAGED => get_writes(&mut record).map(drop),
         HELD_ROWS => decode_row(record).map(drop),
+        HOLDS => Hold::decode(record).map(drop),
         DECISIONS => Decision::decode(record).map(drop),
         SHARDS => shard_table::decode(record).map(drop),
         RESERVATIONS => reservations::decode(record).map(drop),

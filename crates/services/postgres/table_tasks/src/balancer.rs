@@ -51,6 +51,7 @@ struct Seen {
     group: GroupId,
     applied: u64,
     sizes: Weights,
+    has_hold: bool,
 }
 
 /// What moves, and where.
@@ -97,6 +98,10 @@ pub(crate) async fn run(
             rest -= 1;
             continue;
         }
+        // A group that gets its first rows ends older snapshots, and rows move with all versions.
+        if seen.iter().any(|one| one.has_hold) {
+            continue;
+        }
         let decided = match busiest.filter(|_| is_busy_still) {
             Some(busy) => balancer.by_load(busy, &rates).await,
             None => balancer.by_size(&seen, &rates).await,
@@ -129,7 +134,13 @@ impl Balancer {
         self.read(move |engine| {
             let opened = tables.open(engine, &BTreeSet::new())?;
             let seen = opened.readers.iter().map(|(group, reader)| {
-                Ok(Seen { group: *group, applied: reader.applied().index, sizes: reader.sizes()? })
+                let (applied, sizes) = (reader.applied().index, reader.sizes()?);
+                Ok(Seen {
+                    group: *group,
+                    applied,
+                    sizes,
+                    has_hold: reader.oldest_hold()?.is_some(),
+                })
             });
             seen.collect()
         })

@@ -8,6 +8,7 @@
 mod attempts;
 mod balancer;
 mod commit;
+mod holds;
 pub mod limits;
 mod lock_leader;
 mod locks;
@@ -29,6 +30,7 @@ mod workflow_starts;
 pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
 pub use commit::{Blocked, Blocker, Ending, Refused};
+pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
 pub use outbox::{Notification, last_rounds};
@@ -75,6 +77,7 @@ pub struct Tables {
     /// The locks of all members, if this one leads.
     keeper: lock_leader::Keeper,
     undelivered: Undelivered,
+    holds: holds::Holds,
 }
 
 /// The routes, with what their tables of shards had counted then.
@@ -114,6 +117,7 @@ pub fn leader_tasks(
     let shared = || (Arc::clone(host), Arc::clone(tables));
     let mut tasks: Vec<Pending<()>> =
         vec![Box::pin(recovery::run(shared())), Box::pin(silent_groups::run(shared()))];
+    tasks.push(Box::pin(holds::run(shared())));
     if host.member() != NodeId(0) {
         tasks.push(Box::pin(locks::free(shared())));
         tasks.push(Box::pin(lock_leader::run(shared())));
@@ -162,6 +166,7 @@ impl Tables {
             locks: locks::MemberLocks::default(),
             keeper: lock_leader::Keeper::default(),
             undelivered: Undelivered::default(),
+            holds: holds::Holds::default(),
         }
     }
 
@@ -214,6 +219,21 @@ impl Tables {
         }
         let view = SnapshotView::new(host, self, (snapshots, missing), obstacle);
         view.map_err(|error| error.to_string())
+    }
+
+    /// A snapshot at a timestamp that a client names. `None` if no group has reached it, or if its
+    /// versions may be gone.
+    ///
+    /// # Errors
+    /// As for [`Tables::read`].
+    pub async fn read_at(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        at: Timestamp,
+        obstacle: &MetObstacle,
+    ) -> Result<Option<SnapshotView>, String> {
+        let view = self.read(host, obstacle).await?;
+        view.back_to(at).map_err(|error| error.to_string())
     }
 
     /// Has this member catch up with all groups that answer.

@@ -60,6 +60,13 @@ pub(crate) const REST_MAX: Duration = Duration::from_millis(50);
 /// How often an entry of a stage is sent again that got no answer.
 pub(crate) const STAGE_RESENDS: u32 = 1;
 
+/// How often a member renews its holds during the retention time …
+pub(crate) const HOLD_RENEWALS: u32 = 10;
+/// … and how many of these intervals a snapshot is in use before it is held.
+pub(crate) const RENEWALS_UNHELD: u32 = 4;
+/// How long a snapshot is held, unless a setting says otherwise.
+pub(crate) const LONGEST_HOLD: Duration = Duration::from_secs(24 * 3600);
+
 /// The feature level from which members call each other about locks.
 pub(crate) const LOCKS_LEVEL: u32 = 4;
 /// How long a member may take to answer a call about locks …
@@ -88,6 +95,7 @@ pub(crate) const RELAY_REST: Duration = Duration::from_millis(5);
 /// How long a group may take for a delivery.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
+const _: () = assert!(2 * (RENEWALS_UNHELD + 1) <= HOLD_RENEWALS);
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
 const _: () = assert!(SIGN_PATIENCE.as_secs() < RESERVING_PATIENCE.as_secs());

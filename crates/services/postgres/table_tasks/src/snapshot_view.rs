@@ -110,6 +110,25 @@ impl SnapshotView {
         })
     }
 
+    /// The same view at an earlier timestamp, if that can still be read. It has not read yet.
+    pub(crate) fn back_to(mut self, at: Timestamp) -> Result<Option<SnapshotView>, StoreFailure> {
+        let (_, snapshots) = lock(&self.open).clone().expect("a new view has its snapshots");
+        if at > self.timestamp || at < snapshots.readers[0].1.horizon() {
+            return Ok(None);
+        }
+        (self.timestamp, self.shared_at) = (at, snapshots.shared_at(at)?);
+        self.shared_since = self.shared_since.filter(|since| *since <= self.shared_at);
+        Ok(Some(self))
+    }
+
+    /// The timestamp at which a row is read. A hold keeps only the view's own one.
+    fn moment_of(&self, key: &[u8], reader: &Reader) -> Timestamp {
+        match is_shared(key) {
+            true => self.shared_at.max(reader.horizon()).min(self.timestamp),
+            false => self.timestamp,
+        }
+    }
+
     /// Whether it can be read in all groups. If not, others may have committed at a later timestamp
     /// in those that it never reads from.
     #[must_use]
@@ -220,8 +239,7 @@ impl RowView for SnapshotView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         let snapshots = self.snapshots()?;
         let route = snapshots.routes.of(key);
-        let at = if is_shared(key) { self.shared_at } else { self.timestamp };
-        self.read(&snapshots, route, |reader| reader.get(key, at))
+        self.read(&snapshots, route, |reader| reader.get(key, self.moment_of(key, reader)))
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
@@ -236,9 +254,10 @@ impl RowView for SnapshotView {
             if left == 0 {
                 break;
             }
-            let at = if is_shared(&piece.start) { self.shared_at } else { self.timestamp };
-            let scan =
-                |reader: &Reader| self.tables.deleted.scan(reader, &piece, direction, left, at);
+            let scan = |reader: &Reader| {
+                let at = self.moment_of(&piece.start, reader);
+                self.tables.deleted.scan(reader, &piece, direction, left, at)
+            };
             let found = self.read(&snapshots, route, scan)?;
             if rows.is_empty() {
                 rows = found;

@@ -4,6 +4,7 @@ mod against_a_model;
 mod collection;
 mod commit_feed;
 mod deleted_runs;
+mod holds;
 mod metered_engine;
 mod moves;
 mod participants;

@@ -220,9 +220,24 @@ fn a_cursor_that_has_failed_skips_no_row_after_a_rollback() {
 }
 
 #[test]
+fn a_cursor_whose_snapshot_is_held_reads_nothing_ahead() {
+    let mut client = table(&mut MemoryHost::default());
+    client.measure(&format!("begin; {}; fetch c; delete from t where id = 1000", OPENINGS[0]));
+    client.pass_time(100 * sql::limits::CURSOR_SNAPSHOT_MICROS);
+    assert_eq!(client.measure("select 1").1.rows, 0);
+    assert_eq!(client.measure("fetch last from c").0, "id|n\n1000|1000\n");
+}
+
+fn without_holds() -> MemoryHost {
+    let host = MemoryHost::default();
+    host.set_feature_level(rows::limits::STAGES_LEVEL - 1);
+    host
+}
+
+#[test]
 fn a_cursor_reads_its_rest_before_its_snapshot_gets_too_old() {
     for open in OPENINGS {
-        let mut client = table(&mut MemoryHost::default());
+        let mut client = table(&mut without_holds());
         client.measure(&format!("begin; {open}; fetch c; delete from t where id = 1000"));
         client.pass_time(sql::limits::CURSOR_SNAPSHOT_MICROS - 1000);
         assert_eq!(client.measure("select 1").1.rows, 0);
@@ -235,7 +250,7 @@ fn a_cursor_reads_its_rest_before_its_snapshot_gets_too_old() {
 
 #[test]
 fn rows_before_one_that_fails_are_fetched_also_after_the_rest_was_read() {
-    let mut client = table(&mut MemoryHost::default());
+    let mut client = table(&mut without_holds());
     client.measure(
         "begin; declare c cursor for select id, 1 / (id - 500) from t order by id; fetch c;
          insert into other values (1)",

@@ -163,3 +163,19 @@ fn large_tables_move_if_members_keep_different_groups() {
         assert_eq!(BTreeSet::from_iter(&groups).len(), expected, "{groups:?}");
     }
 }
+
+#[test]
+fn nothing_moves_while_a_snapshot_is_held() {
+    let mut cluster = Cluster::of_level(3, rows::limits::STAGES_LEVEL);
+    let rows = storages();
+    for row in &rows {
+        begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 100);
+    }
+    begin_balancing(&mut cluster, APART, BUSY);
+    cluster.pass(SECOND / 2);
+    for (at, expected) in [(Some(rows::Timestamp(1)), 1), (None, 2)] {
+        cluster.enter(FIRST, rows::Command::Hold { member: clocks::NodeId(2), at });
+        cluster.pass(5 * SECOND);
+        assert_eq!(BTreeSet::from_iter(places(&mut cluster, &rows)).len(), expected);
+    }
+}

@@ -6,6 +6,7 @@ mod cluster;
 mod commits;
 mod distant_groups;
 mod effects;
+mod holds;
 mod locks;
 mod lost_copy;
 mod moves;

@@ -1,0 +1,192 @@
+//! Holds: a member keeps the versions that its long transactions need (`rows`, holds).
+//!
+//! Each session notes its oldest snapshot in memory. A task logs the oldest of those that are in
+//! use for long, in all groups, and renews that. A short transaction logs nothing.
+
+use crate::limits::{CLUSTER_TIMEOUT, HOLD_RENEWALS, LONGEST_HOLD, RENEWALS_UNHELD};
+use crate::{Tables, lock};
+use clocks::{GroupId, Monotonic};
+use rows::limits::{RETENTION, STAGES_LEVEL};
+use rows::{Command, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tasks::join::all;
+use tasks::{Host, SharedHost};
+
+/// When snapshots are held.
+#[derive(Clone, Copy, Debug)]
+pub struct HoldLimits {
+    /// How long the groups keep versions without a hold (`rows::kind_with`).
+    pub retention: Duration,
+    /// A snapshot that is in use for longer is not held any more.
+    pub longest: Duration,
+}
+
+impl Default for HoldLimits {
+    fn default() -> HoldLimits {
+        HoldLimits { retention: RETENTION, longest: LONGEST_HOLD }
+    }
+}
+
+/// A snapshot that this member holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldSnapshot {
+    pub session: u64,
+    pub at: Timestamp,
+    /// For how long the session has used it.
+    pub age: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct Holds {
+    limits: HoldLimits,
+    /// By the number of the session.
+    sessions: Mutex<BTreeMap<u64, Slot>>,
+    /// Groups in which this member may have a hold.
+    groups: Mutex<BTreeSet<GroupId>>,
+}
+
+/// Each session has a lock of its own, so that short transactions share none.
+type Slot = Arc<Mutex<Option<Use>>>;
+
+#[derive(Clone, Copy)]
+struct Use {
+    at: Timestamp,
+    since: Monotonic,
+    /// Another session has taken the snapshot, at an unknown time.
+    is_imported: bool,
+}
+
+/// The oldest snapshot that one session uses, until this is dropped.
+pub struct SnapshotUse {
+    tables: Arc<Tables>,
+    session: u64,
+    slot: Slot,
+    at: Option<Timestamp>,
+}
+
+impl SnapshotUse {
+    /// `session` is unique at this member.
+    #[must_use]
+    pub fn new(tables: &Arc<Tables>, session: u64) -> SnapshotUse {
+        let slot = Slot::default();
+        lock(&tables.holds.sessions).insert(session, Arc::clone(&slot));
+        SnapshotUse { tables: Arc::clone(tables), session, slot, at: None }
+    }
+
+    /// Must be called soon after a snapshot was taken. `None`: the session uses none.
+    pub fn set(&mut self, host: &dyn Host, at: Option<Timestamp>) {
+        if std::mem::replace(&mut self.at, at) != at {
+            *lock(&self.slot) = at.map(|at| Use { at, since: host.now(), is_imported: false });
+        }
+    }
+
+    /// Holds a snapshot at once, since it may be old already.
+    pub async fn import(&mut self, host: &dyn Host, at: Timestamp) {
+        self.at = Some(at);
+        *lock(&self.slot) = Some(Use { at, since: host.now(), is_imported: true });
+        self.tables.renew_holds(host).await;
+    }
+}
+
+impl Drop for SnapshotUse {
+    fn drop(&mut self) {
+        lock(&self.tables.holds.sessions).remove(&self.session);
+    }
+}
+
+/// Works until it is dropped.
+pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
+    loop {
+        host.pause(tables.holds.interval()).await;
+        tables.renew_holds(&*host).await;
+    }
+}
+
+impl Holds {
+    fn interval(&self) -> Duration {
+        self.limits.retention / HOLD_RENEWALS
+    }
+
+    /// The snapshots that need a hold, the oldest first.
+    fn due(&self, now: Monotonic) -> Vec<HeldSnapshot> {
+        let due = |(session, slot): (&u64, &Slot)| {
+            let Use { at, since, is_imported } = (*lock(slot))?;
+            let age = now.since(since);
+            let is_old = is_imported || age >= self.interval() * RENEWALS_UNHELD;
+            (is_old && age < self.limits.longest).then_some(HeldSnapshot {
+                session: *session,
+                at,
+                age,
+            })
+        };
+        let mut due: Vec<HeldSnapshot> = lock(&self.sessions).iter().filter_map(due).collect();
+        due.sort_by_key(|held| held.at);
+        due
+    }
+}
+
+impl Tables {
+    /// The same tables, whose snapshots are held within these limits.
+    #[must_use]
+    pub fn with_holds(mut self, limits: HoldLimits) -> Tables {
+        self.holds.limits = limits;
+        self
+    }
+
+    /// The oldest snapshot that this member holds.
+    pub fn oldest_hold(&self, host: &dyn Host) -> Option<HeldSnapshot> {
+        self.wanted_holds(host).into_values().min_by_key(|held| held.at)
+    }
+
+    /// For each group, the oldest snapshot that needs a hold and can still be read there.
+    fn wanted_holds(&self, host: &dyn Host) -> BTreeMap<GroupId, HeldSnapshot> {
+        let due = self.holds.due(host.now());
+        if due.is_empty() {
+            return BTreeMap::new();
+        }
+        let open = |group| rows::Reader::open(&host.engine(), group).ok();
+        let Some((first, reader)) = self.first().and_then(|first| Some((first, open(first)?)))
+        else {
+            // The holds stay as they are, until they lapse.
+            return lock(&self.holds.groups).iter().map(|group| (*group, due[0])).collect();
+        };
+        let wanted = |group: GroupId| {
+            // A member without a copy may be unable to read a group that takes writes.
+            let own = open(group);
+            let horizon = own.as_ref().map_or(Timestamp(0), rows::Reader::horizon);
+            let level = own.as_ref().unwrap_or(&reader).feature_level();
+            let oldest = due.iter().find(|held| held.at >= horizon.max(reader.horizon()))?;
+            (level >= STAGES_LEVEL).then_some((group, *oldest))
+        };
+        reader.groups().iter().copied().chain([first]).filter_map(wanted).collect()
+    }
+
+    /// Logs this member's holds, and ends those that it no longer needs. What fails is sent again
+    /// with the next renewal, or lapses.
+    async fn renew_holds(&self, host: &dyn Host) {
+        let timeout = self.holds.interval().min(CLUSTER_TIMEOUT);
+        let mut sent = BTreeMap::new();
+        loop {
+            let wanted = self.wanted_holds(host).into_iter().map(|(group, held)| (group, held.at));
+            let wanted: BTreeMap<GroupId, Timestamp> = wanted.collect();
+            let mut groups = lock(&self.holds.groups).clone();
+            groups.extend(wanted.keys().chain(sent.keys()));
+            // These entries may have replaced that of a session which imported a snapshot meanwhile.
+            if wanted == sent && groups.iter().eq(wanted.keys()) {
+                return;
+            }
+            *lock(&self.holds.groups) = wanted.keys().copied().collect();
+            let send = async |group| {
+                let hold = Command::Hold { member: host.member(), at: wanted.get(&group).copied() };
+                let written = host.write_within::<Command>(None, group, hold.into(), timeout).await;
+                if let Err(error) = written {
+                    tracing::debug!(%group, "a snapshot is not held: {error}");
+                }
+            };
+            all(groups.into_iter().map(send)).await;
+            sent = wanted;
+        }
+    }
+}
