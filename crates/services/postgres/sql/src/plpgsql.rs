@@ -2,8 +2,9 @@
 //! their own.
 //!
 //! A program runs within the statement that calls it. So it is never left half-way: what it has to
-//! wait for unwinds the whole statement, which then begins anew. Not here: how a call finds its
-//! function (`bind::program_call`), and when triggers fire (`write::triggers`).
+//! wait for unwinds the whole statement, which then begins anew. Only the end of a transaction
+//! divides it (`procedure`). Not here: how a call finds its function (`bind::program_call`), and
+//! when triggers fire (`write::triggers`).
 
 mod appending;
 mod code;
@@ -16,6 +17,7 @@ mod exceptions;
 mod frame;
 pub(crate) mod inlining;
 mod interpreter;
+pub(crate) mod procedure;
 pub(crate) mod search_trigger;
 pub(crate) mod trigger;
 

@@ -11,6 +11,7 @@ mod exported_snapshot;
 mod extended;
 mod formats;
 mod portal;
+mod procedure_run;
 mod shapes;
 mod transaction_block;
 
@@ -158,6 +159,11 @@ impl Session {
     /// Where the session puts what exceeds its memory. Until then, that stays in memory.
     pub fn set_scratch(&mut self, scratch: Arc<dyn Scratch>) {
         self.context.temp_space.scratch = scratch;
+    }
+
+    /// Shares committed catalogs with the other sessions of the node.
+    pub fn set_catalogs(&mut self, catalogs: Arc<SharedCatalogs>) {
+        self.context.catalog_cache.shared = catalogs;
     }
 
     /// How far its running statement is.

@@ -174,6 +174,9 @@ pub enum Need {
     /// [`holds_tables`](crate::Session::holds_tables). They replace those of the need before. If
     /// the host fails to, the transaction may be refused.
     Reserve(Vec<Span>),
+    /// A procedure has ended a transaction, and goes on in another one. The request must not be
+    /// repeated any more. Send the answer so far, and tell a later time from now on.
+    NextTransaction,
     /// COPY has used up what the client has sent. Call [`copy_data`](crate::Session::copy_data).
     CopyData,
 }

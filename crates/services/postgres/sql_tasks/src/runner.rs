@@ -22,7 +22,8 @@ use sql::{
     Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
 };
 use std::sync::{Arc, PoisonError, Weak};
-use table_tasks::{MetObstacle, SnapshotView, Tables};
+use table_tasks::limits::SNAPSHOT_LIFE;
+use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -47,6 +48,8 @@ pub struct SessionRunner {
     view: Option<Arc<SnapshotView>>,
     /// Those of its earlier statements, in which cursors may read on.
     earlier_views: Vec<Weak<SnapshotView>>,
+    /// Has the versions kept that the open transaction needs.
+    snapshot_use: SnapshotUse,
     /// When the session has sent a notification.
     notified: Option<Timestamp>,
     /// The client has got the answers before, and gets nothing now.
@@ -79,6 +82,7 @@ impl SessionRunner {
     ) -> SessionRunner {
         SessionRunner {
             commits: Commits::new(&host),
+            snapshot_use: SnapshotUse::new(&tables, number),
             host,
             tables,
             locks,
@@ -241,7 +245,7 @@ impl SessionRunner {
         client: &mut C,
         mut session: Box<Session>,
         request: Request,
-        now: i64,
+        mut now: i64,
     ) -> Result<Answered, C::Ended> {
         client.begin_answer(session.transaction_status()).await?;
         self.start(client, &mut session, request);
@@ -249,10 +253,14 @@ impl SessionRunner {
             self.check_time(&session);
             let (after, turn) = self.turn(client, session, now).await?;
             session = after;
+            self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             self.release_tables(&mut session).await;
             if !matches!(turn, Turn::Need(Need::LocalLock(_) | Need::ClusterLocks(_) | Need::View))
             {
                 self.running.waiting_since = None;
+            }
+            if matches!(turn, Turn::Need(Need::NextTransaction)) {
+                now = (now + 1).max(self.host.wall_ms().saturating_mul(1000));
             }
             match turn {
                 Turn::Need(need) => self.supply(client, &mut session, need).await?,
@@ -322,7 +330,7 @@ impl SessionRunner {
         match need {
             Need::Thread => self.running.is_apart = true,
             Need::View => self.provide_view(client, session).await,
-            Need::Snapshot(_) => session.provide_snapshot(Ok(None)),
+            Need::Snapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
             Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,
@@ -341,6 +349,13 @@ impl SessionRunner {
             Need::LocalLock(lock) => Box::pin(self.wait_for(client, session, &lock)).await,
             Need::Sleep { micros } => Box::pin(self.sleep(client, session, micros)).await,
             Need::ClusterLocks(request) => Box::pin(self.lock(client, session, *request)).await,
+            Need::NextTransaction => {
+                self.history.spoil();
+                self.end_commits();
+                // A loop of empty transactions waits for nothing else.
+                self.running.is_apart = true;
+                Box::pin(self.pass_on(client)).await?;
+            }
             Need::CopyData => {
                 self.running.is_sent = true;
                 self.history.spoil();
@@ -358,7 +373,13 @@ impl SessionRunner {
             client.discard_answer();
             return Ok(());
         }
-        client.send_answer(self.running.ends_at).await?;
+        // A client that takes its time keeps no snapshots of the engine.
+        let rest = async {
+            self.host.pause(SNAPSHOT_LIFE).await;
+            self.views().iter().for_each(|view| view.rest());
+            std::future::pending().await
+        };
+        first_of(client.send_answer(self.running.ends_at), rest).await?;
         self.running.is_apart |= self.running.is_sent;
         self.running.is_sent = true;
         Ok(())
@@ -376,6 +397,7 @@ impl SessionRunner {
                 self.earlier_views.retain(|earlier| earlier.strong_count() > 0);
                 self.earlier_views.extend(earlier.as_ref().map(Arc::downgrade));
                 session.provide_view(view);
+                self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             }
             (Ok(()), Err(why)) => session.provide_view(Arc::new(NoView(why))),
             (Err(error), _) => {
@@ -383,6 +405,24 @@ impl SessionRunner {
                 self.running.denied = Some(error);
             }
         }
+    }
+
+    async fn import_snapshot(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+        at: Timestamp,
+    ) {
+        // Another run would read the same rows, and lose again.
+        self.history.spoil();
+        let view = self.tables.read_at(&self.host, at, &self.obstacle).await;
+        let view = view.map_err(|why| Error::new(state::IO_ERROR, why));
+        let view = client.check_right(Right::Read).and(view).map(|view| view.map(Arc::new));
+        if let Ok(Some(view)) = &view {
+            self.view = Some(Arc::clone(view));
+            self.snapshot_use.import(&*self.host, at).await;
+        }
+        session.provide_snapshot(view.map(|view| view.map(|view| view as _)));
     }
 
     async fn move_rows(&self, ShardMove { spans, to }: ShardMove) -> Result<(), Error> {

@@ -9,7 +9,6 @@ use super::Context;
 use crate::catalog::databases::Databases;
 use crate::catalog::{self, Catalog, Relation};
 use crate::outcome::{Fail, Result};
-use crate::session::CatalogCache;
 use crate::settings::Settings;
 
 impl Context {
@@ -17,15 +16,13 @@ impl Context {
     pub(crate) fn catalog(&mut self) -> Result<Arc<Catalog>> {
         if !self.transaction.catalog_is_current {
             self.follow_other_changes()?;
-            let (database, known) = (self.known_catalog.database, self.known_catalog.clone());
             let has_temporary =
                 self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
-            let mut known_root = self.known_root;
-            let transaction = self.transaction()?;
-            let root = known_root.read(transaction, database)?;
-            let cache = &mut CatalogCache::default();
-            self.known_catalog = catalog::reload(transaction, cache, root, &known, has_temporary)?;
-            self.known_root = known_root;
+            self.transaction()?;
+            let transaction = self.transaction.rows.as_mut().expect("it has a view");
+            let (known, cache) = (&self.known_catalog, &mut self.catalog_cache);
+            let root = self.known_root.read(transaction, known.database)?;
+            self.known_catalog = catalog::reload(transaction, cache, root, known, has_temporary)?;
             self.transaction.catalog_is_current = true;
         }
         Ok(self.known_catalog.clone())
@@ -72,7 +69,11 @@ impl Context {
         change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
     ) -> Result<T> {
         self.refuse_if_read_only("DDL")?;
-        let before = self.catalog()?;
+        let mut before = self.catalog()?;
+        if std::mem::take(&mut self.catalog_cache.is_shared) {
+            before = Arc::new(before.unshared());
+            self.known_catalog = before.clone();
+        }
         let mut after = (*before).clone();
         let result = self.with_numbers(&mut after, change)?;
         self.refuse_tables_in_use(&before, &after)?;
@@ -89,6 +90,7 @@ impl Context {
     /// The transaction is committed, and the catalog with it.
     pub(crate) fn keep_catalog(&mut self) {
         self.temporary_rows.keep_pending(&self.known_catalog);
+        self.catalog_cache.forget_own();
         self.transaction.catalog_is_changed = false;
     }
 

@@ -50,6 +50,11 @@ pub(super) struct Sql {
 }
 
 impl Sql {
+    pub(super) fn is_call(&self) -> bool {
+        matches!(&self.prepared.command, Command::Statement(statement)
+            if matches!(**statement, Statement::Call(_)))
+    }
+
     /// Whether it is an INSERT, UPDATE or DELETE.
     pub(super) fn writes(&self) -> bool {
         let Command::Statement(statement) = &self.prepared.command else { return false };

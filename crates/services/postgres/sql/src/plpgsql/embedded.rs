@@ -7,9 +7,10 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sqlparser::ast::{ContextModifier, Set, Statement};
 
-use super::code::{Instruction, Source, Sql};
+use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
 use crate::bind::{self, Fields, Typed, Variables};
+use crate::catalog::Parameter;
 use crate::context::{Context, Run};
 use crate::ddl;
 use crate::execute::evaluate::evaluate;
@@ -42,6 +43,8 @@ enum Bound {
 #[derive(Clone, Copy)]
 pub(super) enum Wanted {
     All,
+    /// All, but only to count them.
+    Count,
     AtMost(usize),
     /// The first ones. [`Answer::rest`] gives the others.
     OnDemand,
@@ -104,7 +107,41 @@ impl Frame {
         Ok(bound)
     }
 
-    fn run_with_values(&self) -> Run {
+    /// The plan of a statement that is no mere expression.
+    pub(super) fn plan_of(&self, sql: &Sql, context: &mut Context) -> Result<Arc<Plan>> {
+        match self.bound(sql, context)? {
+            Bound::Plan(plan) => Ok(plan),
+            Bound::Value(_) => refuse(state::SYNTAX_ERROR, "this statement has no plan"),
+        }
+    }
+
+    /// The variables that a CALL passes as INOUT parameters.
+    pub(super) fn outputs_of_call(&self, sql: &Sql, context: &mut Context) -> Result<Destination> {
+        let plan = self.plan_of(sql, context)?;
+        let PlanKind::Call(Expr::Program(call)) = &plan.kind else {
+            return refuse(state::SYNTAX_ERROR, "query has no destination for result data");
+        };
+        let target = |output: &Parameter| {
+            let mut inputs = call.routine.inputs().zip(&call.arguments);
+            match inputs.find(|(input, _)| std::ptr::eq(*input, output)) {
+                Some((_, &Expr::Parameter(slot))) if !self.program.slots[slot].is_constant => {
+                    Ok(Target::Variable(slot))
+                }
+                _ => {
+                    let message = format!(
+                        "procedure parameter \"{}\" is an output parameter but corresponding \
+                         argument is not writable",
+                        output.name
+                    );
+                    refuse(state::SYNTAX_ERROR, message)
+                }
+            }
+        };
+        let targets = call.routine.outputs().map(target).collect::<Result<_>>()?;
+        Ok(Destination { targets, strict: false })
+    }
+
+    pub(super) fn run_with_values(&self) -> Run {
         let results = self.tables.iter().map(|table| (table.id, table.rows.clone())).collect();
         let (parameters, sees_earlier) = (self.values.clone(), self.sees_earlier);
         Run { parameters, results, sees_earlier, ..Run::default() }
@@ -262,12 +299,15 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
     context.nested(run, |context| match execute::start(plan, context)? {
         Running::Rows { columns, rows, .. } => {
             let answer = match rows {
+                Rows::Ready(rows) if matches!(wanted, Wanted::Count) => {
+                    Answer { count: rows.len(), ..Answer::default() }
+                }
                 Rows::Ready(mut rows) => {
-                    Answer { rows: rows.up_to(usize::MAX)?, ..Answer::default() }
+                    Answer { count: rows.len(), rows: rows.up_to(usize::MAX)?, ..Answer::default() }
                 }
                 Rows::Cursor(query) => read(query, wanted, context)?,
             };
-            Ok(Answer { columns: Some(columns), count: answer.rows.len(), ..answer })
+            Ok(Answer { columns: Some(columns), ..answer })
         }
         Running::Complete(tag) => Ok(Answer { count: counted(&tag), ..Answer::default() }),
         _ => Err(Error::unsupported("COPY in a function").into()),
@@ -276,7 +316,7 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
 
 fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result<Answer> {
     let most = match wanted {
-        Wanted::All => usize::MAX,
+        Wanted::All | Wanted::Count => usize::MAX,
         Wanted::AtMost(rows) => rows,
         Wanted::OnDemand => FIRST_ROWS,
     };
@@ -285,7 +325,8 @@ fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result
         && let Some(row) = query.next(context)?
     {
         context.burn(1)?;
-        answer.rows.push(row);
+        answer.count += 1;
+        answer.rows.extend((!matches!(wanted, Wanted::Count)).then_some(row));
     }
     if matches!(wanted, Wanted::OnDemand) && answer.rows.len() == most {
         answer.rest = Some(Box::new(DetachedQuery::new(query, context)?));

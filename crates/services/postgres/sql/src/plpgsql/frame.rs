@@ -90,6 +90,23 @@ impl Frame {
         }
     }
 
+    /// Its loops must be [held](Self::hold_loops).
+    pub(super) fn copy(&self) -> Self {
+        Self {
+            program: self.program.clone(),
+            values: self.values.clone(),
+            fields: self.fields.clone(),
+            tables: self.tables.clone(),
+            shape: self.shape.clone(),
+            loops: self.loops.iter().map(Loop::copy).collect(),
+            attempts: self.attempts.clone(),
+            errors: self.errors.clone(),
+            returned: self.returned.clone(),
+            row_count: self.row_count,
+            sees_earlier: self.sees_earlier,
+        }
+    }
+
     /// Gives the arguments their values, which have the right types.
     pub(super) fn begin(&mut self, arguments: Vec<Datum>) {
         let slots = self.program.arguments.clone();

@@ -1,18 +1,17 @@
 //! Interpreter: runs the instructions of a program, one after another.
 
 use std::sync::Arc;
-use std::vec::IntoIter;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, element_of, oid};
 use sql_types::value::datum::{Datum, Row};
 
 use super::code::{Destination, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
-use super::embedded::Wanted;
+use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
 use crate::context::{Context, Savepoint};
-use crate::execute::DetachedQuery;
+use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
 
@@ -29,25 +28,70 @@ pub(super) struct Loop {
 enum Values {
     Range { next: Option<i64>, end: i64, step: i64 },
     Rows { columns: Arc<[OutputColumn]>, rows: LoopRows },
-    Elements { element: DataType, values: IntoIter<Datum> },
+    Elements { element: DataType, values: Arc<[Datum]>, next: usize },
 }
 
 /// The rows of a loop's query: those that are read, and the others.
 struct LoopRows {
-    read: IntoIter<Row>,
+    read: RowQueue,
     rest: Option<Box<DetachedQuery>>,
+    /// All that were left at the first end of a transaction. `read` has the last of them.
+    held: Option<RowHistory>,
+    /// They come from RETURNING.
+    are_written: bool,
+}
+
+impl Loop {
+    pub(super) fn copy(&self) -> Self {
+        let values = match &self.values {
+            &Values::Range { next, end, step } => Values::Range { next, end, step },
+            Values::Rows { columns, rows } => {
+                Values::Rows { columns: columns.clone(), rows: rows.copy() }
+            }
+            Values::Elements { element, values, next } => {
+                Values::Elements { element: *element, values: values.clone(), next: *next }
+            }
+        };
+        Self { values, used: self.used }
+    }
 }
 
 impl LoopRows {
     fn next_row(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        if let Some(rest) = self.rest.as_mut().filter(|_| self.read.as_slice().is_empty()) {
-            self.read = rest.up_to(LOOP_ROWS, context)?.into_iter();
+        if let Some(rest) = self.rest.as_mut().filter(|_| self.read.is_empty()) {
+            self.read = rest.up_to(LOOP_ROWS, context)?.into();
         }
-        Ok(self.read.next())
+        self.read.next_row()
+    }
+
+    /// Reads all rows that are left, so that they outlast the transaction.
+    fn hold(&mut self, context: &mut Context) -> Result<()> {
+        if self.are_written {
+            let message =
+                "cannot perform transaction commands inside a cursor loop that is not read-only";
+            return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
+        }
+        if self.held.is_none() {
+            let mut held = RowHistory::default();
+            held.extend(std::mem::take(&mut self.read));
+            if let Some(mut rest) = self.rest.take() {
+                held.extend(rest.at_least(usize::MAX, context)?);
+            }
+            self.read = held.forward(0..held.len());
+            self.held = Some(held);
+        }
+        Ok(())
+    }
+
+    fn copy(&self) -> Self {
+        let held = self.held.clone().expect("only held loops are copied");
+        let read = held.forward(held.len() - self.read.len()..held.len());
+        Self { read, rest: None, held: Some(held), are_written: false }
     }
 }
 
 /// A block that is running.
+#[derive(Clone)]
 pub(super) struct Attempt {
     /// The instruction with its handlers.
     at: usize,
@@ -58,7 +102,7 @@ pub(super) struct Attempt {
 }
 
 /// What follows an instruction.
-enum Flow {
+pub(super) enum Flow {
     Next,
     To(usize),
     Return(Option<Datum>),
@@ -82,8 +126,23 @@ impl Frame {
         Ok(None)
     }
 
+    /// Whether it is within a block that has handlers.
+    pub(super) fn catches_errors(&self) -> bool {
+        self.attempts.iter().any(|attempt| {
+            matches!(&self.program.code[attempt.at], Instruction::Attempt(all) if !all.is_empty())
+        })
+    }
+
+    /// Must come before the transaction ends.
+    pub(super) fn hold_loops(&mut self, context: &mut Context) -> Result<()> {
+        self.loops.iter_mut().try_for_each(|one| match &mut one.values {
+            Values::Rows { rows, .. } => rows.hold(context),
+            Values::Range { .. } | Values::Elements { .. } => Ok(()),
+        })
+    }
+
     /// Finds the handler of an error, and takes back what its block has done.
-    fn handle(&mut self, error: Error, context: &mut Context) -> Result<usize> {
+    pub(super) fn handle(&mut self, error: Error, context: &mut Context) -> Result<usize> {
         let program = self.program.clone();
         while let Some(attempt) = self.attempts.pop() {
             let Some(Instruction::Attempt(handlers)) = program.code.get(attempt.at) else {
@@ -116,7 +175,12 @@ impl Frame {
         }
     }
 
-    fn step(&mut self, step: &Instruction, at: usize, context: &mut Context) -> Result<Flow> {
+    pub(super) fn step(
+        &mut self,
+        step: &Instruction,
+        at: usize,
+        context: &mut Context,
+    ) -> Result<Flow> {
         match step {
             Instruction::Jump(to) => return Ok(Flow::To(*to)),
             Instruction::JumpUnless { condition, to } => {
@@ -161,7 +225,7 @@ impl Frame {
         match step {
             Instruction::Run { source, into } => self.run_statement(source, into.as_ref(), context),
             Instruction::Perform(sql) => {
-                let answer = self.answer(sql, Wanted::All, context)?;
+                let answer = self.answer(sql, Wanted::Count, context)?;
                 self.note_count(answer.count);
                 Ok(())
             }
@@ -171,7 +235,9 @@ impl Frame {
             Instruction::Rows(source) => {
                 let answer = self.answer_of(source, Wanted::OnDemand, context)?;
                 let columns = answer.columns.ok_or_else(no_rows)?;
-                let rows = LoopRows { read: answer.rows.into_iter(), rest: answer.rest };
+                let are_written = matches!(source, Source::Fixed(sql) if sql.writes());
+                let (read, rest) = (answer.rows.into(), answer.rest);
+                let rows = LoopRows { read, rest, held: None, are_written };
                 self.begin_loop(Values::Rows { columns, rows });
                 Ok(())
             }
@@ -276,7 +342,7 @@ impl Frame {
             element = data_type;
             values = array.parts(slice)?;
         }
-        self.begin_loop(Values::Elements { element, values: values.into_iter() });
+        self.begin_loop(Values::Elements { element, values: values.into(), next: 0 });
         Ok(())
     }
 
@@ -305,8 +371,9 @@ impl Frame {
                 }
                 None => false,
             },
-            Values::Elements { element, values } => match values.next() {
+            Values::Elements { element, values, next } => match values.get(*next).cloned() {
                 Some(value) => {
+                    *next += 1;
                     self.assign(&into.targets[0], value, *element, context)?;
                     true
                 }
@@ -330,9 +397,27 @@ impl Frame {
         context: &mut Context,
     ) -> Result<()> {
         // One more tells whether there are too many.
-        let wanted = if into.is_some() { Wanted::AtMost(2) } else { Wanted::All };
+        let takes_row = into.is_some() || matches!(source, Source::Fixed(sql) if sql.is_call());
+        let wanted = if takes_row { Wanted::AtMost(2) } else { Wanted::Count };
         let answer = self.answer_of(source, wanted, context)?;
+        self.take_answer(source, into, answer, context)
+    }
+
+    /// Gives the variables what a statement has returned.
+    pub(super) fn take_answer(
+        &mut self,
+        source: &Source,
+        into: Option<&Destination>,
+        answer: Answer,
+        context: &mut Context,
+    ) -> Result<()> {
         let is_dynamic = matches!(source, Source::Computed { .. });
+        if let (Source::Fixed(sql), Some(columns), None) = (source, &answer.columns, into)
+            && sql.is_call()
+        {
+            let into = self.outputs_of_call(sql, context)?;
+            return self.store(&into, columns, answer.rows.into_iter().next(), context);
+        }
         let Some(into) = into else {
             if answer.columns.is_some() && !is_dynamic {
                 let message = "query has no destination for result data";

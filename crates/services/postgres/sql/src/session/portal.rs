@@ -11,6 +11,7 @@ use sql_types::work::check_written;
 use sqlparser::ast::Statement;
 
 use super::formats::Formats;
+use super::procedure_run::ProcedureRun;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
@@ -56,6 +57,8 @@ pub(super) struct Portal {
     held_bytes: Option<usize>,
     /// Its transaction was committed.
     pub(super) kept: bool,
+    /// Its statement may end transactions.
+    pub(super) procedure: Option<Box<ProcedureRun>>,
 }
 
 impl Portal {
@@ -83,6 +86,7 @@ impl Portal {
             held: false,
             held_bytes: None,
             kept: false,
+            procedure: None,
         }
     }
 
@@ -177,6 +181,11 @@ impl Session {
             }
             Some(_) => {}
         }
+        if let Some(run) = portal.procedure.as_mut().filter(|run| run.is_ending_transaction()) {
+            self.end_within(run, ends_transaction)?;
+            (portal.running, portal.begun) = (None, false);
+            return Ok(false);
+        }
         if self.index_build.is_some() {
             if !self.end_build_step()? {
                 (portal.running, portal.begun) = (None, false);
@@ -191,12 +200,7 @@ impl Session {
             let copies = matches!(&portal.statement.command, Command::Utility(Utility::Copy(_)));
             let alone = !copies && self.block.as_ref().is_none_or(|block| block.statements == 1);
             if self.commit()? == End::Conflict {
-                self.attempts += 1;
-                if !alone || self.attempts > limits::STATEMENT_ATTEMPTS {
-                    return Err(serialization_failure().into());
-                }
-                self.context.notices.clear();
-                self.context.repeat_session_locks();
+                self.prepare_attempt(alone)?;
                 portal.running = None;
                 portal.begun = false;
                 return Ok(false);
@@ -209,33 +213,41 @@ impl Session {
         self.hand_out(portal, row_limit)
     }
 
+    /// A statement runs again after a conflict, if it had its transaction for itself.
+    pub(super) fn prepare_attempt(&mut self, was_alone: bool) -> Result<()> {
+        self.attempts += 1;
+        if !was_alone || self.attempts > limits::STATEMENT_ATTEMPTS {
+            return Err(serialization_failure().into());
+        }
+        self.context.notices.clear();
+        self.context.repeat_session_locks();
+        Ok(())
+    }
+
     /// Runs the statement up to its first row, and to its end if it writes.
     pub(super) fn start_portal(&mut self, portal: &mut Portal) -> Result<()> {
         if !portal.begun {
             self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
         }
-        self.bind_literals(portal)?;
-        if let Command::Utility(Utility::Fetch { cursor, .. }) = &portal.statement.command
-            && portal.plain
-            && self.portals.get(&folded(cursor)).is_some_and(|cursor| cursor.is_binary)
-        {
-            portal.formats = Formats::All(Format::Binary);
-        }
-        if portal.told.is_some() {
-            // The table may have changed at another node meanwhile.
-            let plan = self.plan(&portal.statement)?;
-            check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
-        } else if self.plans.needs_view(&portal.statement) {
-            // An attempt without a view would be in vain.
-            self.context.catalog()?;
+        match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
+            Some(run) => {
+                let transaction = &mut self.context.transaction;
+                if let Some(modes) = run.chained() {
+                    (transaction.isolation, transaction.read_only) = modes;
+                }
+            }
+            None => self.prepare_portal(portal)?,
         }
         let savepoint = self.context.savepoint();
         let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
         let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
-        let result = self.execute(&portal.statement.clone());
+        let result = match self.may_run_as_procedure(&portal.statement.command) {
+            true => self.run_procedure(portal),
+            false => self.execute(&portal.statement.clone()),
+        };
         let result = self.context.lock_postponed(result);
         match self.context.claim_postponed(result) {
             Ok(running) => {
@@ -269,6 +281,26 @@ impl Session {
                 Err(fail)
             }
         }
+    }
+
+    /// Settles its parameters and formats, and checks its columns.
+    fn prepare_portal(&mut self, portal: &mut Portal) -> Result<()> {
+        self.bind_literals(portal)?;
+        if let Command::Utility(Utility::Fetch { cursor, .. }) = &portal.statement.command
+            && portal.plain
+            && self.portals.get(&folded(cursor)).is_some_and(|cursor| cursor.is_binary)
+        {
+            portal.formats = Formats::All(Format::Binary);
+        }
+        if portal.told.is_some() {
+            // The table may have changed at another node meanwhile.
+            let plan = self.plan(&portal.statement)?;
+            check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
+        } else if self.plans.needs_view(&portal.statement) {
+            // An attempt without a view would be in vain.
+            self.context.catalog()?;
+        }
+        Ok(())
     }
 
     /// Prepares the open cursors for a new statement, and begins it.

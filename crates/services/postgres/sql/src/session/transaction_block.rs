@@ -10,7 +10,7 @@ use sqlparser::ast::{
 use super::Session;
 use crate::catalog::Routine;
 use crate::context::{Isolation, Savepoint};
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Result, refuse};
 use crate::settings::Settings;
 use crate::step::Step;
 

@@ -89,7 +89,6 @@ fn clauses_that_are_not_built_are_rejected() {
         "alter table t add foreign key (b) references u not enforced",
         "create table n (a int references u match partial)",
         "create collation folded (provider = icu, locale = 'und', deterministic = false)",
-        "set transaction snapshot '00000003-0000001B-1'",
         "set array_nulls = off",
         "select set_config('transform_null_equals', 'on', false)",
         "set timezone_abbreviations = 'Australia'",

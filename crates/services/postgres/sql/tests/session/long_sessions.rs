@@ -1,1 +1,20 @@
 //! Shared snapshots and catalogs, and programs that commit.
+
+mod catalogs;
+mod procedures;
+mod snapshots;
+
+use crate::memory_host::Client;
+
+fn setup(client: &mut Client, statements: &[&str]) {
+    for statement in statements {
+        let answer = client.query(statement, "");
+        assert!(!answer.contains("ERROR"), "{statement}\n{answer}");
+    }
+}
+
+/// The lines of an answer behind its first one.
+fn rows(client: &mut Client, query: &str) -> String {
+    let answer = client.measure(query).0;
+    answer.lines().skip(1).collect::<Vec<_>>().join(" ")
+}

@@ -191,6 +191,7 @@ struct SharedLocks {
     table: Mutex<LockTable>,
     store: Arc<Mutex<Store>>,
     keeper: Option<Keeper>,
+    catalogs: Arc<sql::SharedCatalogs>,
 }
 
 impl SharedLocks {
@@ -352,7 +353,7 @@ impl MemoryHost {
     /// Another node of the same database. It does not know the locks of this one's writers.
     pub(crate) fn another_node(&self) -> MemoryHost {
         let (store, keeper) = (self.locks.store.clone(), self.locks.keeper.clone());
-        let locks = SharedLocks { table: Mutex::default(), store, keeper };
+        let locks = SharedLocks { store, keeper, ..SharedLocks::default() };
         MemoryHost { locks: Arc::new(locks), sessions: self.sessions + 100, ..*self }
     }
 
@@ -413,6 +414,7 @@ impl MemoryHost {
         };
         let mut session = Session::new(&login, &[], self.locks.clone()).unwrap();
         session.set_outside(Arc::new(OneTopic));
+        session.set_catalogs(self.locks.catalogs.clone());
         let mut client = Client {
             session,
             store: self.locks.store.clone(),
@@ -497,7 +499,7 @@ impl Client {
                     self.threads += 1;
                     self.session.begin_turn(None);
                 }
-                Step::Need(Need::Sleep { .. }) => {}
+                Step::Need(Need::Sleep { .. } | Need::NextTransaction) => {}
                 // As if the reservation were lost.
                 Step::Need(Need::Reserve(spans)) => {
                     (self.reservations, self.reserved) = (self.reservations + 1, spans);
