@@ -7,7 +7,7 @@ use cli::arguments::StartDevOptions;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use node::{NodeConfig, Protocol, Service};
 use operator::Recording;
-use postgres::{PostgresFace, SpreadLimits};
+use postgres::{HoldLimits, PostgresFace, SpreadLimits};
 use redis::AvailableDatabases;
 use temporal::InitialSetup;
 
@@ -41,7 +41,9 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
     let available = AvailableDatabases::default();
     let spread = config.spread_tables.then(SpreadLimits::default);
-    services.extend(beside_keys(spread, workflows, available.clone()));
+    let mut holds = HoldLimits::default();
+    holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
+    services.extend(beside_keys(PostgresFace::new(spread, holds), workflows, available.clone()));
     services.push(s3::service(config));
     let long_polls = [
         etcd::LONG_POLLS,
@@ -62,19 +64,20 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
 
 /// The services for commands that read or restore a backup, and serve no client.
 pub(crate) fn for_backups() -> Vec<Service> {
-    let mut services = beside_keys(None, InitialSetup::default(), AvailableDatabases::default());
+    let tables = PostgresFace::new(None, HoldLimits::default());
+    let mut services = beside_keys(tables, InitialSetup::default(), AvailableDatabases::default());
     services.push(s3::without_face());
     services
 }
 
 fn beside_keys(
-    spread: Option<SpreadLimits>,
+    tables: PostgresFace,
     workflows: InitialSetup,
     available: AvailableDatabases,
 ) -> Vec<Service> {
     vec![
         kafka::service(),
-        postgres::service(PostgresFace::new(spread)),
+        postgres::service(tables),
         redis::service_with(available),
         redis::cluster_service(),
         temporal::service(workflows),

@@ -12,6 +12,7 @@
 
 mod findings;
 mod groups;
+mod hold;
 mod member;
 mod panics;
 mod report;
@@ -21,6 +22,7 @@ mod verdict;
 
 pub use findings::{Finding, Problem};
 pub use groups::{AVAILABLE, GroupState, Lag};
+pub use hold::{HeldSnapshot, OldestHold};
 pub use member::{Answer, Contact, Member};
 pub use panics::{Panics, ParkedApplier, TaskPanics};
 pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
@@ -43,6 +45,9 @@ pub struct Diagnosis {
     pub verdict: String,
     /// `None` unless an upgrade waits to be finalized.
     pub upgrade: Option<PendingUpgrade>,
+    /// `None` unless a long transaction holds a snapshot of tables.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<OldestHold>,
 }
 
 impl Diagnosis {
@@ -53,6 +58,7 @@ impl Diagnosis {
         let findings = findings::of(members, &groups);
         let restarts = members.iter().map(|member| restart::of(member, members, &groups)).collect();
         let verdict = verdict::of(members, &findings);
-        Diagnosis { groups, findings, restarts, verdict, upgrade: upgrade::of(members) }
+        let (upgrade, hold) = (upgrade::of(members), hold::of(members));
+        Diagnosis { groups, findings, restarts, verdict, upgrade, hold }
     }
 }

@@ -1,6 +1,7 @@
 //! Report: what one member says about itself. Members of different versions exchange it as JSON,
 //! so fields are only added. It holds no data of clients. Ids are hexadecimal.
 
+use crate::hold::HeldSnapshot;
 use crate::panics::Panics;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,8 @@ pub struct Report {
     pub is_joining: bool,
     /// `None` from builds of feature level 5 and below.
     pub feature_levels: Option<FeatureLevels>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_snapshot: Option<HeldSnapshot>,
 }
 
 /// The versions of formats that a member uses and could use.

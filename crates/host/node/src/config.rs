@@ -97,6 +97,8 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// How long a SQL transaction may keep replaced versions of rows.
+    pub max_snapshot_hours: Option<u32>,
     /// Finalize an upgrade as soon as all members run the new version.
     pub auto_finalize: Option<bool>,
     /// MiB that all uploads of files at this node may have under way.
@@ -255,6 +257,8 @@ pub struct NodeConfig {
     pub files: FileConfig,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
+    /// How long this node holds a snapshot of tables; `None` for the default.
+    pub longest_snapshot: Option<Duration>,
     /// Where to serve members; not empty.
     pub peer: Vec<Listen>,
     /// Whether the settings give this address. Otherwise the data directory does, once it has one.
@@ -390,7 +394,7 @@ impl Settings {
         first_of! {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
-            advertise_etcd spread_tables web_skip_client_cert temporal_ui
+            advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             web_serves web_origins
             files_window_mib backup_files s3_domains
             auth_token auth_token_ttl bcrypt_cost
@@ -449,6 +453,7 @@ impl Settings {
             etcd: listeners.etcd,
             faces: listeners.faces,
             spread_tables: self.spread_tables.unwrap_or(true),
+            longest_snapshot: self.max_snapshot_hours.map(hours),
             peer: listeners.peer,
             peer_is_said,
             admin: listeners.admin,
@@ -654,6 +659,10 @@ fn progress_interval(setting: Option<&str>) -> Result<Duration, String> {
         Duration::ZERO => DEFAULT_PROGRESS_INTERVAL,
         interval => interval.max(PROGRESS_INTERVAL_MIN),
     })
+}
+
+fn hours(count: u32) -> Duration {
+    Duration::from_secs(u64::from(count) * 3600)
 }
 
 fn mebibytes(setting: &str, count: u64) -> Result<u64, String> {

@@ -70,6 +70,7 @@ impl DetachedNode {
             traces: None,
             log_bytes: AtomicU64::new(0),
             quota: Arc::default(),
+            temporary: None,
             memory: Arc::new(Pool::new(CLIENTS_BYTES)),
             compacted: watch::Sender::new(0),
             accounts: watch::Sender::default(),

@@ -25,6 +25,7 @@ use crate::runtime::applier_queues::ApplierQueues;
 use crate::runtime::update_queue::{Refused, UpdateQueue};
 use crate::service::Service;
 use crate::storage::state_quota::StateQuota;
+use crate::storage::temporary_files::TemporaryFiles;
 use crate::task_host::Answering;
 use crate::{LogInput, monotonic_now, processor_time};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term, WallTime};
@@ -115,6 +116,8 @@ pub(crate) struct Shared {
     pub(crate) log_bytes: AtomicU64,
     /// Limit on the size of the state.
     pub(crate) quota: Arc<StateQuota>,
+    /// `None` without a data directory.
+    pub(crate) temporary: Option<Arc<TemporaryFiles>>,
     /// What the work for clients may take.
     pub(crate) memory: Arc<Pool>,
     /// Users and roles, as of the last batch that was applied.

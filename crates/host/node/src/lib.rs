@@ -55,6 +55,7 @@ pub use console::{
     Reporting,
 };
 pub use detached_node::DetachedNode;
+pub use diagnosis::HeldSnapshot;
 pub use face::{Face, Serving};
 pub use handle::{Identity, NodeHandle, Timings};
 pub use keyspace::Refounding;
@@ -79,6 +80,7 @@ pub use storage::directory_identity::{DirectoryIdentity, KnownMember};
 pub use storage::journal::{Earlier, Journal, Journals, MayBeBatch};
 pub use storage::log_disk::{LogDisk, OnCompletion, SyncForm};
 pub use storage::lsm_engine::{EngineLimits, LsmEngine, readable_pairs};
+pub use storage::temporary_files::TemporaryFile;
 pub use tasks::{DecidedGroup, Pending};
 pub use upgrade::{FinalizeError, Finalized};
 

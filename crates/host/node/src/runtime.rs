@@ -441,11 +441,7 @@ impl Node {
         (faces, mut addresses): (&Faces, Vec<FaceAddress>),
         exporter: Option<TraceExporter>,
     ) -> Result<(), String> {
-        let free_space = FreeSpace {
-            directory: config.data_dir.clone(),
-            reserve_bytes: config.reserve_bytes,
-            pretended: config.free_space_file.clone(),
-        };
+        let free_space = FreeSpace::of(config);
         let log = self.handle.shared.log.clone();
         let stopping = self.handle.shared.stopping.subscribe();
         let state = Arc::new(StateSize {

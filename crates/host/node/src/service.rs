@@ -9,11 +9,15 @@ use crate::runtime::supervisor::NODE;
 use crate::{ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
+use diagnosis::HeldSnapshot;
 use std::sync::Arc;
 use store::Kind;
 
 /// Appends metrics as Prometheus text.
 pub type Metrics = Box<dyn Fn(&NodeHandle, &mut String) + Send + Sync>;
+
+/// Tells the oldest snapshot whose versions this member has the groups keep.
+type Holder = Box<dyn Fn(&NodeHandle) -> Option<HeldSnapshot> + Send + Sync>;
 
 /// One service, for one node.
 #[derive(Default)]
@@ -32,6 +36,7 @@ pub struct Service {
     /// What it keeps beside its groups.
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,
+    pub held_snapshot: Option<Holder>,
     pub console: ConsolePart,
 }
 

@@ -10,4 +10,5 @@ pub(crate) mod lsm_engine;
 pub(crate) mod private_files;
 pub(crate) mod repair;
 pub(crate) mod state_quota;
+pub(crate) mod temporary_files;
 pub(crate) mod write_behind;

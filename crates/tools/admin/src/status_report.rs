@@ -310,9 +310,12 @@ impl StatusReport {
             findings: Vec<Finding>,
             restarts: Vec<Restart>,
             upgrade: Option<PendingUpgrade>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            hold: Option<diagnosis::OldestHold>,
         }
-        let Diagnosis { groups, findings, restarts, verdict, upgrade } = self.diagnosis();
-        let whole = Whole { members: &self.members, verdict, groups, findings, restarts, upgrade };
+        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold } = self.diagnosis();
+        let whole =
+            Whole { members: &self.members, verdict, groups, findings, restarts, upgrade, hold };
         serde_json::to_string(&whole).expect("numbers and strings are always JSON")
     }
 }
@@ -332,6 +335,9 @@ impl fmt::Display for StatusReport {
         status_diagnosis::findings(f, &diagnosis.findings)?;
         if let Some(upgrade) = &diagnosis.upgrade {
             writeln!(f, "upgrade: {}", upgrade.advice)?;
+        }
+        if let Some(hold) = &diagnosis.hold {
+            writeln!(f, "hold: {hold}")?;
         }
         status_diagnosis::restarts(f, &diagnosis.restarts)?;
         writeln!(f, "{}", diagnosis.verdict)

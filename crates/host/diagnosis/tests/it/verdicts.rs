@@ -200,3 +200,15 @@ fn an_upgrade_can_be_finalized_once_all_members_report_the_level() {
     let finalized = all().report(2, |report| report.feature_levels = finalized);
     assert_eq!(finalized.diagnosis().upgrade, None);
 }
+
+#[test]
+fn the_oldest_held_snapshot_is_named_and_is_no_problem() {
+    let hold = |cluster: Cluster, (member, timestamp)| {
+        let held = diagnosis::HeldSnapshot { timestamp, seconds: 900, process_id: 7 };
+        cluster.report(member, |report| report.held_snapshot = Some(held))
+    };
+    let diagnosis = [(1, 50), (2, 40), (3, 60)].into_iter().fold(Cluster::of(3), hold).diagnosis();
+    assert_eq!(diagnosis.findings, []);
+    let told = diagnosis.hold.expect("three are held").to_string();
+    assert!(told.starts_with("SQL session 7 at n2 has held a snapshot for 900 s;"), "{told}");
+}

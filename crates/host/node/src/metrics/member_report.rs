@@ -85,7 +85,9 @@ impl NodeHandle {
             || damage.stall().is_some()
             || damage.is_copying.load(Ordering::Acquire);
         let in_force = self.shared.member_list.borrow().feature_level;
+        let mut services = self.shared.services.iter();
         Ok(Report {
+            held_snapshot: services.find_map(|service| service.held_snapshot.as_ref()?(self)),
             feature_levels: Some(FeatureLevels {
                 in_force,
                 supported: self.shared.supported_level,

@@ -15,7 +15,9 @@ use crate::service::Service;
 use crate::storage::damage::DamageLog;
 use crate::storage::data_directory::random_bytes;
 use crate::storage::directory_identity::DirectoryIdentity;
+use crate::storage::free_space::FreeSpace;
 use crate::storage::state_quota::StateQuota;
+use crate::storage::temporary_files::TemporaryFiles;
 use clocks::GroupId;
 use keyspace::Keyspace;
 use memory::Pool;
@@ -77,6 +79,7 @@ pub(super) fn shared(
         traces: None,
         log_bytes: AtomicU64::new(0),
         quota: Arc::new(StateQuota::new(config.quota_bytes)),
+        temporary: Some(TemporaryFiles::new(FreeSpace::of(config), engine)),
         memory: Arc::new(Pool::new(config.clients_bytes)),
         compacted: watch::channel(0).0,
         accounts: watch::Sender::default(),

@@ -14,6 +14,7 @@
 //! state/     the storage engine
 //! state.damaged/  a discarded state, until the member has a new one
 //! available/ changes of available databases that the engine may lack
+//! temporary/ where temporary files are opened; they have no names
 //! fixtures/  self-signed certificates that the node made
 //! ```
 //! The caller that starts the node may also keep a file `addresses` there, which this crate never

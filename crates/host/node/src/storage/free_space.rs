@@ -2,6 +2,7 @@
 //! state exceeds its quota, the log machine is told and refuses writes before proposing them.
 //! Compaction and the log itself still need the reserve.
 
+use crate::config::NodeConfig;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
 use crate::runtime::update_queue::UpdateQueue;
@@ -45,6 +46,14 @@ pub(crate) struct FreeSpace {
 }
 
 impl FreeSpace {
+    pub(crate) fn of(config: &NodeConfig) -> FreeSpace {
+        FreeSpace {
+            directory: config.data_dir.clone(),
+            reserve_bytes: config.reserve_bytes,
+            pretended: config.free_space_file.clone(),
+        }
+    }
+
     /// The number of free bytes.
     fn measure(&self) -> Result<u64, String> {
         if let Some(free) = injected().and_then(|faults| faults.free_bytes(real_monotonic_now())) {
@@ -59,7 +68,7 @@ impl FreeSpace {
     }
 
     /// What waits in memory takes its room soon, and must find it.
-    fn left_beside(&self, engine: &dyn Engine) -> Result<u64, String> {
+    pub(crate) fn left_beside(&self, engine: &dyn Engine) -> Result<u64, String> {
         Ok(self.measure()?.saturating_sub(engine.memory().buffer_bytes))
     }
 

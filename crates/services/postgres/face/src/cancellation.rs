@@ -132,6 +132,12 @@ impl Sessions {
         session.inspect(|session| session.interrupt(Interrupt::Cancelled));
     }
 
+    /// Of the session with this number.
+    pub(crate) fn process_id(&self, number: u64) -> Option<i32> {
+        let running = self.running();
+        running.by_id.iter().find(|(_, session)| session.number == number).map(|(id, _)| *id)
+    }
+
     /// What all sessions do, in the order of their process ids.
     pub(crate) fn activity(&self) -> Vec<Activity> {
         self.running().by_id.values().filter_map(Cancellable::shown).collect()

@@ -33,6 +33,7 @@ use sql::{Error, Request, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{SessionRunner, passed};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use store::Caller;
 use tasks::SharedHost;
 use tokio::io::AsyncWriteExt;
@@ -261,18 +262,23 @@ impl Connection {
     }
 
     async fn flush(&mut self) -> Result<(), Ended> {
-        self.flush_within(None).await
+        self.flush_within(None, Some(STALLED_CLIENT)).await
     }
 
     /// Sends what there is. A client that takes none of it cannot prolong a session that is to end,
-    /// nor a statement that was stopped or had to end at `ends_at`.
-    async fn flush_within(&mut self, ends_at: Option<Monotonic>) -> Result<(), Ended> {
+    /// nor a statement that was stopped or had to end at `ends_at`. `patience` limits all others.
+    async fn flush_within(
+        &mut self,
+        ends_at: Option<Monotonic>,
+        patience: Option<Duration>,
+    ) -> Result<(), Ended> {
         if self.out.is_empty() {
             return Ok(());
         }
         // Mostly the socket takes all at once, and the timers are never made.
         let (registration, host) = (&self.registration, &self.host);
-        let given_up = async { Box::pin(give_up_sending(registration, host, ends_at)).await };
+        let given_up =
+            async { Box::pin(give_up_sending(registration, host, ends_at, patience)).await };
         let sent = async {
             self.stream.write_all(&self.out).await?;
             self.stream.flush().await
@@ -298,6 +304,7 @@ async fn give_up_sending(
     Registration { termination, cancelled, .. }: &Registration,
     host: &SharedHost,
     ends_at: Option<Monotonic>,
+    patience: Option<Duration>,
 ) {
     let terminated = async {
         termination.told().await;
@@ -313,7 +320,7 @@ async fn give_up_sending(
     tokio::select! {
         () = terminated => {}
         () = stopped => {}
-        () = sleep(STALLED_CLIENT) => {}
+        () = sleep(patience.unwrap_or_default()), if patience.is_some() => {}
     }
 }
 

@@ -16,13 +16,13 @@ use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, SecureStream, Serving,
 };
-use sql::state;
+use sql::{SharedCatalogs, state};
 use sql_tasks::SharedLocks;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use store::Caller;
-use table_tasks::{SpreadLimits, Tables, leader_tasks};
+use table_tasks::{HoldLimits, SpreadLimits, Tables, leader_tasks};
 use tasks::SharedHost;
 
 const FACE: &str = "postgres";
@@ -42,6 +42,7 @@ pub(crate) struct Shared {
     pub(crate) tables: Arc<Tables>,
     spread: Option<SpreadLimits>,
     pub(crate) locks: Arc<SharedLocks>,
+    pub(crate) catalogs: Arc<SharedCatalogs>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) notifications: Arc<Notifications>,
     pub(crate) budget: Arc<MessageBudget>,
@@ -66,26 +67,31 @@ impl Shared {
 
 impl Default for PostgresFace {
     fn default() -> PostgresFace {
-        PostgresFace::new(Some(SpreadLimits::default()))
+        PostgresFace::new(Some(SpreadLimits::default()), HoldLimits::default())
     }
 }
 
 impl PostgresFace {
     /// Without limits, rows only move to other groups if a client says so.
     #[must_use]
-    pub fn new(spread: Option<SpreadLimits>) -> PostgresFace {
-        PostgresFace::with_threads(spread, THREADS)
+    pub fn new(spread: Option<SpreadLimits>, holds: HoldLimits) -> PostgresFace {
+        PostgresFace::with_threads(spread, holds, THREADS)
     }
 
     /// Runs at most so many long statements at once.
     #[must_use]
-    pub fn with_threads(spread: Option<SpreadLimits>, threads: usize) -> PostgresFace {
+    pub fn with_threads(
+        spread: Option<SpreadLimits>,
+        holds: HoldLimits,
+        threads: usize,
+    ) -> PostgresFace {
         let sessions = Arc::<Sessions>::default();
         let shared = Shared {
-            tables: Arc::default(),
+            tables: Arc::new(Tables::default().with_holds(holds)),
             unused_indexes: Mutex::default(),
             spread,
             locks: Arc::new(SharedLocks::new(sessions.clone())),
+            catalogs: Arc::default(),
             sessions,
             notifications: Arc::default(),
             budget: Arc::default(),

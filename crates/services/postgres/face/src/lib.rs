@@ -21,6 +21,7 @@ mod message_budget;
 mod message_reader;
 mod notifications;
 mod outside;
+mod scratch;
 mod service;
 mod startup;
 mod statement_costs;
@@ -31,4 +32,4 @@ mod wire;
 
 pub use front_end::PostgresFace;
 pub use service::{PROTOCOLS, service};
-pub use table_tasks::SpreadLimits;
+pub use table_tasks::{HoldLimits, SpreadLimits};

@@ -34,7 +34,7 @@ pub(crate) const KEPT_BYTES: usize = 1 << 20;
 
 /// How long a client may take to log in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the client may take for each part of an answer, and for a message once it has begun …
+/// How long the client may take for the end of an answer, and for a message once it has begun …
 pub(crate) const STALLED_CLIENT: Duration = Duration::from_secs(60);
 /// … with more time for large ones, at this many bytes a second.
 pub(crate) const SLOWEST_CLIENT: usize = 256 << 10;

@@ -119,7 +119,11 @@ impl MessageReader {
             if memory.is_some() && arrived < ARRIVAL_BYTES && part.is_short() {
                 return Err(Malformed("a message stopped arriving while others waited").into());
             }
-            if give_up_at <= Instant::now() {
+            // libpq sends a COPY in blocks, so it waits for its own input in the middle of a row.
+            let may_pause = memory.is_none() && self.received[0] == b'd';
+            if may_pause {
+                give_up_at = Instant::now() + patience;
+            } else if give_up_at <= Instant::now() {
                 return Err(Malformed("a message took too long to arrive").into());
             }
             (check_at, checked) = (Instant::now() + ARRIVAL_CHECK, self.received.len());

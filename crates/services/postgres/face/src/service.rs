@@ -3,8 +3,9 @@
 use crate::PostgresFace;
 use crate::backup_rules::TableRules;
 use crate::console::CONSOLE;
+use crate::front_end::Shared;
 use crate::table_metrics;
-use node::{Protocol, Service};
+use node::{HeldSnapshot, NodeHandle, Protocol, Service};
 use std::sync::Arc;
 
 /// The protocols of its faces.
@@ -13,13 +14,20 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 54
 /// Tables, served through this face.
 #[must_use]
 pub fn service(face: PostgresFace) -> Service {
-    let shared = Arc::clone(&face.shared);
+    let [shared, holder] = [(); 2].map(|()| Arc::clone(&face.shared));
     Service {
         kinds: vec![rows::kind()],
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),
+        held_snapshot: Some(Box::new(move |node| held_snapshot(node, &holder))),
         console: CONSOLE,
         ..Service::named("tables")
     }
+}
+
+fn held_snapshot(node: &NodeHandle, shared: &Shared) -> Option<HeldSnapshot> {
+    let held = shared.tables.oldest_hold(node)?;
+    let process_id = shared.sessions.process_id(held.session)?;
+    Some(HeldSnapshot { timestamp: held.at.0, seconds: held.age.as_secs(), process_id })
 }

@@ -83,6 +83,9 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let help = "Age of the oldest transaction that is open at this member.";
     LabelledGauge::begin(text, "quorate_sql_oldest_transaction_seconds", help)
         .sample(&[], micros as f64 / 1e6);
+    let help = "Size of the temporary files of large transactions and queries.";
+    LabelledGauge::begin(text, "quorate_sql_temporary_bytes", help)
+        .sample(&[], node.temporary_bytes() as f64);
 
     // A node whose engine fails stops by itself.
     let effects = shared.outbox.look(node).unwrap_or_default();

@@ -77,6 +77,10 @@ pub struct StartOptions {
     /// others [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// How long a SQL transaction at this node, such as a dump, may keep replaced versions of rows
+    /// on disk. An older one fails [default: 24].
+    #[arg(long, value_name = "HOURS")]
+    pub max_snapshot_hours: Option<u32>,
     /// Finalize an upgrade as soon as all nodes run the new version with this setting. There is no
     /// rollback then [default: false].
     #[arg(long, value_name = "BOOL")]

@@ -176,6 +176,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
+        max_snapshot_hours: options.max_snapshot_hours,
         auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,
         backup_files: options.backup_files,

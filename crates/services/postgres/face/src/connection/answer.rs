@@ -123,7 +123,8 @@ impl Client for Connection {
     }
 
     async fn send_answer(&mut self, ends_at: Option<Monotonic>) -> Result<(), Ended> {
-        self.flush_within(ends_at).await?;
+        // The reader of a dump may build an index or commit for an hour before it goes on.
+        self.flush_within(ends_at, None).await?;
         self.answer.start = 0;
         Ok(())
     }

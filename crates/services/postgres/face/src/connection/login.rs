@@ -7,6 +7,7 @@ use crate::connection::turns::now_micros;
 use crate::limits::{LOGIN_BYTES_MAX, SESSION_PART};
 use crate::message_reader::Received;
 use crate::outside::OutsideTables;
+use crate::scratch::NodeScratch;
 use crate::wire::backend;
 use crate::wire::frontend::FrontendMessage;
 use crate::wire::startup_packet::Startup;
@@ -67,6 +68,8 @@ impl Connection {
         let most = memory.most() / SESSION_PART;
         let written = Share::new(self.shared.written(&memory));
         session.set_memory(Account::new(memory, most), written);
+        session.set_catalogs(Arc::clone(&self.shared.catalogs));
+        session.set_scratch(Arc::new(NodeScratch(self.node.clone())));
         let (shared, user) = (Arc::clone(&self.shared), login.user.clone());
         self.show_login(&user, &session);
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));

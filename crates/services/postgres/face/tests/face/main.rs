@@ -3,6 +3,7 @@
 mod backups;
 mod client;
 mod logins;
+mod long_sessions;
 mod messages;
 mod neighbours;
 mod notifications;

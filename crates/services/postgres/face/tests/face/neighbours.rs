@@ -58,7 +58,7 @@ fn kinds_of(messages: &[crate::client::Message]) -> String {
 
 #[test]
 fn one_user_cannot_take_all_threads_and_waiting_statements_can_be_stopped() {
-    let server = Server::with(PostgresFace::with_threads(None, 4));
+    let server = Server::with(PostgresFace::with_threads(None, Default::default(), 4));
     let mut observer = server.log_in();
     let endless = |_| {
         let mut client = server.log_in_as("ann");

@@ -67,7 +67,7 @@ fn a_table_in_two_groups_answers_as_one() {
 #[test]
 fn half_of_a_busy_table_moves_by_itself() {
     let limits = SpreadLimits { interval: Duration::from_millis(300), busy: 5, large: u64::MAX };
-    let server = Server::with(PostgresFace::new(Some(limits)));
+    let server = Server::with(PostgresFace::new(Some(limits), Default::default()));
     let mut client = server.log_in();
     client.query("create table t (a int primary key, b int); create table other (a int)");
     client.query("insert into t select i, 0 from generate_series(0, 999) i");

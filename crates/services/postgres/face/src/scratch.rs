@@ -1,0 +1,34 @@
+//! Gives sessions the node's temporary files.
+
+use node::{NodeHandle, TemporaryFile};
+use std::io::{Error, ErrorKind};
+use transactions::spill::{Scratch, ScratchFile, SpillError};
+
+pub(crate) struct NodeScratch(pub(crate) NodeHandle);
+
+struct NodeFile(TemporaryFile);
+
+impl Scratch for NodeScratch {
+    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError> {
+        Ok(Box::new(NodeFile(self.0.temporary_file().map_err(spill_error)?)))
+    }
+}
+
+impl ScratchFile for NodeFile {
+    fn append(&mut self, bytes: &[u8]) -> Result<(), SpillError> {
+        self.0.append(bytes).map_err(spill_error)
+    }
+
+    fn read_at(&self, bytes: &mut [u8], offset: u64) -> Result<(), SpillError> {
+        self.0.read_at(bytes, offset).map_err(spill_error)
+    }
+}
+
+fn spill_error(error: Error) -> SpillError {
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            SpillError::DiskFull(error.to_string())
+        }
+        _ => SpillError::Failed(format!("could not use a temporary file: {error}")),
+    }
+}
