@@ -14,17 +14,21 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use store::{Engine, Shortage};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const FOLDER: &str = "temporary";
 /// Free space that temporary files leave above the first shortage, for what groups write meanwhile.
 const MARGIN_BYTES: u64 = 64 << 20;
 /// The disk is measured whenever so much was written.
 const MEASURED_BYTES: u64 = 1 << 20;
+/// Files that are open at once. They share the descriptors that connections leave to the node.
+const FILES_MAX: usize = 384;
 
 /// The temporary files of one node.
 pub(crate) struct TemporaryFiles {
     disk: FreeSpace,
     engine: Arc<dyn Engine>,
+    descriptors: Arc<Semaphore>,
     made: AtomicU64,
     used_bytes: AtomicU64,
     /// Written since the disk was last found to have room.
@@ -34,6 +38,7 @@ pub(crate) struct TemporaryFiles {
 /// A file that vanishes when it is dropped.
 pub struct TemporaryFile {
     file: File,
+    _descriptor: OwnedSemaphorePermit,
     length: u64,
     all: Arc<TemporaryFiles>,
 }
@@ -41,12 +46,16 @@ pub struct TemporaryFile {
 impl TemporaryFiles {
     pub(crate) fn new(disk: FreeSpace, engine: &Arc<dyn Engine>) -> Arc<TemporaryFiles> {
         let [made, used_bytes, unmeasured_bytes] = [0; 3].map(AtomicU64::new);
-        let engine = Arc::clone(engine);
-        Arc::new(TemporaryFiles { disk, engine, made, used_bytes, unmeasured_bytes })
+        let (engine, descriptors) = (Arc::clone(engine), Arc::new(Semaphore::new(FILES_MAX)));
+        Arc::new(TemporaryFiles { disk, engine, descriptors, made, used_bytes, unmeasured_bytes })
     }
 
     fn create(self: &Arc<Self>) -> Result<TemporaryFile> {
         self.check_room(0)?;
+        let _descriptor = Arc::clone(&self.descriptors).try_acquire_owned().map_err(|_| {
+            let why = format!("this node has {FILES_MAX} temporary files open already");
+            Error::new(ErrorKind::QuotaExceeded, why)
+        })?;
         let folder = self.disk.directory.join(FOLDER);
         create_directory(&folder)?;
         // A crash can leave an empty file, whose name is used again.
@@ -55,7 +64,7 @@ impl TemporaryFiles {
         options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
         let file = options.open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(TemporaryFile { file, length: 0, all: Arc::clone(self) })
+        Ok(TemporaryFile { file, _descriptor, length: 0, all: Arc::clone(self) })
     }
 
     fn check_room(&self, bytes: u64) -> Result<()> {
@@ -134,6 +143,10 @@ mod tests {
         file.append(b"one ").and_then(|()| file.append(b"two")).expect("there is room");
         let names = std::fs::read_dir(directory.path().join(FOLDER)).expect("it was made");
         assert_eq!((names.count(), all.used_bytes.load(Relaxed)), (0, 7));
+
+        let others: Vec<_> = std::iter::from_fn(|| all.create().ok()).take(FILES_MAX).collect();
+        assert_eq!(others.len(), FILES_MAX - 1);
+        drop(others);
 
         let left = 4 * reserve_bytes + MARGIN_BYTES / 2;
         assert_eq!(Shortage::of(left, reserve_bytes, Shortage::None), Shortage::None);
