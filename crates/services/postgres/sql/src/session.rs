@@ -347,7 +347,9 @@ impl Session {
         match &mut self.errand {
             Some(errand) => errand.provide_view(view),
             None => {
-                self.first_view.get_or_insert_with(|| view.timestamp());
+                // A view that has failed has the greatest timestamp.
+                let at = view.timestamp();
+                self.first_view = Some(self.first_view.map_or(at, |first| first.min(at)));
                 self.context.provide_view(view);
             }
         }

@@ -180,6 +180,7 @@ impl Frame {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use"));
         }
         let mut cursor = OpenCursor::new(columns, answer.rows);
+        cursor.extend(answer.spooled);
         let rows = cursor.rows.clone();
         cursor.rest = answer.rest.map(|query| Arc::new(Mutex::new(Rest { query: *query, rows })));
         Arc::make_mut(&mut context.transaction.cursors).insert(name.clone(), cursor);

@@ -14,7 +14,7 @@ use crate::catalog::Parameter;
 use crate::context::{Context, Run};
 use crate::ddl;
 use crate::execute::evaluate::evaluate;
-use crate::execute::{self, Cursor, DetachedQuery, Restartable, Rows, Running};
+use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, Command};
@@ -59,6 +59,8 @@ pub(super) struct Answer {
     /// Rows that it has returned or written.
     pub(super) count: usize,
     pub(super) rest: Option<Box<DetachedQuery>>,
+    /// In the place of `rows` and `rest`, if a statement that is read on demand has run to its end.
+    pub(super) spooled: RowQueue,
 }
 
 impl Frame {
@@ -211,7 +213,12 @@ impl Frame {
                 let (value, data_type) = self.value(sql, context)?;
                 let column = OutputColumn::computed("?column?", data_type);
                 let rows = vec![vec![value]];
-                Ok(Answer { columns: Some(Arc::new([column])), rows, count: 1, rest: None })
+                Ok(Answer {
+                    columns: Some(Arc::new([column])),
+                    rows,
+                    count: 1,
+                    ..Answer::default()
+                })
             }
         }
     }
@@ -299,12 +306,7 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
     context.nested(run, |context| match execute::start(plan, context)? {
         Running::Rows { columns, rows, .. } => {
             let answer = match rows {
-                Rows::Ready(rows) if matches!(wanted, Wanted::Count) => {
-                    Answer { count: rows.len(), ..Answer::default() }
-                }
-                Rows::Ready(mut rows) => {
-                    Answer { count: rows.len(), rows: rows.up_to(usize::MAX)?, ..Answer::default() }
-                }
+                Rows::Ready(rows) => take_ready(rows, wanted)?,
                 Rows::Cursor(query) => read(query, wanted, context)?,
             };
             Ok(Answer { columns: Some(columns), ..answer })
@@ -312,6 +314,17 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         Running::Complete(tag) => Ok(Answer { count: counted(&tag), ..Answer::default() }),
         _ => Err(Error::unsupported("COPY in a function").into()),
     })
+}
+
+fn take_ready(mut ready: RowQueue, wanted: Wanted) -> Result<Answer> {
+    let count = ready.len();
+    let rows = match wanted {
+        Wanted::All => ready.up_to(usize::MAX)?,
+        Wanted::AtMost(rows) => ready.up_to(rows)?,
+        Wanted::Count => Vec::new(),
+        Wanted::OnDemand => return Ok(Answer { count, spooled: ready, ..Answer::default() }),
+    };
+    Ok(Answer { count, rows, ..Answer::default() })
 }
 
 fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result<Answer> {

@@ -236,8 +236,8 @@ impl Frame {
                 let answer = self.answer_of(source, Wanted::OnDemand, context)?;
                 let columns = answer.columns.ok_or_else(no_rows)?;
                 let are_written = matches!(source, Source::Fixed(sql) if sql.writes());
-                let (read, rest) = (answer.rows.into(), answer.rest);
-                let rows = LoopRows { read, rest, held: None, are_written };
+                let read = if answer.rows.is_empty() { answer.spooled } else { answer.rows.into() };
+                let rows = LoopRows { read, rest: answer.rest, held: None, are_written };
                 self.begin_loop(Values::Rows { columns, rows });
                 Ok(())
             }

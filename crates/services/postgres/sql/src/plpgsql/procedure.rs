@@ -125,7 +125,7 @@ impl Procedure {
             Datum::Record(record) => record.values.clone(),
             value => vec![value],
         };
-        Ok(Answer { columns: self.columns, rows: vec![row], count: 1, rest: None })
+        Ok(Answer { columns: self.columns, rows: vec![row], count: 1, ..Answer::default() })
     }
 
     fn go_on(&mut self, context: &mut Context) -> Result<Stop> {
