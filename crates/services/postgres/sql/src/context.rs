@@ -345,7 +345,7 @@ impl Context {
         limit: usize,
         check: Check,
     ) -> Result<Vec<transactions::Row>> {
-        let rows = self.transaction()?.scan(span, direction, limit, check)?;
+        let rows = self.transaction_for_scan()?.scan(span, direction, limit, check)?;
         self.burn(1 + rows.len())?;
         Ok(rows)
     }
@@ -379,7 +379,7 @@ impl Context {
         limit: usize,
         check: Check,
     ) -> Result<Vec<transactions::Row>> {
-        let rows = self.transaction()?.scan_earlier(span, direction, limit, check)?;
+        let rows = self.transaction_for_scan()?.scan_earlier(span, direction, limit, check)?;
         self.burn(1 + rows.len())?;
         Ok(rows)
     }

@@ -86,11 +86,15 @@ pub struct Transaction {
     new_storages: Vec<u32>,
     /// A temporary file could not be read, so an answer may have been wrong. It cannot commit.
     failure: OnceLock<SpillError>,
+    /// [`Transaction::take_bulk`] has decided how it commits, so it must not spill any more.
+    is_ending: bool,
     is_sealed: bool,
 }
 
-/// Least rows that a scan reads after own deletions have hidden those that it has read.
+/// Least rows that a scan reads after own deletions have hidden those that it has read. They double
+/// each time, up to the second number.
 const ROWS_READ_AGAIN: usize = 64;
+const ROWS_READ_AGAIN_MAX: usize = 1024;
 
 impl Transaction {
     pub fn new(view: Arc<dyn RowView>) -> Self {
@@ -108,6 +112,7 @@ impl Transaction {
             local: 0..0,
             new_storages: Vec::new(),
             failure: OnceLock::new(),
+            is_ending: false,
             is_sealed: false,
         }
     }
@@ -136,6 +141,7 @@ impl Transaction {
     /// A statement begins, or begins again. It ends [`Transaction::keep_earlier`].
     pub fn begin_statement(&mut self) {
         self.earlier.clear();
+        self.is_ending = self.is_sealed;
         self.writes.begin_statement();
         self.key_reads.begin_statement();
     }
@@ -302,7 +308,8 @@ impl Transaction {
                 None => break,
             }
             // Own writes have hidden some of the rows.
-            wanted = (limit - rows.len()).max(ROWS_READ_AGAIN);
+            let doubled = wanted.saturating_mul(2).clamp(ROWS_READ_AGAIN, ROWS_READ_AGAIN_MAX);
+            wanted = (limit - rows.len()).max(doubled);
         }
         self.note(check, || match rows.last().filter(|_| rows.len() == limit) {
             Some((last, _)) if planted(Bug::LastRowUnchecked) => match direction {
@@ -438,6 +445,11 @@ impl Transaction {
         self.writes.purge();
     }
 
+    /// Whether it has temporary files.
+    pub fn is_spilled(&self) -> bool {
+        self.writes.is_spilled() || self.key_reads.is_spilled()
+    }
+
     /// Whether it can spill, and be staged.
     pub fn may_stage(&self) -> bool {
         self.may_stage
@@ -445,7 +457,7 @@ impl Transaction {
 
     /// The memory that a spill would free, at most.
     pub fn spillable_bytes(&self) -> usize {
-        match self.may_stage && !self.is_sealed {
+        match self.may_stage && !self.is_ending {
             true => self.writes.spillable_bytes() + self.key_reads.spillable_bytes(),
             false => 0,
         }
@@ -473,8 +485,7 @@ impl Transaction {
 
     /// The command that commits this transaction. One without writes needs none.
     pub fn commit(self) -> Commit {
-        let is_spilled = self.writes.is_spilled() || self.key_reads.is_spilled();
-        assert!(!is_spilled, "the bulk is taken before the commit");
+        assert!(!self.is_spilled(), "the bulk is taken before the commit");
         let writes = self.writes.into_writes();
         let mut reads = self.reads.into_reads(self.key_reads.into_reads());
         let last = reads.iter().map(|read| read.since).max().unwrap_or_default();

@@ -35,10 +35,6 @@ impl QuerySnapshot {
 }
 
 impl Context {
-    pub(crate) fn query_snapshot(&mut self, _: &[Span], _: usize) -> Result<Option<QuerySnapshot>> {
-        self.snapshot_for_query().map(Some)
-    }
-
     pub(crate) fn snapshot_for_query(&mut self) -> Result<QuerySnapshot> {
         let catalog = self.catalog()?;
         let transaction = self.transaction()?;

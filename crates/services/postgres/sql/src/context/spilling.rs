@@ -25,6 +25,14 @@ impl Context {
         }
     }
 
+    /// A scan may pass any number of spilled deletions, so it leaves a thread that others wait for.
+    pub(super) fn transaction_for_scan(&mut self) -> Result<&mut Transaction> {
+        if self.transaction.rows.as_ref().is_some_and(Transaction::is_spilled) {
+            self.work.give_way()?;
+        }
+        self.transaction()
+    }
+
     #[cold]
     fn make_room(&mut self) -> Result<()> {
         let spills =

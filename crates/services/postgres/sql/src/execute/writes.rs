@@ -146,7 +146,6 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
             returned.push(evaluate_all(&insert.returning, &written, context)?, context)?;
         }
     }
-    context.reserve_if_many(changed)?;
     Ok(Written { rows: returned, tag: format!("INSERT 0 {count}") })
 }
 
@@ -169,6 +168,7 @@ fn upsert(
         return refuse(state::CARDINALITY_VIOLATION, message);
     }
     changed.add(&key, context);
+    context.reserve_ahead(changed)?;
     context.lock_all(std::iter::once(&key))?;
     let mut both = old.clone();
     both.extend(row);

@@ -19,9 +19,6 @@ use crate::context::Context;
 use crate::limits::QUEUED_BYTES;
 use crate::outcome::Result;
 
-/// The latest samples, among which an item looks for its own.
-const COMPARED_SAMPLES: usize = 256;
-
 pub(crate) trait Queued: Clone {
     /// What its values take in memory, about.
     fn bytes(&self) -> usize;
@@ -105,8 +102,7 @@ impl<T: Queued> Queue<T> {
         let (mut file, own) = last.unwrap_or_else(|| (Arc::new(Spool::new(space.clone())), 0..0));
         let spool = Arc::get_mut(&mut file).expect("no clone shares it");
         let written = self.memory.iter().try_for_each(|item| {
-            let mut latest = self.samples.iter().enumerate().rev().take(COMPARED_SAMPLES);
-            let sample = latest.find(|(_, sample)| item.is_like(sample)).map(|(place, _)| place);
+            let sample = self.samples.iter().rposition(|sample| item.is_like(sample));
             let sample = sample.unwrap_or_else(|| {
                 self.samples.push(item.clone());
                 self.samples.len() - 1

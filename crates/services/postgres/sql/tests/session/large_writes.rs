@@ -259,3 +259,15 @@ fn a_row_that_is_written_very_often_is_not_staged() {
     assert_eq!(client.stages, 0);
     run(&mut client, "select x from t where id = 1", "x\n101");
 }
+
+#[test]
+fn nothing_spills_once_the_commit_has_looked_for_a_bulk() {
+    let _shrunk = ShrunkThresholds::new(&[(Threshold::SpilledWriteBytes, 50_000)].into());
+    let mut client = MemoryHost::default().connect();
+    works(&mut client, "begin isolation level serializable; create table t (a int)");
+    works(
+        &mut client,
+        "create temp table own (v text); insert into own values (repeat('x', 60000))",
+    );
+    run(&mut client, "commit", "COMMIT");
+}

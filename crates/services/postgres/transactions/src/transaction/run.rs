@@ -137,6 +137,7 @@ impl Run {
         fetch: F,
     ) -> impl Iterator<Item = Result<Record, SpillError>> + use<'a, F> {
         let (mut cursor, mut is_placed) = (Cursor::new(self, fetch), false);
+        cursor.below = visible.below;
         let mut step = move || {
             if !std::mem::replace(&mut is_placed, true) {
                 let is_ascending = direction == Direction::Ascending;
@@ -159,6 +160,8 @@ fn index_bytes(blocks: &[BlockHandle]) -> usize {
 struct Cursor<F> {
     run: Arc<Run>,
     fetch: F,
+    /// It steps over blocks that have no record below this number.
+    below: u64,
     place: usize,
     /// The one at `place`; `None` before the first seek.
     block: Option<Block>,
@@ -167,7 +170,7 @@ struct Cursor<F> {
 
 impl<F: Fetch> Cursor<F> {
     fn new(run: &Arc<Run>, fetch: F) -> Cursor<F> {
-        Cursor { run: Arc::clone(run), fetch, place: 0, block: None, record: 0 }
+        Cursor { run: Arc::clone(run), fetch, below: u64::MAX, place: 0, block: None, record: 0 }
     }
 
     fn load(&mut self, place: usize) -> Result<&Block, SpillError> {
@@ -191,16 +194,20 @@ impl<F: Fetch> Cursor<F> {
             self.record += 1;
             return Ok(Some(block.record(self.record - 1)));
         }
-        if self.place + 1 == self.run.blocks.len() {
-            return Ok(None);
-        }
+        let mut later = self.place + 1..self.run.blocks.len();
+        let Some(next) = later.find(|place| self.is_wanted(*place)) else { return Ok(None) };
         self.record = 1;
-        Ok(Some(self.load(self.place + 1)?.record(0)))
+        Ok(Some(self.load(next)?.record(0)))
+    }
+
+    fn is_wanted(&self, place: usize) -> bool {
+        self.run.blocks[place].least_number < self.below
     }
 
     fn previous_key(&mut self) -> Result<Option<Bytes>, SpillError> {
         if self.record == 0 {
-            let Some(before) = self.place.checked_sub(1) else { return Ok(None) };
+            let before = (0..self.place).rfind(|place| self.is_wanted(*place));
+            let Some(before) = before else { return Ok(None) };
             self.record = self.load(before)?.records;
         }
         Ok(self.block.as_ref().map(|block| block.record(self.record - 1).key))

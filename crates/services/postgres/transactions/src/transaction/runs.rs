@@ -145,7 +145,8 @@ impl Runs {
         visible: Visible<'a>,
     ) -> Vec<Source<'a>> {
         let storages = self.storages.range(storage_of(&span.start)..=storage_of(&span.end));
-        let runs = storages.flat_map(|(_, runs)| runs).filter(|run| run.meets(span));
+        let runs = storages.flat_map(|(_, runs)| runs);
+        let runs = runs.filter(|run| run.least_number < visible.below && run.meets(span));
         runs.map(|run| Box::new(run.scan(span.clone(), direction, visible, self.fetch())) as Source)
             .collect()
     }

@@ -37,7 +37,8 @@ impl Transaction {
     ///
     /// Even then it may be [sealed](Transaction::is_sealed).
     pub fn take_bulk(&mut self) -> Option<Bulk> {
-        let is_spilled = self.writes.is_spilled() || self.key_reads.is_spilled();
+        self.is_ending = true;
+        let is_spilled = self.is_spilled();
         let keys = self.writes.keys_in_memory() + self.key_reads.keys_in_memory();
         let may_be_large = is_spilled
             || self.failure.get().is_some()

@@ -30,6 +30,8 @@ pub(super) struct WriteSet {
     /// The writes in `memory`, and how many of them are dead at most.
     versions: usize,
     dead_versions: u64,
+    /// No write in `memory` has a smaller number.
+    memory_from: u64,
     runs: Runs,
     /// A rollback to this number, or to a greater one, frees no blocks.
     spilled_below: u64,
@@ -177,7 +179,8 @@ impl WriteSet {
         direction: Direction,
         visible: Visible<'a>,
     ) -> impl Iterator<Item = Result<Record, SpillError>> + use<'a> {
-        let range = self.memory.range::<Bytes, _>(&span.start..&span.end);
+        let end = if self.memory_from < visible.below { &span.end } else { &span.start };
+        let range = self.memory.range::<Bytes, _>(&span.start..end);
         let mut range =
             range.filter_map(move |(key, all)| Some(Ok(all.visible(visible)?.record(key))));
         let memory = std::iter::from_fn(move || match direction {
@@ -257,6 +260,9 @@ impl WriteSet {
         drop(self.memory.split_off(&end));
         (self.bytes, self.versions) = (self.bytes - bytes, self.versions - versions);
         self.resident_bytes = self.bytes;
+        if self.memory.is_empty() {
+            self.memory_from = self.next;
+        }
         self.merge(space)
     }
 

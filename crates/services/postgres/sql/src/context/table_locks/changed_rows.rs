@@ -65,6 +65,17 @@ impl Context {
         self.lock_all(keys.iter())
     }
 
+    /// For a statement that finds its rows while it writes. Once they are many, it reserves their
+    /// tables as a whole, since it does not know the rest.
+    pub(crate) fn reserve_ahead(&mut self, rows: &mut ChangedRows) -> Result<()> {
+        if rows.count > Threshold::ReservedRows.of(LOCKED_ROWS) {
+            rows.cover_keys();
+            rows.spans.iter_mut().for_each(|(storage, span)| *span = Span::prefix(storage));
+            self.reserve_if_many(std::mem::take(rows))?;
+        }
+        Ok(())
+    }
+
     /// Has the statement begin anew if it gets a reservation. Returns the keys if they are few.
     pub(crate) fn reserve_if_many(&mut self, mut rows: ChangedRows) -> Result<Vec<Bytes>> {
         if !Threshold::ReservedRows.is_exceeded(rows.count, LOCKED_ROWS) {

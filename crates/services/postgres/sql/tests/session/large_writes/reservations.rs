@@ -18,7 +18,6 @@ fn many_changed_rows_are_reserved_until_the_transaction_ends() {
         "update t set x = 0 where id between 10 and 19",
         "delete from t where id between 10 and 19",
         "merge into t using generate_series(10, 19) g on id = g when matched then delete",
-        "insert into t select generate_series(10, 19) on conflict (id) do update set x = 0",
     ] {
         let (mut client, _) = clients(Nodes::One, FILLED);
         works(&mut client, "begin; update t set x = 0 where id <= 5");
@@ -32,6 +31,17 @@ fn many_changed_rows_are_reserved_until_the_transaction_ends() {
         works(&mut client, "commit");
         assert!(!client.session.holds_tables());
     }
+}
+
+#[test]
+fn a_large_upsert_reserves_its_table_before_it_goes_on() {
+    let _shrunk = reserve_early();
+    let (mut client, _) = clients(Nodes::One, FILLED);
+    let upsert =
+        "insert into t select generate_series(1, 200) on conflict (id) do update set x = 0";
+    let (_, reads) = client.measure(upsert);
+    assert!(reads.gets < 220, "{reads:?}");
+    assert_eq!((client.reservations, client.reserved[0].start.len()), (1, 4));
 }
 
 #[test]
