@@ -13,7 +13,7 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
-use super::aggregate_state::{State, is_sorted};
+use super::aggregate_state::{State, can_grow, is_sorted};
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
 use super::{Cursor, Demand, RowQueue, RowSpool, evaluate_all, open_for};
 use crate::context::Context;
@@ -118,7 +118,7 @@ struct Groups<'a> {
 impl<'a> Groups<'a> {
     fn new(groups: &'a [Expr], sets: &'a [Vec<usize>], calls: &'a [AggregateCall]) -> Self {
         let sorts = calls.iter().filter(|call| is_sorted(call)).count();
-        let grows = sorts > 0 || calls.iter().any(|call| call.aggregate.collects());
+        let grows = calls.iter().any(can_grow);
         let map = |set: &Vec<usize>| {
             // Without groups there is a result even without rows.
             let only = || (vec![Datum::Null; groups.len()], start(calls, sorts));

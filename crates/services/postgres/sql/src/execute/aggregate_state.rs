@@ -1,7 +1,8 @@
 //! Aggregate state: one aggregate of one group or frame.
 //!
-//! With DISTINCT or ORDER BY, the arguments wait in a sort that can spill, and are added at the end.
+//! With DISTINCT or ORDER BY, the arguments wait in a sort that can spill until all are there.
 
+use sql_types::value::data_type::category;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::{footprint, units};
 
@@ -26,6 +27,16 @@ pub(super) struct State {
 /// Whether the arguments of a call wait until all are there.
 pub(super) fn is_sorted(call: &AggregateCall) -> bool {
     call.distinct || !call.order.is_empty() || call.aggregate.picked_argument().is_some()
+}
+
+/// Whether the state of a call can take more memory with each row.
+pub(super) fn can_grow(call: &AggregateCall) -> bool {
+    is_sorted(call) || call.aggregate.collects() || keeps_long_value(call)
+}
+
+/// For `min` and `max` of a type such as text.
+fn keeps_long_value(call: &AggregateCall) -> bool {
+    call.aggregate.extreme().is_some() && !matches!(category(call.result.oid), 'D' | 'N' | 'T')
 }
 
 impl State {
@@ -61,6 +72,8 @@ impl State {
         if !is_sorted(call) {
             if call.aggregate.collects() {
                 self.collected += footprint(&arguments);
+            } else if call.aggregate.extreme().is_some() {
+                self.collected = self.collected.max(footprint(&arguments));
             }
             return Ok(self.accumulator.add(&arguments, &mut context.for_call())?);
         }

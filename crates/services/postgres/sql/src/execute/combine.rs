@@ -100,7 +100,7 @@ fn together(
 pub(super) fn common_table(table: &CommonTable, context: &mut Context) -> Result<RowSpool> {
     match &table.plan {
         CommonTablePlan::Once(plan) => spooled(plan, context),
-        CommonTablePlan::Write(plan) => Ok(writes::run(plan, context)?.rows.into()),
+        CommonTablePlan::Write(plan) => Ok(writes::run(plan, context)?.rows),
         CommonTablePlan::Recursive { .. } => match Recursion::of(table) {
             Some(mut rows) => RowSpool::for_query(context).fill(&mut rows, context),
             None => Ok(RowSpool::default()),

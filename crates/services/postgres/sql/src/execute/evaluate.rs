@@ -332,9 +332,8 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
                 && !subquery.correlated
                 && rows.len() > SEARCHED_ROWS
                 && !values.iter().any(Datum::is_null)
-                && let Some(answer) = is_member(&values, subquery.id, &rows, context)?
             {
-                return Ok(answer);
+                return is_member(&values, subquery.id, &rows, context);
             }
             let (decides, mut answer) = (*quantifier == Quantifier::Any, None);
             for (place, row) in rows.rows_from(0).enumerate() {

@@ -20,7 +20,7 @@ struct JoinCursor {
     finder: Finder,
     /// The left row whose partners are being read, and whether it has had one.
     current: Option<(Row, bool)>,
-    /// A bit for the place of each right row that has had a partner, if the others are returned too.
+    /// A bit for each right row that has had a partner, if the others are returned too.
     matched: Vec<u64>,
     /// The right rows that follow the last left row, each behind a number.
     rest: Option<Sorted>,

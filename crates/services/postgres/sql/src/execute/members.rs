@@ -5,34 +5,41 @@ use std::sync::Arc;
 use sql_types::value::datum::Datum;
 
 use super::RowSpool;
+use super::evaluate::compare_rows;
 use super::sorted_rows::SortedRows;
 use super::sorter::{Keep, RowOrder, Sorter};
 use crate::context::Context;
 use crate::outcome::Result;
+use crate::plan::Comparison;
 
 pub(crate) struct Members {
     rows: SortedRows,
-    /// Some row has a NULL, which may leave the answer open.
-    has_null: bool,
+    /// The other rows, which have a NULL and may leave the answer open.
+    with_null: RowSpool,
 }
 
-/// For values without NULL. `None` if the rows have to be compared.
+/// For values without NULL.
 pub(super) fn is_member(
     values: &[Datum],
     subquery: usize,
     rows: &RowSpool,
     context: &mut Context,
-) -> Result<Option<Datum>> {
+) -> Result<Datum> {
     if !context.statement.run.members.contains_key(&subquery) {
         let members = Members::of(rows, values.len(), context)?;
         context.statement.run.members.insert(subquery, Arc::new(members));
     }
-    let members = &context.statement.run.members[&subquery];
-    Ok(match (members.rows.find(values)?, members.has_null) {
-        (Some(_), _) => Some(Datum::Bool(true)),
-        (None, false) => Some(Datum::Bool(false)),
-        (None, true) => (values.len() == 1).then_some(Datum::Null),
-    })
+    let members = context.statement.run.members[&subquery].clone();
+    if members.rows.find(values)?.is_some() {
+        return Ok(Datum::Bool(true));
+    }
+    for row in members.with_null.rows_from(0) {
+        context.burn(1)?;
+        if compare_rows(Comparison::Equal, values, &row?).is_null() {
+            return Ok(Datum::Null);
+        }
+    }
+    Ok(Datum::Bool(false))
 }
 
 impl Members {
@@ -40,13 +47,15 @@ impl Members {
         // The subquery's own rows stay in memory too.
         let budget = context.work_memory() / 2;
         let mut sorter = Sorter::new(RowOrder::ascending(0..width), Keep::Unique, budget);
-        let mut has_null = false;
+        let mut with_null = RowSpool::default();
         for row in rows.rows_from(0) {
             context.burn(1)?;
             let row = row?;
-            has_null |= row.iter().any(Datum::is_null);
-            sorter.push(row, context)?;
+            match row.iter().any(Datum::is_null) {
+                true => with_null.push(row, context)?,
+                false => sorter.push(row, context)?,
+            }
         }
-        Ok(Self { rows: SortedRows::of(sorter, width, context)?, has_null })
+        Ok(Self { rows: SortedRows::of(sorter, width, context)?, with_null })
     }
 }

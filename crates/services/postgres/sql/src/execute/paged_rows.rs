@@ -187,8 +187,8 @@ pub(super) fn bisect(
     Ok(start)
 }
 
-/// As [`bisect`] of `0..length`, with steps that double from `near` on. So it reads few pages if the
-/// result is near.
+/// As [`bisect`] of `0..length`, with steps that double from `near` on. So it reads few pages if
+/// the result is near.
 pub(super) fn gallop(
     length: usize,
     near: usize,

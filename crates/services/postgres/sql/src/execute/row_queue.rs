@@ -13,6 +13,9 @@ use super::{Cursor, RowSpool, SpooledRows};
 use crate::context::Context;
 use crate::outcome::Result;
 
+/// Rows that are read at once to go backward, since a spool reads only forward.
+const REVERSED_ROWS: usize = 64;
+
 /// Rows leave in the order of these fields.
 #[derive(Default)]
 pub(crate) struct RowQueue {
@@ -75,7 +78,14 @@ impl RowQueue {
         };
         let row = match forward {
             Some(rows) => range.next().and_then(|_| Iterator::next(rows)),
-            None => range.next_back().and_then(|position| spool.rows_from(position).next()),
+            None => {
+                let count = range.len().min(REVERSED_ROWS);
+                range.end -= count;
+                for row in spool.rows_from(range.end).take(count) {
+                    self.first.push_front(row?);
+                }
+                self.first.pop_front().map(Ok)
+            }
         };
         if range.start == range.end {
             self.slices.pop_front();

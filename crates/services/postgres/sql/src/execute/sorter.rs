@@ -23,10 +23,10 @@ use crate::outcome::Result;
 /// Rows that a sort collects at least before it drops some.
 const ROWS_BEFORE_DROPPING: usize = 256;
 /// Runs that are merged at once. Within these bounds, their blocks fit into the budget.
-const MERGED_RUNS_MIN: usize = 8;
+const MERGED_RUNS_MIN: usize = 3;
 const MERGED_RUNS_MAX: usize = 64;
-/// What a run takes in memory while it is read.
-const RUN_BYTES: usize = 3 * BLOCK_BYTES;
+/// Blocks that a run takes in memory while it is read. A long row makes a block as long.
+const BLOCKS_PER_RUN: usize = 3;
 
 #[derive(Clone, Copy)]
 pub(super) struct SortColumn {
@@ -84,6 +84,8 @@ pub(super) struct Sorter {
     rows: Vec<Row>,
     /// What `rows` take.
     bytes: usize,
+    /// Of its longest row.
+    row_bytes_max: usize,
     /// At so many rows, it drops those that it need not keep.
     drops_at: usize,
     /// For top-N: the last row that is wanted, as far as is known.
@@ -107,8 +109,18 @@ impl Sorter {
             Keep::First(rows) => rows.saturating_mul(2).max(ROWS_BEFORE_DROPPING),
             Keep::Unique => ROWS_BEFORE_DROPPING,
         };
-        let (rows, runs) = (Vec::new(), Vec::new());
-        Self { order, keep, budget, rows, bytes: 0, drops_at, last: None, runs, phase: None }
+        Self {
+            order,
+            keep,
+            budget,
+            rows: Vec::new(),
+            bytes: 0,
+            row_bytes_max: 0,
+            drops_at,
+            last: None,
+            runs: Vec::new(),
+            phase: None,
+        }
     }
 
     /// What its rows take in memory.
@@ -120,7 +132,8 @@ impl Sorter {
         if self.last.as_ref().is_some_and(|last| self.order.compare(&row, last).is_ge()) {
             return Ok(());
         }
-        self.bytes += footprint(&row);
+        let bytes = footprint(&row);
+        (self.bytes, self.row_bytes_max) = (self.bytes + bytes, self.row_bytes_max.max(bytes));
         self.rows.push(row);
         let is_full = Threshold::WorkMemory.crossed_if(self.bytes > self.budget);
         if is_full || self.rows.len() >= self.drops_at {
@@ -195,7 +208,8 @@ impl Sorter {
     }
 
     fn merged_runs(&self) -> usize {
-        let fitting = (self.budget / RUN_BYTES).clamp(MERGED_RUNS_MIN, MERGED_RUNS_MAX);
+        let run_bytes = BLOCKS_PER_RUN * BLOCK_BYTES.max(self.row_bytes_max);
+        let fitting = (self.budget / run_bytes).clamp(MERGED_RUNS_MIN, MERGED_RUNS_MAX);
         Threshold::MergedRuns.of(fitting).max(2)
     }
 

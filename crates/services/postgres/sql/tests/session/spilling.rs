@@ -77,7 +77,8 @@ fn watch(
 
 const TABLE: &str = "
     create table t (id int primary key, k int, n numeric, word text);
-    insert into t select g, nullif(g * 37 % 23, 5), round(g % 7, g % 3), left(md5((g % 40)::text), 3)
+    insert into t
+    select g, nullif(g * 37 % 23, 5), round(g % 7, g % 3), left(md5((g % 40)::text), 3)
     from generate_series(1, 120) g";
 
 /// Most leave their order open: that must not depend on a spill either.
@@ -101,7 +102,8 @@ const QUERIES: [&str; 24] = [
     "select id, (select max(id) from t b where b.word || '' = a.word) from t a",
     "select id, k in (select k + 10 from t), (k, n) in (select id, k from t) from t",
     "select id from t where id in (select k * 2 from t) order by id",
-    "select id, rank() over (order by k), lag(id, 50) over (), ntile(7) over (partition by n) from t",
+    "select id, rank() over (order by k), lag(id, 50) over (),
+        ntile(7) over (partition by n) from t",
     "select id, sum(n) over (order by k range between 2 preceding and 3 following),
         max(id) over (order by k groups between 1 preceding and 1 following exclude ties),
         variance(id) over (order by k rows between current row and unbounded following) from t",
@@ -144,6 +146,7 @@ fn operators_work_in_less_memory_than_their_rows_take() {
         "select length(string_agg(body, '')) from W s group by g % 1500 union all
             select generate_series(1, 1500)",
         "select generate_series(1, count(distinct body)) from W s",
+        "select max(body) from W s group by g having max(body) > ''",
         "select distinct body from W s",
         "select body from W s intersect select body from W s",
         "select a.g from W a full join W b using (body)",
