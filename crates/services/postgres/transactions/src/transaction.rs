@@ -1,8 +1,8 @@
 //! Transaction: reads from a snapshot, and keeps its writes until they are committed.
 //!
-//! From [`STAGES_LEVEL`] on, its size is bounded by the disk: the writes (`write_set`) and the reads
-//! of single keys (`key_reads`) spill to sorted runs, and the commit is staged (`staging`). Nothing
-//! spills by itself, since that may wait for a disk: see [`Transaction::is_full`].
+//! From [`STAGES_LEVEL`] on, its size is bounded by the disk: the writes (`write_set`) and the
+//! reads of single keys (`key_reads`) spill to sorted runs, and the commit is staged (`staging`).
+//! Nothing spills by itself, since that may wait for a disk: see [`Transaction::is_full`].
 
 mod block;
 mod filter;
