@@ -152,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 34] = [
+pub(crate) const DEEP: [(&str, Suite); 35] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -179,6 +179,7 @@ pub(crate) const DEEP: [(&str, Suite); 34] = [
     ("console", Suite::deep(client_suites::console::DEEP)),
     ("documents", Suite::deep(client_suites::documents::DEEP)),
     ("document-seeds", Suite::deep(deep::DOCUMENT_SEEDS)),
+    ("large-tables", Suite::deep(deep::LARGE_TABLES)),
     ("neighbours", Suite::deep(deep::NEIGHBOURS)),
     ("largest-calls", Suite::deep(deep::LARGEST_CALLS)),
     ("instructions", Suite::deep(deep::INSTRUCTIONS)),

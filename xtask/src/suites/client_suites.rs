@@ -72,9 +72,20 @@ pub(super) fn python_program(
     folder: &str,
     program: &str,
 ) -> Result<Command, String> {
+    python_program_within(context, folder, program, SUITE_TIMEOUT_SECONDS)
+}
+
+/// The same with another time limit.
+pub(super) fn python_program_within(
+    context: &Context,
+    folder: &str,
+    program: &str,
+    seconds: &str,
+) -> Result<Command, String> {
     let sources: PathBuf = context.root.join("xtask/clients").join(folder);
     let (name, requirements) = (format!("{folder}-client"), sources.join("requirements.txt"));
-    let mut checks = bounded(&python_environment(context, &name, &requirements)?);
+    let mut checks = Command::new("timeout");
+    checks.arg(seconds).arg(python_environment(context, &name, &requirements)?);
     checks.arg(sources.join(program)).env("PYTHONPATH", shared_modules(context));
     Ok(checks)
 }

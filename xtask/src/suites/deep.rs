@@ -176,6 +176,17 @@ pub(super) const HEALING: &[Step] = &[
     ("short-lived", healing_steps::short_lived),
 ];
 
+/// Ten million rows on nodes with little memory.
+pub(super) const LARGE_TABLES: &[Step] = &[
+    ("build", build),
+    ("statements", |context, tally| healing_steps::large_tables(context, tally, "statements")),
+    ("kills", |context, tally| healing_steps::large_tables(context, tally, "kills")),
+    ("index", |context, tally| healing_steps::large_tables(context, tally, "index")),
+    ("dump", |context, tally| healing_steps::large_tables(context, tally, "dump")),
+    ("texts", |context, tally| healing_steps::large_tables(context, tally, "texts")),
+    ("slow-dump", |context, tally| healing_steps::large_tables(context, tally, "slow-dump")),
+];
+
 /// What one client can cost the others.
 pub(super) const NEIGHBOURS: &[Step] =
     &[("build", build), ("neighbours", healing_steps::neighbours)];

@@ -5,7 +5,7 @@
 //! need be, which takes root and the right to mount.
 
 use super::Context;
-use super::client_suites::{python_program, told};
+use super::client_suites::{python_program, python_program_within, told};
 use super::tally::Tally;
 use std::ffi::OsStr;
 
@@ -63,6 +63,21 @@ pub(super) fn troubles(context: &Context, tally: &mut Tally) {
 pub(super) fn size(context: &Context, tally: &mut Tally) {
     if let Err(why) = run_program(context, tally, "size.py", "size", "3".as_ref()) {
         tally.fail("healing: size runs to its end", &why);
+    }
+}
+
+/// One step of `large_tables.py`: millions of rows on three nodes with little memory.
+pub(super) fn large_tables(context: &Context, tally: &mut Tally, step: &str) {
+    const SECONDS: &str = "5400";
+    let run = python_program_within(context, "healing", "large_tables.py", SECONDS);
+    let run = run.and_then(|mut checks| {
+        let directory = context.scratch(&format!("large-tables-{step}"))?;
+        checks.arg(step).arg(context.binary()).arg(&directory).arg(FIRST_PORT);
+        told(tally, "large tables", &mut checks)?;
+        std::fs::remove_dir_all(&directory).map_err(|error| error.to_string())
+    });
+    if let Err(why) = run {
+        tally.fail(&format!("large tables: {step} runs to its end"), &why);
     }
 }
 
