@@ -159,7 +159,7 @@ fn mark_of(command: &rows::Command) -> Mark {
         rows::Command::Commit(commit) if adds_to_a_backlog(commit) => Mark::CommittedBacklog,
         rows::Command::Commit(_) => Mark::CommittedRows,
         rows::Command::Part { .. } | rows::Command::Stage(_) => Mark::CommittedPart,
-        rows::Command::MoveHorizon(_) => Mark::CommittedHorizon,
+        rows::Command::MoveHorizon(_) | rows::Command::Hold { .. } => Mark::CommittedHorizon,
         rows::Command::Prepare { .. } => Mark::CommittedPreparation,
         rows::Command::Decide { .. } => Mark::CommittedDecision,
         rows::Command::Resolve { .. } => Mark::CommittedResolution,

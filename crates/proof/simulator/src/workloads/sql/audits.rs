@@ -66,7 +66,9 @@ impl Audit {
         audit.constraints = constraints.into_iter().flatten().collect();
         for column in INDEXED {
             let index = format!("entries_{column}");
-            let exists = format!("select 1 where to_regclass('{index}') is not null");
+            let exists = format!(
+                "select 1 from pg_index where indexrelid = to_regclass('{index}') and indisvalid"
+            );
             if connection.query(&exists).await?.rows.is_empty() {
                 continue;
             }

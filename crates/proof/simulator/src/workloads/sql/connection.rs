@@ -1,19 +1,23 @@
 //! Connections: SQL sessions at a simulated member. They take the place of PostgreSQL's protocol:
 //! a query goes in as text, and its rows come out as text.
 
+use super::RETENTION;
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
 use clocks::Monotonic;
 use determinism::Chance;
-use sql::{Error, Interrupt, Interrupter, Login, Request, Session, Step, TransactionStatus, state};
+use sql::{
+    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, Step,
+    TransactionStatus, state,
+};
 use sql_tasks::{Answered, Client, Right, SessionList, SessionRunner, SharedLocks, Turn};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use table_tasks::{SpreadLimits, Tables};
+use table_tasks::{HoldLimits, SpreadLimits, Tables};
 use tasks::SharedHost;
 
 /// How often a process logs most migrations in parts, and their size.
@@ -30,6 +34,7 @@ pub(super) struct Member {
     tables: Arc<Tables>,
     locks: Arc<SharedLocks>,
     sessions: Arc<Sessions>,
+    catalogs: Arc<SharedCatalogs>,
     /// The connection of each client that has been here, with its plans and its old catalog.
     idle: Mutex<BTreeMap<usize, Connection>>,
 }
@@ -66,10 +71,12 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
     let spread = world.swarm.features.contains(&Feature::SQL_SHARDS).then_some(SPREAD);
     let id = world.nodes[slot].id;
     let process = world.process(slot);
-    let tables = Arc::new(match process.tasks.chance(IN_PARTS) {
+    let tables = match process.tasks.chance(IN_PARTS) {
         true => Tables::with_parts_of(PART_BYTES),
         false => Tables::default(),
-    });
+    };
+    let limits = HoldLimits { retention: RETENTION, ..HoldLimits::default() };
+    let tables = Arc::new(tables.with_holds(limits));
     let sessions = Arc::<Sessions>::default();
     let locks = Arc::new(SharedLocks::new(sessions.clone()));
     tables.set_lock_owners(locks.clone());
@@ -77,7 +84,8 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
     process.tasks.answer_calls(id, move |host, content| called.on_call(host, content));
     let host = process.tasks.host();
     let tasks = table_tasks::leader_tasks(&host, &tables, sql::families, spread);
-    let member = Member { host, tables, locks, sessions, idle: Mutex::default() };
+    let member =
+        Member { host, tables, locks, sessions, catalogs: Arc::default(), idle: Mutex::default() };
     *process.workloads.of::<Option<Arc<Member>>>() = Some(Arc::new(member));
     for task in tasks {
         world.begin_background(slot, task);
@@ -121,7 +129,8 @@ impl Member {
             session: number,
             random_key: u128::from(number).to_be_bytes(),
         };
-        let session = Box::new(Session::new(&login, &[], runner.session_locks())?);
+        let mut session = Box::new(Session::new(&login, &[], runner.session_locks())?);
+        session.set_catalogs(Arc::clone(&self.catalogs));
         lock(&self.sessions.0).push((number, session.interrupter()));
         let mut output = Output { host: Arc::clone(&host), answer: Answer::default() };
         let now = host.wall_ms().saturating_mul(1_000);

@@ -14,10 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use store::Parcel;
 use table_tasks::{
-    Attempts, Ending, Family, MetObstacle, NotMoved, Obstacle, SnapshotView, SpreadLimits, Tables,
+    Attempts, Blocker, Ending, Family, MetObstacle, NotMoved, Obstacle, Refused, SnapshotView,
+    SpreadLimits, Staging, Tables, Unstaged,
 };
 use tasks::SharedHost;
-use transactions::RowView;
+use transactions::{Bulk, RowView};
 
 /// For how many of a client's timeouts a call may go on, and for how many nanoseconds a move.
 const CALL_PATIENCE: u64 = 4;
@@ -33,6 +34,8 @@ pub(crate) enum TableCall {
     /// A view of the rows, which says there what its reads have met.
     Read(MetObstacle, Attempted),
     Commit(Commit, Attempted),
+    /// A large transaction, and the rest of it.
+    Stage(Bulk, Commit, Attempted),
     Settle(Obstacle),
     Move(Vec<Span>, Option<u32>),
 }
@@ -98,10 +101,39 @@ impl TableCall {
             TableCall::Commit(commit, Attempted(attempts)) => {
                 Called::Committed(tables.commit(host, &attempts, commit).await)
             }
+            TableCall::Stage(bulk, rest, Attempted(attempts)) => {
+                let staging = Staging::new(&**host, bulk, Arc::default());
+                Called::Committed(commit_staged((host, tables), &attempts, staging, &rest).await)
+            }
             TableCall::Settle(obstacle) => Called::Settled(tables.settle(&**host, obstacle).await),
             TableCall::Move(spans, to) => {
                 Called::Moved(tables.move_rows(&**host, &spans, to).await)
             }
+        }
+    }
+}
+
+/// These clients lock no tables, so they only wait for what is in their way.
+async fn commit_staged(
+    (host, tables): (&SharedHost, &Arc<Tables>),
+    attempts: &Attempts,
+    mut staging: Staging,
+    rest: &Commit,
+) -> Ending {
+    loop {
+        let sent = match tables.stage(host, attempts, &mut staging).await {
+            Ok(()) => tables.commit_staged(host, attempts, &mut staging, rest).await,
+            Err(Unstaged::Ended(ending)) => Ok(ending),
+            Err(Unstaged::Blocked(blocker)) => Err(blocker),
+        };
+        let obstacle = match sent {
+            Ok(ending) => return ending,
+            Err(Blocker::Reservation(reservation)) => Obstacle::Reserved(reservation),
+            Err(Blocker::Stage(stage)) => Obstacle::Staged(stage),
+            Err(Blocker::LostStage) => continue,
+        };
+        if let Err(why) = tables.settle(&**host, obstacle).await {
+            return Ending::Refused(Refused::Because(why));
         }
     }
 }

@@ -47,7 +47,7 @@ impl TableGroups {
         self.readers.iter().find(|(id, _)| *id == group).map(|(_, reader)| reader)
     }
 
-    /// Whether no transaction over several groups, and no move of rows, is left unfinished.
+    /// Whether no stage, no transaction over several groups, and no move of rows is left unfinished.
     pub(crate) fn are_settled(&self) -> bool {
         self.readers.iter().all(|(_, reader)| {
             let held = reader.held().expect("memory does not fail");
@@ -56,7 +56,8 @@ impl TableGroups {
             let has_arrived =
                 |place: &Place| !matches!(place, Place::Away { has_arrived: false, .. });
             let all_arrived = shards.iter().all(|shard| has_arrived(&shard.place));
-            held.is_empty() && untold.is_empty() && all_arrived
+            let stages = reader.stages().expect("memory does not fail");
+            stages.is_empty() && held.is_empty() && untold.is_empty() && all_arrived
         })
     }
 }

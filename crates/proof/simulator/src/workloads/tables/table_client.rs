@@ -14,10 +14,11 @@ use crate::workloads::tables::judge::TableJudge;
 use checkers::serializability::{Isolation, Outcome};
 use clocks::GroupId;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use rows::{Commit, Timestamp};
+use rows::Timestamp;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use table_tasks::{Ending, MetObstacle, Obstacle};
+use transactions::spill::TempSpace;
 use transactions::{Check, RowView, Transaction, Unready};
 
 /// How long members keep replaced versions. Short, so that some transactions are too old.
@@ -166,12 +167,15 @@ impl TableClient {
             Isolation::Serializable => Check::AtCommit,
             Isolation::ReadCommitted => Check::Never,
         };
+        if transaction.is_full() {
+            transaction.spill(&TempSpace::default()).expect("memory does not fail");
+        }
         let savepoint = transaction.savepoint();
         let mut statement = Statement { transaction: &mut transaction, look, now };
         match self.script.run(&mut statement) {
             Ok(Next::Statement) => self.transaction = Some(transaction),
             Ok(Next::Commit) if transaction.has_writes() => {
-                self.begin_commit(transaction.commit(), judges);
+                self.begin_commit(transaction, judges);
             }
             Ok(Next::Commit) => self.end(Outcome::Committed(now.0), judges),
             Ok(Next::RollBack) => self.end(Outcome::Aborted, judges),
@@ -192,8 +196,12 @@ impl TableClient {
         Ok(())
     }
 
-    fn begin_commit(&mut self, commit: Commit, judges: &mut Judges) {
-        self.asking = Some(TableCall::Commit(commit, self.attempts.clone()));
+    fn begin_commit(&mut self, mut transaction: Transaction, judges: &mut Judges) {
+        let attempts = self.attempts.clone();
+        self.asking = Some(match transaction.take_bulk() {
+            Some(bulk) => TableCall::Stage(bulk, transaction.commit(), attempts),
+            None => TableCall::Commit(transaction.commit(), attempts),
+        });
         // It counts from now on, whether the client hears of it or not.
         let begin = self.begin.expect("it was begun");
         self.script.record(begin, Outcome::Unknown, judges);
