@@ -1,6 +1,6 @@
 //! Planted bugs: checks that they stay out of the server. The feature that compiles them in is
-//! turned on only by the simulator, for its tests and examples, by the tests of SQL's plans, and by
-//! the lab, which is no default member of the workspace.
+//! turned on only by the simulator, for its tests and examples, by the tests of SQL and of its rows,
+//! and by the lab, which is no default member of the workspace.
 
 use toml::{Table, Value};
 
@@ -11,17 +11,19 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 4] = [
+const NAMED_BY: [(&str, &str); 5] = [
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/proof/simulator/Cargo.toml", "dev-dependencies"),
+    ("crates/services/postgres/rows/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/sql/Cargo.toml", "dev-dependencies"),
     ("crates/lab/catalogue/Cargo.toml", "dependencies"),
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 4] = [
+const PLANTERS: [&str; 5] = [
     "crates/core/mutants/",
     "crates/proof/simulator/",
+    "crates/services/postgres/rows/tests/",
     "crates/services/postgres/sql/tests/",
     "crates/lab/catalogue/",
 ];

@@ -491,8 +491,7 @@ impl Settings {
             log_level: self.log_level.as_deref().map(log_level).transpose()?,
             notes: [self.notes, listeners.notes].concat(),
         };
-        config.validate()?;
-        Ok(config)
+        config.validate().map(|()| config)
     }
 
     fn engine_limits(&self) -> Result<EngineLimits, String> {

@@ -64,7 +64,7 @@ impl Stages {
         all
     }
 
-    /// How far old versions may be removed. A deletion must stay as long as it hides a staged write.
+    /// How far old versions may be removed. A deletion must stay while it hides a staged write.
     pub(crate) fn collectable(&self, horizon: Timestamp) -> Timestamp {
         let earliest = self.heads().filter_map(|head| match head.state {
             StageState::Prepared(_, at) | StageState::Committed(at) => Some(at.0.saturating_sub(1)),

@@ -173,7 +173,7 @@ impl Tables {
             let wanted: BTreeMap<GroupId, Timestamp> = wanted.collect();
             let mut groups = lock(&self.holds.groups).clone();
             groups.extend(wanted.keys().chain(sent.keys()));
-            // These entries may have replaced that of a session which imported a snapshot meanwhile.
+            // These entries may have replaced that of a snapshot which was imported meanwhile.
             if wanted == sent && groups.iter().eq(wanted.keys()) {
                 return;
             }

@@ -166,20 +166,8 @@ impl ShardMover {
         let [first, old, new] = readers;
         // What was not answered is sent again.
         (self.then, self.sent) = (None, 0);
-        if !self.has_departed && old.stage_in(&self.span)?.is_some() {
-            if self.stage == Stage::Depart {
-                // Transactions would wait while all that it writes is brought.
-                self.stage = Stage::CatchUp { looks: 0 };
-            }
-            return Ok(Errand::Pause);
-        }
-        if self.needs_changes() && old.horizon() > self.known_until() {
-            // The old group has forgotten what has changed since. It would again as long as a
-            // transaction may commit before its horizon.
-            if let Some(errand) = self.unsettled(old, old.horizon())? {
-                return Ok(errand);
-            }
-            self.begin_again();
+        if let Some(errand) = self.check_old_group(old)? {
+            return Ok(errand);
         }
         loop {
             if self.changed.len() > MOVED_CHANGES_MAX {
@@ -234,6 +222,26 @@ impl ShardMover {
                 return Ok(errand);
             }
         }
+    }
+
+    /// What has to end in the old group before the copy can go on.
+    fn check_old_group(&mut self, old: &Reader) -> Result<Option<Errand>, StoreFailure> {
+        if !self.has_departed && old.stage_in(&self.span)?.is_some() {
+            if self.stage == Stage::Depart {
+                // Transactions would wait while all that it writes is brought.
+                self.stage = Stage::CatchUp { looks: 0 };
+            }
+            return Ok(Some(Errand::Pause));
+        }
+        if self.needs_changes() && old.horizon() > self.known_until() {
+            // The old group has forgotten what has changed since. It would again as long as a
+            // transaction may commit before its horizon.
+            if let Some(errand) = self.unsettled(old, old.horizon())? {
+                return Ok(Some(errand));
+            }
+            self.begin_again();
+        }
+        Ok(None)
     }
 
     /// Whether a reader shows less than the last one of its group did. A node without a copy reads

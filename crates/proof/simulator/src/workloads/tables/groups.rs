@@ -47,7 +47,7 @@ impl TableGroups {
         self.readers.iter().find(|(id, _)| *id == group).map(|(_, reader)| reader)
     }
 
-    /// Whether no stage, no transaction over several groups, and no move of rows is left unfinished.
+    /// Whether no stage, transaction over several groups or move of rows is left unfinished.
     pub(crate) fn are_settled(&self) -> bool {
         self.readers.iter().all(|(_, reader)| {
             let held = reader.held().expect("memory does not fail");

@@ -1,7 +1,7 @@
 //! Finds the newest versions of many rows whose keys ascend.
 //!
-//! One scan answers for all keys that lie close together, and for all that lie in a gap: a bulk load
-//! costs one seek. Where other rows lie between the keys, it asks for each key instead.
+//! One scan answers for all keys that lie close together, and for all that lie in a gap: a bulk
+//! load costs one seek. Where other rows lie between the keys, it asks for each key instead.
 
 use super::blocks::Blocks;
 use crate::key_layout;

@@ -1,4 +1,4 @@
-//! Settings that are amounts of memory or disk, with PostgreSQL's units. A bare number is kilobytes.
+//! Settings that are amounts of memory or disk, in PostgreSQL's units. A bare number is kilobytes.
 
 use sql_types::error::{Error, state};
 

@@ -475,20 +475,7 @@ impl Client {
                     let met = obstacles.met.take().expect("a read has met something");
                     obstacles.settled.insert(met);
                 }
-                Step::Need(Need::Commit(commit)) => {
-                    if self.rival_delay > 0 {
-                        self.rival_delay -= 1;
-                    } else if let Some(rival) = self.rival.take() {
-                        rival();
-                    }
-                    let commit = with_bulk(*commit, self.take_staged());
-                    let outcome = self.store.lock().unwrap().commit(commit);
-                    self.is_late = self.commits_late;
-                    self.session.provide_outcome(match self.loses_outcomes {
-                        true => Outcome::Unknown,
-                        false => outcome,
-                    });
-                }
+                Step::Need(Need::Commit(commit)) => self.commit(*commit),
                 Step::Need(Need::Stage(bulk)) => {
                     let staged = self.while_staging.take().map_or(Ok(()), |meanwhile| meanwhile());
                     self.staged = staged.is_ok().then_some(*bulk);
@@ -520,6 +507,21 @@ impl Client {
                 step => return Some(step),
             }
         }
+    }
+
+    fn commit(&mut self, commit: Commit) {
+        if self.rival_delay > 0 {
+            self.rival_delay -= 1;
+        } else if let Some(rival) = self.rival.take() {
+            rival();
+        }
+        let commit = with_bulk(commit, self.take_staged());
+        let outcome = self.store.lock().unwrap().commit(commit);
+        self.is_late = self.commits_late;
+        self.session.provide_outcome(match self.loses_outcomes {
+            true => Outcome::Unknown,
+            false => outcome,
+        });
     }
 
     fn take_staged(&mut self) -> Option<Bulk> {

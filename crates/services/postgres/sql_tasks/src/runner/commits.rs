@@ -276,8 +276,8 @@ impl SessionRunner {
         }
     }
 
-    /// The request, or one of its transactions, has ended. What it has reserved, shared or staged is
-    /// free again, but for locked tables.
+    /// The request, or one of its transactions, has ended. What it has reserved, shared or staged
+    /// is free again, but for locked tables.
     pub(super) fn end_commits(&mut self) {
         self.unshare_tables();
         let commits = &mut self.commits;

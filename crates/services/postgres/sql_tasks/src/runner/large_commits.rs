@@ -1,7 +1,7 @@
 //! Large Commits: stages the bulk of a transaction, and commits it with the rest.
 //!
-//! Staging takes as long as the rows need, so a cancel or `statement_timeout` ends it. A transaction
-//! that has to wait for a locked table gives up its stages first, since the holder may need them.
+//! Staging takes as long as the rows need, so a cancel or `statement_timeout` ends it. A
+//! transaction that waits for a locked table gives up its stages, since the holder may need them.
 
 use super::SessionRunner;
 use super::commits::NotShared;

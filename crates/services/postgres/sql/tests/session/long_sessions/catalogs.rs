@@ -9,7 +9,7 @@ use crate::memory_host::{Client, MemoryHost};
 fn descriptors_read(client: &mut Client, query: &str) -> u64 {
     let shrunk = ShrunkThresholds::new(&[(Threshold::CatalogChunk, 1)].into());
     setup(client, &[query]);
-    shrunk.crossings().get(&Threshold::CatalogChunk).map_or(0, |count| *count as u64)
+    shrunk.crossings().get(&Threshold::CatalogChunk).map_or(0, |count| *count)
 }
 
 #[test]
