@@ -36,6 +36,15 @@ pub fn adopt(bytes: usize) {
     count(bytes, 0);
 }
 
+/// Runs work whose allocations are no client's, such as a read that fills a cache. What it returns
+/// must be freed within such work too.
+pub fn uncounted<T>(work: impl FnOnce() -> T) -> T {
+    let before = TAKEN.get();
+    let result = work();
+    TAKEN.set(before);
+    result
+}
+
 #[inline]
 fn count(bytes: usize, freed: usize) {
     // Of the ways to a thread's value, only this one is inlined without link-time optimisation. It

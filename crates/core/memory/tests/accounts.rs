@@ -71,3 +71,15 @@ fn a_turn_knows_that_it_has_taken_too_much() {
     account.end_turn();
     assert!(!is_short_after(11 * MIB), "nobody's turn");
 }
+
+#[test]
+fn what_a_read_leaves_in_a_cache_is_no_client_s() {
+    let mut account = Account::new(Arc::new(Pool::new(100 * MIB)), 10 * MIB);
+    account.begin_turn();
+    let cache = memory::uncounted(|| vec![1_u8; 50 * MIB]);
+    let own = cache[..6 * MIB].to_vec();
+    assert_eq!(account.check(0), Ok(()));
+    memory::uncounted(|| drop(cache));
+    assert_eq!(account.check(5 * MIB), Err(Shortage::Own(10 * MIB)));
+    drop(own);
+}

@@ -39,6 +39,9 @@ pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a transaction reads from one snapshot of the engine. A longer one opens another.
 pub const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
+/// After so many rows, what a view's reads leave in the engine's caches does not count as memory of
+/// its session. That costs a copy of each row.
+pub(crate) const COUNTED_ROWS: usize = 1_000;
 /// How often a statement that has reserved rows says that it is still there …
 pub(crate) const SIGN_INTERVAL: Duration = Duration::from_secs(1);
 /// … after how long without a sign others end its reservation …

@@ -8,14 +8,15 @@
 //! A group that did not answer when the view was opened may have committed something since that
 //! has to be seen. So the view never reads from it.
 
-use crate::limits::SNAPSHOT_LIFE;
+use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
 use crate::settlement::{MetObstacle, Obstacle};
 use crate::{Snapshots, Tables, lock};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
 use rows::{ReadError, Reader, RowCount, Span, Timestamp, is_shared};
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use store::StoreFailure;
 use tasks::SharedHost;
@@ -42,6 +43,8 @@ pub struct SnapshotView {
     /// The snapshots that are in use, and since when.
     open: Mutex<Option<(Monotonic, Arc<Snapshots>)>>,
     obstacle: MetObstacle,
+    /// How many rows it has given, until there are [`COUNTED_ROWS`].
+    rows_read: AtomicUsize,
 }
 
 impl Snapshots {
@@ -107,6 +110,7 @@ impl SnapshotView {
             doubtful,
             open,
             obstacle,
+            rows_read: AtomicUsize::new(0),
         })
     }
 
@@ -223,26 +227,35 @@ impl SnapshotView {
     }
 }
 
-impl RowView for SnapshotView {
-    fn timestamp(&self) -> Timestamp {
-        self.timestamp
+impl SnapshotView {
+    /// Reads so that the session's memory grows by the rows alone.
+    fn own<T>(
+        &self,
+        read: impl FnOnce() -> Result<T, Unready>,
+        rows: impl FnOnce(&T) -> usize,
+        copy: impl FnOnce(&T) -> T,
+    ) -> Result<T, Unready> {
+        if self.rows_read.load(Relaxed) < COUNTED_ROWS {
+            return read().inspect(|found| _ = self.rows_read.fetch_add(rows(found), Relaxed));
+        }
+        let found = memory::uncounted(read)?;
+        let own = copy(&found);
+        memory::uncounted(|| drop(found));
+        Ok(own)
     }
 
-    fn feature_level(&self) -> u32 {
-        self.feature_level
-    }
-
-    fn shared_since(&self) -> Option<Timestamp> {
-        self.shared_since
-    }
-
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
+    fn find(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         let snapshots = self.snapshots()?;
         let route = snapshots.routes.of(key);
         self.read(&snapshots, route, |reader| reader.get(key, self.moment_of(key, reader)))
     }
 
-    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
+    fn find_all(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<Vec<Row>, Unready> {
         let snapshots = self.snapshots()?;
         let mut pieces = snapshots.routes.cut(span);
         if direction == Direction::Descending {
@@ -266,6 +279,39 @@ impl RowView for SnapshotView {
             }
         }
         Ok(rows)
+    }
+}
+
+/// The same rows in a buffer of their own.
+fn copy(rows: &[Row]) -> Vec<Row> {
+    let bytes = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
+    let mut buffer = BytesMut::with_capacity(bytes);
+    let mut own = |bytes: &Bytes| {
+        buffer.extend_from_slice(bytes);
+        buffer.split().freeze()
+    };
+    rows.iter().map(|(key, value)| (own(key), own(value))).collect()
+}
+
+impl RowView for SnapshotView {
+    fn timestamp(&self) -> Timestamp {
+        self.timestamp
+    }
+
+    fn feature_level(&self) -> u32 {
+        self.feature_level
+    }
+
+    fn shared_since(&self) -> Option<Timestamp> {
+        self.shared_since
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
+        self.own(|| self.find(key), |_| 1, |value| value.as_deref().map(Bytes::copy_from_slice))
+    }
+
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
+        self.own(|| self.find_all(span, direction, limit), |rows| 1 + rows.len(), |rows| copy(rows))
     }
 
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
