@@ -117,8 +117,8 @@ pub fn leader_tasks(
     let shared = || (Arc::clone(host), Arc::clone(tables));
     let mut tasks: Vec<Pending<()>> =
         vec![Box::pin(recovery::run(shared())), Box::pin(silent_groups::run(shared()))];
-    tasks.push(Box::pin(holds::run(shared())));
     if host.member() != NodeId(0) {
+        tasks.push(Box::pin(holds::run(shared())));
         tasks.push(Box::pin(locks::free(shared())));
         tasks.push(Box::pin(lock_leader::run(shared())));
         tasks.push(Box::pin(notifications::remove(shared())));
