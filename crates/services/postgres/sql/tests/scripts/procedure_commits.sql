@@ -113,9 +113,16 @@ begin
   rollback;
   raise notice '%', current_setting('application_name');
 end $$;
-create table deferred (a int unique deferrable initially deferred);
-do $$ begin insert into deferred values (1); commit; insert into deferred values (1); commit; end $$;
-select * from deferred;
+create table deferred (a int primary key, b int references deferred deferrable initially deferred);
+do $$
+begin
+  insert into deferred values (1, 2);
+  insert into deferred values (2, 1);
+  commit;
+  insert into deferred values (3, 9);
+  commit;
+end $$;
+select * from deferred order by a;
 do $$
 begin
   create temp table brief (a int) on commit drop;
