@@ -1,6 +1,6 @@
 //! Planted bugs: checks that they stay out of the server. The feature that compiles them in is
-//! turned on only by the simulator, for its tests and examples, by the tests of SQL and of its rows,
-//! and by the lab, which is no default member of the workspace.
+//! turned on only by the simulator, for its tests and examples, by the tests of SQL and of its
+//! rows, and by the lab, which is no default member of the workspace.
 
 use toml::{Table, Value};
 
