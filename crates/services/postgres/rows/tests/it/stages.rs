@@ -225,3 +225,24 @@ fn a_key_that_is_too_long_for_the_engine_can_be_read_beside_a_stage() {
     let outcome = group.commit(vec![read(Span::key(&long), 0)], vec![write(&row(20), Some(1))]);
     assert!(matches!(outcome, Outcome::Committed(_)), "{outcome:?}");
 }
+
+/// A stage's bounds keep only the beginning of a key.
+#[test]
+fn keys_that_differ_only_after_a_long_prefix_are_held_and_read() {
+    let mut group = Group::of_level(STAGES_LEVEL);
+    let long = |last: u8| Bytes::from([&row(1)[..], &[u8::MAX; 100], &[last]].concat());
+    for (number, last) in [(0, 2), (1, 4)] {
+        let key = StagedKey { key: long(last), since: None, intent: put("new") };
+        assert_eq!(group.enter(&entry(1, number, vec![key])), Outcome::Done);
+    }
+    let mut is_held = |last| {
+        matches!(group.commit(Vec::new(), vec![write(&long(last), None)]), Outcome::Staged(_))
+    };
+    assert_eq!([1, 2, 3, 4, 5].map(&mut is_held), [false, true, false, true, false]);
+    let stage = Some(Staged { transaction: 1, entries: 2 });
+    group.enter(&Command::Commit(Commit { stage, ..Commit::default() }));
+    let reader = group.reader();
+    let is_there = |last| reader.get(&long(last), reader.clock()).unwrap().is_some();
+    assert_eq!([1, 2, 3, 4, 5].map(is_there), [false, true, false, true, false]);
+    assert_eq!(rows_now(&group), 2);
+}
