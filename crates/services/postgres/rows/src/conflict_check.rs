@@ -218,7 +218,7 @@ fn is_among_changes(
 
 impl Reader {
     /// Checks reads as a commit would, and moves their timestamps up to now. The commit then looks
-    /// at the last changes only, and keeps nobody waiting. Returns whether all are unchanged.
+    /// at later changes only, so it stays short. Returns whether all reads are unchanged.
     ///
     /// A read that is too old, or whose rows are not all here, is left to the commit.
     ///

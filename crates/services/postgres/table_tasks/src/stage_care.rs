@@ -191,7 +191,7 @@ async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
 pub(crate) struct OrphanedStages(BTreeMap<(GroupId, u128), (StageStatus, u32)>);
 
 impl OrphanedStages {
-    /// Ends the stages that nobody tends. Call it each [`CARE_INTERVAL`].
+    /// Discards or folds the stages that make no progress. Call it each [`CARE_INTERVAL`].
     pub(crate) fn look(&mut self, host: &SharedHost, tables: &Arc<Tables>) {
         let before = std::mem::take(&mut self.0);
         let Some(routes) = tables.routes() else { return };

@@ -1,8 +1,8 @@
 //! Folding: moves the writes of a committed stage into the rows, with the commit's timestamp.
 //!
-//! Invariant: the versions of a row are written in the order of their timestamps. So whoever writes
-//! a row first folds what earlier stages have for it, and a write counts as folded once its row's
-//! newest version is not older.
+//! Invariant: the versions of a row are written in the order of their timestamps. So a commit or a
+//! fold first folds the earlier staged writes of its rows. A staged write counts as folded once its
+//! row's newest version is not older.
 
 use super::blocks::Blocks;
 use super::head::{Head, Lane, StageState};
