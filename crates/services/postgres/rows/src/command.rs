@@ -69,7 +69,7 @@ const DECIDE: u8 = 84;
 const RESOLVE: u8 = 85;
 const FORGET: u8 = 86;
 const ADVANCE: u8 = 87;
-const HOLD: u8 = 104;
+const HOLD: u8 = 105;
 
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -309,7 +309,8 @@ impl RowMachine {
         self.counts.change(&key, size_before, value.as_ref().map(Bytes::len));
         writer.storages.insert(storage_of(&key));
         let replaced = before.as_ref().map_or(Timestamp(0), |before| before.at);
-        if let Some(before) = before {
+        // A fold may come so late that no reader is left for the version that it replaces.
+        if let Some(before) = before.filter(|_| at > self.main.horizon) {
             let past = key_layout::past(batch.layout, &key, before.at);
             batch.overlay.put(past, before.encode());
         }

@@ -125,7 +125,7 @@ impl RowMachine {
             StageCommand::Discard { transaction, renewed } => {
                 self.discard_stage(batch, transaction, renewed)
             }
-            StageCommand::Fold { transaction, keys, bytes } => {
+            StageCommand::Fold { transaction, keys, bytes, .. } => {
                 self.fold(batch, transaction, (keys as usize, bytes as usize))?;
                 Outcome::Done
             }

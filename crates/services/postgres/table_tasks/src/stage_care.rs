@@ -168,19 +168,23 @@ async fn discard_if_silent(
     host.write(group, Command::Stage(discard)).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// The stages take turns, so that short ones do not keep their places behind a long one.
+/// The stages take turns, so that short ones do not keep their places behind a long one. A short
+/// disk ends this, and the leader tries again ([`OrphanedStages`]).
 async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
     loop {
         let decided: Vec<_> = stages_of(host, group)?.into_iter().filter(is_decided).collect();
         if decided.is_empty() {
             return Ok(());
         }
-        for StageStatus { transaction, folds, .. } in decided {
+        let horizon = Reader::open(&host.engine(), group).map(|reader| reader.horizon());
+        let horizon = horizon.map_err(|error| error.to_string())?;
+        for StageStatus { transaction, folds, state, .. } in decided {
             Threshold::FoldedKeys.crossed_if(folds > 0);
             let (keys, bytes) = (Threshold::FoldedKeys.of(STAGED_KEYS) as u32, STAGED_BYTES as u32);
-            let fold = Command::Stage(StageCommand::Fold { transaction, keys, bytes });
+            let keeps_versions = matches!(state, StageState::Committed(at) if at > horizon);
+            let fold = StageCommand::Fold { transaction, keys, bytes, keeps_versions };
             let pace = Pace::begin(host, group);
-            host.write(group, fold).await.map_err(|error| error.to_string())?;
+            host.write(group, Command::Stage(fold)).await.map_err(|error| error.to_string())?;
             pace.rest(host).await;
         }
     }

@@ -24,6 +24,8 @@ pub enum StageCommand {
         transaction: u128,
         keys: u32,
         bytes: u32,
+        /// The horizon has not passed the commit, so the replaced versions are copied.
+        keeps_versions: bool,
     },
 }
 
@@ -46,6 +48,7 @@ const ADD: u8 = 100;
 const RENEW: u8 = 101;
 const DISCARD: u8 = 102;
 const FOLD: u8 = 103;
+const FOLD_KEEPING_VERSIONS: u8 = 104;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -93,7 +96,7 @@ fn get_entry(input: &mut Bytes) -> Result<StageEntry, DecodeError> {
 }
 
 impl StageCommand {
-    pub(crate) const CODES: std::ops::RangeInclusive<u8> = ADD..=FOLD;
+    pub(crate) const CODES: std::ops::RangeInclusive<u8> = ADD..=FOLD_KEEPING_VERSIONS;
 
     pub(crate) fn decode(code: u8, input: &mut Bytes) -> Result<StageCommand, DecodeError> {
         Ok(match code {
@@ -103,10 +106,11 @@ impl StageCommand {
                 transaction: get_u128(input)?,
                 renewed: get_timestamp(input)?,
             },
-            FOLD => StageCommand::Fold {
+            FOLD | FOLD_KEEPING_VERSIONS => StageCommand::Fold {
                 transaction: get_u128(input)?,
                 keys: get_u32(input)?,
                 bytes: get_u32(input)?,
+                keeps_versions: code == FOLD_KEEPING_VERSIONS,
             },
             _ => return Err(DecodeError("the command for a stage is unknown")),
         })
@@ -131,8 +135,8 @@ impl StageCommand {
                 out.put_u128(*transaction);
                 put_timestamp(out, *renewed);
             }
-            StageCommand::Fold { transaction, keys, bytes } => {
-                out.put_u8(FOLD);
+            StageCommand::Fold { transaction, keys, bytes, keeps_versions } => {
+                out.put_u8(if *keeps_versions { FOLD_KEEPING_VERSIONS } else { FOLD });
                 out.put_u128(*transaction);
                 out.put_u32(*keys);
                 out.put_u32(*bytes);
@@ -151,8 +155,10 @@ impl StageCommand {
         self.keys().iter().map(StagedKey::weight).sum()
     }
 
-    /// A large DELETE works on a short disk, and what is staged can always be folded.
+    /// A large DELETE works on a short disk. There, a fold waits until the horizon has passed its
+    /// commit, and then frees what it replaces.
     pub(crate) fn takes_space(&self) -> bool {
-        self.keys().iter().any(|one| matches!(one.intent, Intent::Put(_)))
+        matches!(self, StageCommand::Fold { keeps_versions: true, .. })
+            || self.keys().iter().any(|one| matches!(one.intent, Intent::Put(_)))
     }
 }

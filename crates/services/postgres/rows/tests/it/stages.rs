@@ -35,7 +35,7 @@ fn entry(transaction: u128, number: u32, keys: Vec<StagedKey>) -> Command {
 
 fn fold(transaction: u128, keys: usize) -> Command {
     let (keys, bytes) = (keys as u32, STAGED_BYTES as u32);
-    Command::Stage(StageCommand::Fold { transaction, keys, bytes })
+    Command::Stage(StageCommand::Fold { transaction, keys, bytes, keeps_versions: false })
 }
 
 fn keys(rows: Range<u32>, intent: &Intent) -> Vec<StagedKey> {
@@ -140,6 +140,22 @@ fn a_deletion_stays_as_long_as_it_hides_a_staged_row() {
 }
 
 #[test]
+fn a_fold_behind_the_horizon_copies_no_replaced_rows() {
+    let growth = |is_behind: bool| {
+        let mut group = Group::of_level(STAGES_LEVEL);
+        load(&mut group, 1, 0..500, &put("old"));
+        fold_all(&mut group);
+        let at = load(&mut group, 2, 0..500, &Intent::Delete);
+        group.enter(&Command::MoveHorizon(Timestamp(at.0 - u64::from(!is_behind))));
+        let before = group.records();
+        fold_all(&mut group);
+        assert_eq!(rows_now(&group), 0);
+        group.records().saturating_sub(before)
+    };
+    assert!(growth(false) > 490 && growth(true) < 10, "{} {}", growth(false), growth(true));
+}
+
+#[test]
 fn rows_with_a_stage_do_not_depart() {
     let mut group = Group::of_level(STAGES_LEVEL);
     let depart = |span| Command::Shard(ShardCommand::Depart { span, to: GroupId(17) });
@@ -208,10 +224,12 @@ fn a_reader_moves_reads_up_that_nothing_has_changed() {
 }
 
 #[test]
-fn only_entries_with_new_rows_need_room_on_the_disk() {
+fn only_new_rows_and_kept_versions_need_room_on_the_disk() {
     let takes_space = |intent| entry(1, 0, keys(0..3, &intent)).needs().takes_space;
     assert_eq!([put("new"), Intent::Delete, Intent::Rely].map(takes_space), [true, false, false]);
     assert!(!fold(1, 1).needs().takes_space);
+    let early = StageCommand::Fold { transaction: 1, keys: 1, bytes: 1, keeps_versions: true };
+    assert!(Command::Stage(early).needs().takes_space);
     assert_eq!(fold(1, 1).needs().feature_level, STAGES_LEVEL);
 }
 
