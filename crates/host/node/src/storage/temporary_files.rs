@@ -1,8 +1,8 @@
 //! Temporary files, for work that exceeds its memory.
 //!
 //! A file loses its name as soon as it is open, so its space comes back however the process ends.
-//! Invariant: temporary files are refused before the writes of any group are, and no error here
-//! stops the node.
+//! Invariant: a temporary file is refused before it causes the shortage that its user has named,
+//! and no error here stops the node.
 
 use crate::NodeHandle;
 use crate::storage::free_space::FreeSpace;
@@ -17,7 +17,7 @@ use store::{Engine, Shortage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const FOLDER: &str = "temporary";
-/// Free space that temporary files leave above the first shortage, for what groups write meanwhile.
+/// Free space that temporary files leave above a shortage, for what groups write meanwhile.
 const MARGIN_BYTES: u64 = 64 << 20;
 /// The disk is measured whenever so much was written.
 const MEASURED_BYTES: u64 = 1 << 20;
@@ -40,6 +40,7 @@ pub struct TemporaryFile {
     file: File,
     _descriptor: OwnedSemaphorePermit,
     length: u64,
+    avoided: Shortage,
     all: Arc<TemporaryFiles>,
 }
 
@@ -50,8 +51,8 @@ impl TemporaryFiles {
         Arc::new(TemporaryFiles { disk, engine, descriptors, made, used_bytes, unmeasured_bytes })
     }
 
-    fn create(self: &Arc<Self>) -> Result<TemporaryFile> {
-        self.check_room(0)?;
+    fn create(self: &Arc<Self>, avoided: Shortage) -> Result<TemporaryFile> {
+        self.check_room(0, avoided)?;
         let _descriptor = Arc::clone(&self.descriptors).try_acquire_owned().map_err(|_| {
             let why = format!("this node has {FILES_MAX} temporary files open already");
             Error::new(ErrorKind::QuotaExceeded, why)
@@ -64,12 +65,12 @@ impl TemporaryFiles {
         options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
         let file = options.open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(TemporaryFile { file, _descriptor, length: 0, all: Arc::clone(self) })
+        Ok(TemporaryFile { file, _descriptor, length: 0, avoided, all: Arc::clone(self) })
     }
 
-    fn check_room(&self, bytes: u64) -> Result<()> {
+    fn check_room(&self, bytes: u64, avoided: Shortage) -> Result<()> {
         let free = self.disk.left_beside(&*self.engine).map_err(Error::other)?;
-        let shortage = Shortage::Streams.begins_below(self.disk.reserve_bytes);
+        let shortage = avoided.begins_below(self.disk.reserve_bytes);
         let kept = shortage.saturating_add(MARGIN_BYTES);
         if free.saturating_sub(bytes) < kept {
             let (free, kept) = (free >> 20, kept >> 20);
@@ -88,7 +89,7 @@ impl TemporaryFile {
     pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
         let more = bytes.len() as u64;
         if self.all.unmeasured_bytes.fetch_add(more, Relaxed) + more >= MEASURED_BYTES {
-            self.all.check_room(more)?;
+            self.all.check_room(more, self.avoided)?;
         }
         self.file.write_all_at(bytes, self.length)?;
         self.length += more;
@@ -112,12 +113,13 @@ impl Drop for TemporaryFile {
 }
 
 impl NodeHandle {
-    /// An empty file under the data directory. Its calls block.
+    /// An empty file under the data directory, which never grows so far that the `avoided` shortage
+    /// begins. Its calls block.
     ///
     /// # Errors
     /// As for [`TemporaryFile::append`].
-    pub fn temporary_file(&self) -> Result<TemporaryFile> {
-        self.shared.temporary.as_ref().ok_or(ErrorKind::Unsupported)?.create()
+    pub fn temporary_file(&self, avoided: Shortage) -> Result<TemporaryFile> {
+        self.shared.temporary.as_ref().ok_or(ErrorKind::Unsupported)?.create(avoided)
     }
 
     /// The size of all temporary files that exist now.
@@ -139,12 +141,13 @@ mod tests {
         let disk = FreeSpace { directory: directory.path().to_owned(), reserve_bytes, pretended };
         let engine: Arc<dyn Engine> = Arc::new(store::MemEngine::new());
         let all = TemporaryFiles::new(disk, &engine);
-        let mut file = all.create().expect("there is room");
+        let create = || all.create(Shortage::Streams);
+        let mut file = create().expect("there is room");
         file.append(b"one ").and_then(|()| file.append(b"two")).expect("there is room");
         let names = std::fs::read_dir(directory.path().join(FOLDER)).expect("it was made");
         assert_eq!((names.count(), all.used_bytes.load(Relaxed)), (0, 7));
 
-        let others: Vec<_> = std::iter::from_fn(|| all.create().ok()).take(FILES_MAX).collect();
+        let others: Vec<_> = std::iter::from_fn(|| create().ok()).take(FILES_MAX).collect();
         assert_eq!(others.len(), FILES_MAX - 1);
         drop(others);
 
@@ -152,9 +155,11 @@ mod tests {
         assert_eq!(Shortage::of(left, reserve_bytes, Shortage::None), Shortage::None);
         std::fs::write(free, left.to_string()).expect("write");
         let block = vec![0; MEASURED_BYTES as usize];
-        for refused in [file.append(&block), file.append(b"1"), all.create().map(drop)] {
+        for refused in [file.append(&block), file.append(b"1"), create().map(drop)] {
             assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::StorageFull));
         }
+        let urgent = all.create(Shortage::Keys).and_then(|mut file| file.append(&block));
+        urgent.expect("keys have room");
         let mut read = [0; 3];
         file.read_at(&mut read, 4).expect("it stays readable");
         assert_eq!(&read, b"two");

@@ -2,15 +2,20 @@
 
 use node::{NodeHandle, TemporaryFile};
 use std::io::{Error, ErrorKind};
-use transactions::spill::{Scratch, ScratchFile, SpillError};
+use store::Shortage;
+use transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
 pub(crate) struct NodeScratch(pub(crate) NodeHandle);
 
 struct NodeFile(TemporaryFile);
 
 impl Scratch for NodeScratch {
-    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError> {
-        Ok(Box::new(NodeFile(self.0.temporary_file().map_err(spill_error)?)))
+    fn create(&self, purpose: Purpose) -> Result<Box<dyn ScratchFile>, SpillError> {
+        let avoided = match purpose {
+            Purpose::Ordinary => Shortage::Streams,
+            Purpose::FreesSpace => Shortage::Keys,
+        };
+        Ok(Box::new(NodeFile(self.0.temporary_file(avoided).map_err(spill_error)?)))
     }
 }
 

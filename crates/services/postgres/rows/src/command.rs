@@ -387,7 +387,6 @@ impl Proposable for Command {
             Command::Part { .. } => true,
             Command::Stage(command) => command.takes_space(),
             Command::Shard(ShardCommand::Arrive { .. } | ShardCommand::Reserve { .. }) => true,
-            Command::Hold { at, .. } => at.is_some(),
             // What is prepared can always be resolved.
             _ => false,
         };

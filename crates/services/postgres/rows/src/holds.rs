@@ -1,8 +1,8 @@
 //! Holds: a member keeps the horizon from passing a snapshot that it still uses.
 //!
 //! The member renews its hold regularly. One that was not renewed for the retention time lapses,
-//! so a dead member keeps no versions for long. While disk space is short, renewals are refused and
-//! the retention time is short: long readers fail, and the space comes back.
+//! so a dead member keeps no versions for long. While disk space is short, the retention time is
+//! shorter than the pause between usual renewals: long readers fail, and the space comes back.
 //!
 //! Invariant: the horizon that the leader proposes never passes a hold that has not lapsed.
 

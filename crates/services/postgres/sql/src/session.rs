@@ -360,6 +360,11 @@ impl Session {
         self.first_view
     }
 
+    /// Whether a request runs in a transaction that only deletes. It must work on a short disk.
+    pub fn frees_space(&self) -> bool {
+        self.task.is_some() && self.context.frees_space()
+    }
+
     /// Answers [`Need::Commit`].
     pub fn provide_outcome(&mut self, outcome: Outcome) {
         match &mut self.errand {

@@ -254,6 +254,7 @@ impl SessionRunner {
             let (after, turn) = self.turn(client, session, now).await?;
             session = after;
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());
+            self.snapshot_use.set_frees_space(session.frees_space());
             self.release_tables(&mut session).await;
             if !matches!(turn, Turn::Need(Need::LocalLock(_) | Need::ClusterLocks(_) | Need::View))
             {

@@ -2,17 +2,23 @@
 //!
 //! Each session notes its oldest snapshot in memory. A task logs the oldest of those that are in
 //! use for long, in all groups, and renews that. A short transaction logs nothing.
+//!
+//! On a short disk, a hold lapses before its next renewal. Only that of a running DELETE is renewed
+//! often enough.
 
 use crate::limits::{CLUSTER_TIMEOUT, HOLD_RENEWALS, LONGEST_HOLD, RENEWALS_UNHELD};
 use crate::{Tables, lock};
 use clocks::{GroupId, Monotonic};
-use rows::limits::{RETENTION, STAGES_LEVEL};
+use rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL};
 use rows::{Command, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tasks::join::all;
 use tasks::{Host, SharedHost};
+
+/// How often the hold of a transaction that frees space is renewed, and from which age on.
+const URGENT_INTERVAL: Duration = Duration::from_secs(SHORT_RETENTION.as_secs() / 5);
 
 /// When snapshots are held.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +62,17 @@ struct Use {
     since: Monotonic,
     /// Another session has taken the snapshot, at an unknown time.
     is_imported: bool,
+    frees_space: bool,
+}
+
+impl Use {
+    fn new(host: &dyn Host, at: Timestamp) -> Use {
+        Use { at, since: host.now(), is_imported: false, frees_space: false }
+    }
+
+    fn is_urgent(self, now: Monotonic) -> bool {
+        self.frees_space && now.since(self.since) >= URGENT_INTERVAL
+    }
 }
 
 /// The oldest snapshot that one session uses, until this is dropped.
@@ -64,6 +81,7 @@ pub struct SnapshotUse {
     session: u64,
     slot: Slot,
     at: Option<Timestamp>,
+    frees_space: bool,
 }
 
 impl SnapshotUse {
@@ -72,20 +90,28 @@ impl SnapshotUse {
     pub fn new(tables: &Arc<Tables>, session: u64) -> SnapshotUse {
         let slot = Slot::default();
         lock(&tables.holds.sessions).insert(session, Arc::clone(&slot));
-        SnapshotUse { tables: Arc::clone(tables), session, slot, at: None }
+        SnapshotUse { tables: Arc::clone(tables), session, slot, at: None, frees_space: false }
     }
 
     /// Must be called soon after a snapshot was taken. `None`: the session uses none.
     pub fn set(&mut self, host: &dyn Host, at: Option<Timestamp>) {
         if std::mem::replace(&mut self.at, at) != at {
-            *lock(&self.slot) = at.map(|at| Use { at, since: host.now(), is_imported: false });
+            let frees_space = self.frees_space;
+            *lock(&self.slot) = at.map(|at| Use { frees_space, ..Use::new(host, at) });
+        }
+    }
+
+    /// Says whether the session is deleting rows, so that its hold must outlast a short disk.
+    pub fn set_frees_space(&mut self, frees_space: bool) {
+        if std::mem::replace(&mut self.frees_space, frees_space) != frees_space {
+            lock(&self.slot).iter_mut().for_each(|used| used.frees_space = frees_space);
         }
     }
 
     /// Holds a snapshot at once, since it may be old already.
     pub async fn import(&mut self, host: &dyn Host, at: Timestamp) {
         self.at = Some(at);
-        *lock(&self.slot) = Some(Use { at, since: host.now(), is_imported: true });
+        *lock(&self.slot) = Some(Use { is_imported: true, ..Use::new(host, at) });
         self.tables.renew_holds(host).await;
     }
 }
@@ -98,9 +124,15 @@ impl Drop for SnapshotUse {
 
 /// Works until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
+    let interval = tables.holds.interval();
+    let (step, mut waited) = (interval.min(URGENT_INTERVAL), Duration::ZERO);
     loop {
-        host.pause(tables.holds.interval()).await;
-        tables.renew_holds(&*host).await;
+        host.pause(step).await;
+        waited += step;
+        if waited >= interval || tables.holds.has_urgent(host.now()) {
+            waited = Duration::ZERO;
+            tables.renew_holds(&*host).await;
+        }
     }
 }
 
@@ -109,17 +141,18 @@ impl Holds {
         self.limits.retention / HOLD_RENEWALS
     }
 
+    fn has_urgent(&self, now: Monotonic) -> bool {
+        lock(&self.sessions).values().any(|slot| lock(slot).is_some_and(|used| used.is_urgent(now)))
+    }
+
     /// The snapshots that need a hold, the oldest first.
     fn due(&self, now: Monotonic) -> Vec<HeldSnapshot> {
         let due = |(session, slot): (&u64, &Slot)| {
-            let Use { at, since, is_imported } = (*lock(slot))?;
-            let age = now.since(since);
-            let is_old = is_imported || age >= self.interval() * RENEWALS_UNHELD;
-            (is_old && age < self.limits.longest).then_some(HeldSnapshot {
-                session: *session,
-                at,
-                age,
-            })
+            let used = (*lock(slot))?;
+            let age = now.since(used.since);
+            let is_old = used.is_imported || age >= self.interval() * RENEWALS_UNHELD;
+            let is_due = (is_old || used.is_urgent(now)) && age < self.limits.longest;
+            is_due.then_some(HeldSnapshot { session: *session, at: used.at, age })
         };
         let mut due: Vec<HeldSnapshot> = lock(&self.sessions).iter().filter_map(due).collect();
         due.sort_by_key(|held| held.at);

@@ -8,5 +8,5 @@ mod scratch;
 mod spool;
 
 pub use block_file::{BLOCK_BYTES, BlockFile};
-pub use scratch::{MemoryScratch, Scratch, ScratchFile, SpillError, TempSpace};
+pub use scratch::{MemoryScratch, Purpose, Scratch, ScratchFile, SpillError, TempSpace};
 pub use spool::{Records, Spool};

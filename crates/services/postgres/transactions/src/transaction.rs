@@ -72,6 +72,8 @@ pub struct Transaction {
     /// The last moment of a read that is checked.
     last_read: Timestamp,
     writes: WriteSet,
+    /// One of the writes was no deletion.
+    has_put: bool,
     /// The writes that it sees while it reads from a snapshot.
     pinned: Option<Pinned>,
     /// For each statement that runs now, the innermost last: the number of the first write since
@@ -105,6 +107,7 @@ impl Transaction {
             key_reads: KeyReads::default(),
             last_read: Timestamp::default(),
             writes: WriteSet::default(),
+            has_put: false,
             pinned: None,
             earlier: Vec::new(),
             last_found: None,
@@ -377,6 +380,7 @@ impl Transaction {
     }
 
     pub fn put(&mut self, key: Bytes, value: Bytes) {
+        self.has_put = true;
         self.writes.write(key, Some(value));
     }
 
@@ -384,6 +388,7 @@ impl Transaction {
     pub fn put_sorted(&mut self, rows: Vec<Row>, space: &TempSpace) -> Result<(), SpillError> {
         let is_local = rows.first().is_some_and(|(key, _)| self.local.contains(&storage_of(key)));
         if self.may_stage && !is_local {
+            self.has_put = true;
             return self.writes.write_run(rows, space);
         }
         rows.into_iter().for_each(|(key, value)| self.put(key, value));
@@ -481,6 +486,11 @@ impl Transaction {
     /// Whether it has something to commit.
     pub fn has_writes(&self) -> bool {
         self.is_sealed || self.writes.top() > 0
+    }
+
+    /// Whether it has written a row, also one that it has rolled back. Deletions do not count.
+    pub fn has_put(&self) -> bool {
+        self.has_put
     }
 
     /// The command that commits this transaction. One without writes needs none.

@@ -73,8 +73,8 @@ fn a_restored_cluster_has_no_holds() {
 }
 
 #[test]
-fn on_a_short_disk_a_hold_can_only_end() {
+fn a_short_disk_rejects_no_hold() {
     let [renewal, end] = [Some(1), None].map(|at| hold(1, at).needs());
-    assert_eq!((renewal.takes_space, end.takes_space), (true, false));
+    assert_eq!((renewal.takes_space, end.takes_space), (false, false));
     assert_eq!((renewal.feature_level, end.feature_level), (STAGES_LEVEL, STAGES_LEVEL));
 }

@@ -1,7 +1,7 @@
 //! Where a statement puts what exceeds its memory.
 
 use mutants::Threshold;
-use transactions::spill::TempSpace;
+use transactions::spill::{Purpose, TempSpace};
 
 use super::Context;
 use crate::outcome::Result;
@@ -19,6 +19,13 @@ impl Context {
     /// For a statement that is about to spill. It first leaves a thread that others wait for.
     pub(crate) fn temp_space(&self) -> Result<TempSpace> {
         self.work.give_way()?;
-        Ok(TempSpace { limit: self.settings.temp_file_limit, ..self.temp_space.clone() })
+        let purpose = if self.frees_space() { Purpose::FreesSpace } else { Purpose::Ordinary };
+        Ok(TempSpace { limit: self.settings.temp_file_limit, purpose, ..self.temp_space.clone() })
+    }
+
+    /// Whether the transaction only deletes, as far as is known.
+    pub(crate) fn frees_space(&self) -> bool {
+        let transaction = &self.transaction;
+        transaction.deletes && transaction.rows.as_ref().is_some_and(|rows| !rows.has_put())
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct TransactionState {
     pub(super) base: Option<Base>,
     /// It creates, renames or drops a database.
     pub(crate) changes_databases: bool,
+    /// One of its statements is a DELETE.
+    pub(crate) deletes: bool,
     /// The host has staged its bulk.
     pub(crate) is_staged: bool,
     /// Locks that end with it.

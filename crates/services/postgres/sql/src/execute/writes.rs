@@ -288,6 +288,7 @@ fn update_rows(
 
 fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("DELETE")?;
+    context.transaction.deletes = true;
     let width = delete.table.columns.len();
     let targets = targets(&delete.source, width, context)?;
     let (mut rows, mut count) = (RowSpool::default(), 0_usize);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{ShrunkThresholds, Threshold};
 use sql::{Need, Outcome, Request, Step};
-use transactions::spill::{Scratch, ScratchFile, SpillError};
+use transactions::spill::{MemoryScratch, Purpose, Scratch, ScratchFile, SpillError};
 
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
@@ -198,9 +198,24 @@ fn a_statement_takes_few_blocks_of_a_sequence() {
 struct FullDisk;
 
 impl Scratch for FullDisk {
-    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError> {
-        Err(SpillError::DiskFull("no space left on device".to_owned()))
+    fn create(&self, purpose: Purpose) -> Result<Box<dyn ScratchFile>, SpillError> {
+        match purpose {
+            Purpose::Ordinary => Err(SpillError::DiskFull("no space left on device".to_owned())),
+            Purpose::FreesSpace => MemoryScratch.create(purpose),
+        }
     }
+}
+
+#[test]
+fn only_a_transaction_that_frees_space_spills_on_a_full_disk() {
+    let _shrunk = spill_early(1000);
+    let (mut client, _) = clients(Nodes::One, FILLED);
+    client.session.set_scratch(Arc::new(FullDisk));
+    works(&mut client, "begin; insert into t values (0, 0)");
+    fails(&client.query("delete from t", ""), "53100");
+    works(&mut client, "rollback");
+    works(&mut client, "delete from t where id > 1");
+    run(&mut client, "select count(*) from t", "count\n1");
 }
 
 #[test]

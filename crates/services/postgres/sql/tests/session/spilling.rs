@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use mutants::{ShrunkThresholds, Threshold};
 use sql::Interrupt;
 use transactions::Phase;
-use transactions::spill::{Scratch, ScratchFile, SpillError};
+use transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
@@ -38,7 +38,7 @@ struct File {
 }
 
 impl Scratch for Disk {
-    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError> {
+    fn create(&self, _: Purpose) -> Result<Box<dyn ScratchFile>, SpillError> {
         Ok(Box::new(File { watcher: self.0.clone(), bytes: Vec::new() }))
     }
 }

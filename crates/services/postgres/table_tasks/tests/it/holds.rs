@@ -74,6 +74,24 @@ fn short_transactions_and_older_feature_levels_log_no_hold() {
 }
 
 #[test]
+fn the_snapshot_of_a_delete_is_renewed_within_the_retention_of_a_short_disk() {
+    let (mut cluster, rows) = three_groups();
+    cluster.raise_rules(STAGES_LEVEL);
+    let client = Client::of(&cluster, 1);
+    cluster.begin_member(&client, 1);
+    let (at, _) = cluster.run(client.read(&rows));
+    let mut used = SnapshotUse::new(&client.tables, 7);
+    used.set(&*client.host, Some(at));
+    used.set_frees_space(true);
+    for _ in 0..3 {
+        let so_far = logged(&cluster);
+        cluster.pass(rows::limits::SHORT_RETENTION / 2);
+        assert!(logged(&cluster) > so_far);
+        assert_eq!(holds(&mut cluster), [Some(at); 3]);
+    }
+}
+
+#[test]
 fn an_imported_snapshot_is_held_at_once_and_not_beyond_the_limit() {
     let (mut cluster, rows) = three_groups();
     cluster.raise_rules(STAGES_LEVEL);

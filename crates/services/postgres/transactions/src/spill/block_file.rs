@@ -19,7 +19,7 @@ pub struct BlockFile {
 
 impl BlockFile {
     pub fn create(space: &TempSpace) -> Result<BlockFile, SpillError> {
-        let file = space.scratch.create()?;
+        let file = space.scratch.create(space.purpose)?;
         Ok(BlockFile { file, ends: Vec::new(), space: space.clone(), failure: None })
     }
 

@@ -16,10 +16,19 @@ pub enum SpillError {
     Failed(String),
 }
 
+/// What a temporary file is for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Purpose {
+    #[default]
+    Ordinary,
+    /// Its transaction only deletes, so it may have some of the room that a short disk keeps.
+    FreesSpace,
+}
+
 /// The host's place for temporary files.
 pub trait Scratch: Send + Sync {
     /// An empty file that vanishes when it is dropped.
-    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError>;
+    fn create(&self, purpose: Purpose) -> Result<Box<dyn ScratchFile>, SpillError>;
 }
 
 pub trait ScratchFile: Send + Sync {
@@ -34,7 +43,7 @@ pub trait ScratchFile: Send + Sync {
 pub struct MemoryScratch;
 
 impl Scratch for MemoryScratch {
-    fn create(&self) -> Result<Box<dyn ScratchFile>, SpillError> {
+    fn create(&self, _: Purpose) -> Result<Box<dyn ScratchFile>, SpillError> {
         Ok(Box::new(Vec::new()))
     }
 }
@@ -66,11 +75,13 @@ pub struct TempSpace {
     pub progress: Arc<Progress>,
     /// `temp_file_limit`, in bytes.
     pub limit: Option<u64>,
+    pub purpose: Purpose,
 }
 
 impl Default for TempSpace {
     fn default() -> TempSpace {
-        TempSpace { scratch: Arc::new(MemoryScratch), progress: Arc::default(), limit: None }
+        let (scratch, purpose) = (Arc::new(MemoryScratch), Purpose::Ordinary);
+        TempSpace { scratch, progress: Arc::default(), limit: None, purpose }
     }
 }
 
