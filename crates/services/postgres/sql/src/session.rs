@@ -110,7 +110,7 @@ pub struct Session {
     index_build: Option<Box<commands::IndexBuild>>,
     /// The host's answer to [`Need::Snapshot`].
     imported: Option<Box<ImportedView>>,
-    /// The timestamp of the open transaction's first view.
+    /// The timestamp of the first view that the open transaction still needs.
     first_view: Option<Timestamp>,
 }
 
@@ -442,6 +442,11 @@ impl Session {
 
     fn end_task(&mut self, task: Task) {
         self.context.temp_space.progress.begin(None);
+        // Many drivers leave a transaction open after a query, for hours.
+        if !self.context.needs_earlier_views() && !self.portals.values().any(|one| one.has_query())
+        {
+            self.first_view = None;
+        }
         if let Task::Extended(request) = task {
             self.answered = Some(request);
         }

@@ -427,6 +427,10 @@ impl Transaction {
         }
     }
 
+    pub fn has_checked_reads(&self) -> bool {
+        self.last_read > Timestamp::default()
+    }
+
     pub fn read_mark(&self) -> ReadMark {
         ReadMark { ranges: self.reads.mark(), keys: self.key_reads.next() }
     }

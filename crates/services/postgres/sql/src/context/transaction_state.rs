@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use transactions::Transaction;
 
-use super::Isolation;
 use super::other_changes::Base;
 use super::reliance::Reliance;
 use super::shared_locks::Held;
 use super::table_locks::TableLocks;
+use super::{Context, Isolation};
 use crate::plpgsql::cursors::Cursors;
 use crate::write::Deferred;
 
@@ -30,6 +30,8 @@ pub(crate) struct TransactionState {
     pub(crate) changes_databases: bool,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
+    /// Others may import one of its snapshots.
+    pub(crate) has_exported: bool,
     /// The host has staged its bulk.
     pub(crate) is_staged: bool,
     /// Locks that end with it.
@@ -49,5 +51,17 @@ impl TransactionState {
         assert!(self.held.is_empty(), "a transaction frees its locks before it ends");
         let Self { isolation, read_only, start, .. } = *self;
         *self = Self { isolation, read_only, start, ..Self::default() };
+    }
+}
+
+impl Context {
+    /// Whether a later statement or the commit depends on a view that the transaction has had.
+    pub(crate) fn needs_earlier_views(&self) -> bool {
+        let state = &self.transaction;
+        state.isolation != Isolation::ReadCommitted
+            || state.has_exported
+            || !state.held.is_empty()
+            || !state.cursors.is_empty()
+            || state.rows.as_ref().is_some_and(|rows| rows.has_writes() || rows.has_checked_reads())
     }
 }

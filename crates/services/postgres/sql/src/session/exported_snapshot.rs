@@ -76,6 +76,7 @@ impl Context {
             is_serializable: self.transaction.isolation == Isolation::Serializable,
             is_read_only: self.transaction.read_only,
         };
+        self.transaction.has_exported = true;
         Ok(exported.identifier())
     }
 }

@@ -121,6 +121,11 @@ impl Portal {
             if !query.is_detached())
     }
 
+    /// Whether it has rows to read, in any view.
+    pub(super) fn has_query(&self) -> bool {
+        matches!(&self.running, Some(Running::Rows { rows: Rows::Cursor(_), .. }))
+    }
+
     /// Its query, unless all rows are read, and the run that this needs.
     fn query_mut(&mut self) -> Option<(&mut Restartable, &mut Run)> {
         match &mut self.running {

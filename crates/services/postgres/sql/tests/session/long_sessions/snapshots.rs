@@ -24,6 +24,24 @@ fn an_importer_at_another_node_sees_the_rows_and_definitions_of_that_moment() {
 }
 
 #[test]
+fn an_idle_transaction_holds_a_snapshot_only_if_it_needs_one() {
+    let mut client = MemoryHost::default().connect();
+    setup(&mut client, &["create table t as select generate_series(1, 500) as id"]);
+    for (statements, holds) in [
+        (&["begin", "table t"][..], false),
+        (&[REPEATABLE, "table t"], true),
+        (&["begin", "delete from t where id = 1", "table t"], true),
+        (&["begin", "select from t where id = 1 for update", "table t"], true),
+        (&["begin", "declare c cursor for select * from t", "fetch c", "table t"], true),
+        (&["begin", "select pg_export_snapshot()", "table t"], true),
+    ] {
+        setup(&mut client, statements);
+        assert_eq!(client.session.oldest_snapshot().is_some(), holds, "{statements:?}");
+        setup(&mut client, &["rollback"]);
+    }
+}
+
+#[test]
 fn imports_are_refused_as_by_postgresql() {
     let mut host = MemoryHost::default();
     let mut client = host.connect();
