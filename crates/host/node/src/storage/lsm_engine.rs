@@ -20,6 +20,7 @@ mod merges;
 mod record_cache;
 mod room;
 mod table_files;
+mod table_set;
 mod value_files;
 mod value_repair;
 
@@ -33,7 +34,7 @@ use backpressure::Relief;
 use bytes::Bytes;
 use clocks::GroupId;
 use lsm_tree::config::RestartIntervalPolicy;
-use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, Guard, SequenceNumberCounter};
+use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, SequenceNumberCounter};
 use memtable::{Change, Memtable};
 use merges::Reclaimed;
 use record_cache::RecordCache;
@@ -51,6 +52,7 @@ use store::{
     Checkpoint, Checkpoints, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot,
     Flushed, Gaps, Pair, Shortage, WriteBatch,
 };
+use table_set::{Replaced, TableSet};
 use value_files::{ValueFiles, ValueFlush};
 
 /// Resource limits of the engine.
@@ -140,6 +142,7 @@ struct Shared {
     /// Locked while the memtable is changed.
     writer: Mutex<()>,
     snapshots: Mutex<Snapshots>,
+    replaced: Mutex<Vec<Replaced>>,
     chores: Mutex<Chores>,
     chore_done: Condvar,
     chore_wanted: Condvar,
@@ -149,6 +152,7 @@ struct Shared {
 /// gets. It may briefly be in both, with the same value.
 struct Snapshots {
     memtable: Arc<Memtable>,
+    tables: Arc<TableSet>,
     /// Number of open snapshots for each mark. A snapshot sees the tables with numbers below its
     /// mark.
     open: BTreeMap<u64, usize>,
@@ -207,7 +211,8 @@ impl LsmEngine {
             .map_err(|error| checks::failed_to_open(directory, error, &damage))?;
         sequence.fetch_max(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let values = ValueFiles::open(directory, &tree, Arc::clone(&damage))?;
-        let snapshots = Snapshots { memtable: Arc::default(), open: BTreeMap::new() };
+        let tables = TableSet::of(&tree);
+        let snapshots = Snapshots { memtable: Arc::default(), tables, open: BTreeMap::new() };
         let shared = Arc::new(Shared {
             tree,
             values,
@@ -221,6 +226,7 @@ impl LsmEngine {
             unfinished: Mutex::default(),
             writer: Mutex::default(),
             snapshots: Mutex::new(snapshots),
+            replaced: Mutex::default(),
             chores: Mutex::default(),
             chore_done: Condvar::new(),
             chore_wanted: Condvar::new(),
@@ -234,9 +240,9 @@ impl LsmEngine {
         let mut snapshots = lock(&self.shared.snapshots);
         let mark = self.shared.sequence.get();
         *snapshots.open.entry(mark).or_default() += 1;
-        let memtable = Arc::clone(&snapshots.memtable);
+        let (memtable, tables) = (Arc::clone(&snapshots.memtable), Arc::clone(&snapshots.tables));
         drop(snapshots);
-        LsmSnapshot { shared: Arc::clone(&self.shared), memtable, mark }
+        LsmSnapshot { shared: Arc::clone(&self.shared), memtable, tables, mark }
     }
 }
 
@@ -321,7 +327,7 @@ impl Engine for LsmEngine {
 
     fn disk_bytes(&self) -> u64 {
         let shared = &*self.shared;
-        shared.tree.disk_space() + shared.values.bytes() + shared.memtable().bytes()
+        shared.tables().bytes + shared.values.bytes() + shared.memtable().bytes()
     }
 
     fn room_before(&self, shortage: Shortage) -> u64 {
@@ -435,6 +441,7 @@ impl Shared {
             flush.abandon();
             return written;
         }
+        self.publish_tables();
         // Snapshots from now on have a later mark.
         flush.publish(self.sequence.next());
         Ok(())
@@ -531,6 +538,7 @@ fn last_changes(mut changes: Vec<Change>) -> Vec<Change> {
 struct LsmSnapshot {
     shared: Arc<Shared>,
     memtable: Arc<Memtable>,
+    tables: Arc<TableSet>,
     mark: u64,
 }
 
@@ -549,15 +557,15 @@ impl LsmSnapshot {
             Bound::Unbounded => None,
         };
         let near = checks::Near::new(near.unwrap_or_default());
-        let tables = (!is_empty(from, to))
-            .then(|| self.shared.tree.range::<&[u8], _>((from, to), self.mark, None));
+        let tables = (!is_empty(from, to)).then(|| self.tables.range((from, to), self.mark));
         let mut failure = None;
         tables.into_iter().flatten().map(move |found| {
             // Behind an error, the tree would go on without a table, and show what that replaced.
             failure.clone().map_or(Ok(()), Err)?;
-            let (key, value) = found.into_inner().map_err(|error| {
+            let found = found.map_err(|error| {
                 failure.insert(self.shared.read_failed(error, near.key())).clone()
             })?;
+            let (key, value) = (found.key.user_key, found.value);
             let value = detached(Bytes::from(value), BLOCK_BYTES);
             let value = self.shared.values.resolve(&key, value)?;
             Ok((Bytes::from(key), value))
@@ -572,7 +580,7 @@ impl EngineSnapshot for LsmSnapshot {
         if let Some(value) = self.memtable.get(hashed).or_else(|| records.get(hashed, flushes)) {
             return Ok(value);
         }
-        let value = self.shared.tree.get(key, self.mark);
+        let value = self.tables.get(key, self.mark);
         let value = value.map_err(|error| self.shared.read_failed(error, key))?;
         let value = value.map(|value| detached(Bytes::from(value), BLOCK_BYTES));
         let value = value.map(|value| self.shared.values.resolve(key, value)).transpose()?;

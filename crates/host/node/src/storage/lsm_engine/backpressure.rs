@@ -89,7 +89,7 @@ impl Shared {
             if let Some(failure) = &chores.failure {
                 return Err(failure.clone());
             }
-            let is_merged = self.tree.l0_run_count() <= self.limits.unmerged_tables;
+            let is_merged = self.tables().unmerged <= self.limits.unmerged_tables;
             if is_merged || chores.without_room.is_some() {
                 return Ok(());
             }

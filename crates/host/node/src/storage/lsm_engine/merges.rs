@@ -132,9 +132,9 @@ impl Shared {
                     return Err(Failure::NoRoom);
                 }
                 self.merge_by(sinking)?;
-                // The merged tables take room until then.
-                self.release_merged()?;
             }
+            // The merged tables take room until then.
+            self.release_merged()?;
             self.chore_done.notify_all();
             let chores = lock(&self.chores);
             if self.tree.current_version().id() == before || chores.wanted || chores.stopping {
@@ -194,7 +194,9 @@ impl Shared {
 
     fn merging(&self, merge: impl FnOnce() -> lsm_tree::Result<()>) -> Result<(), Failure> {
         self.making_tables(|| {
-            merge()?;
+            let merged = merge();
+            self.publish_tables();
+            merged?;
             Ok(self.tree.current_version().iter_tables().map(|table| table.id()).collect())
         })
     }
@@ -355,6 +357,8 @@ impl Shared {
         let directory = &self.tree.tree_config().path;
         let mark = self.oldest_mark();
         self.values.release(mark)?;
-        self.tree.get_version_history_lock().maintenance(directory, mark).map_err(failed)
+        self.tree.get_version_history_lock().maintenance(directory, mark).map_err(failed)?;
+        self.end_table_sets(mark);
+        Ok(())
     }
 }

@@ -67,3 +67,16 @@ fn many_writes_or_deletions_go_down() {
         assert!(tables(&engine).is_disjoint(&before));
     }
 }
+
+#[test]
+fn reads_and_writes_go_on_while_the_tree_changes_its_list_of_tables() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, _) = resting(directory.path());
+    let _syncing = engine.shared.tree.get_version_history_lock();
+    let mut batch = WriteBatch::default();
+    batch.delete(numbered(0));
+    engine.write(batch).expect("write");
+    let snapshot = engine.snapshot();
+    assert!(snapshot.get(&numbered(1)).expect("get").is_some());
+    assert_eq!(everything(&*snapshot).len(), RESTING as usize - 1);
+}
