@@ -56,6 +56,8 @@ pub enum Command {
     Hold {
         member: NodeId,
         at: Option<Timestamp>,
+        /// The snapshot's transaction only deletes, so a short disk takes this hold.
+        frees_space: bool,
     },
     Shard(ShardCommand),
     Stage(StageCommand),
@@ -70,6 +72,7 @@ const RESOLVE: u8 = 85;
 const FORGET: u8 = 86;
 const ADVANCE: u8 = 87;
 const HOLD: u8 = 105;
+const HOLD_FOR_DELETION: u8 = 106;
 
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -304,7 +307,11 @@ impl Command {
             code if StageCommand::CODES.contains(&code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
             }
-            HOLD => Command::Hold { member: NodeId(get_u64(input)?), at: get_timestamp(input)? },
+            code @ (HOLD | HOLD_FOR_DELETION) => Command::Hold {
+                member: NodeId(get_u64(input)?),
+                at: get_timestamp(input)?,
+                frees_space: code == HOLD_FOR_DELETION,
+            },
             code => Command::Shard(ShardCommand::decode(code, input)?),
         };
         if bytes.is_empty() { Ok(command) } else { Err(DecodeError("bytes follow its end")) }
@@ -354,8 +361,8 @@ impl Proposable for Command {
                 out.put_u8(ADVANCE);
                 out.put_u64(clock.0);
             }
-            Command::Hold { member, at } => {
-                out.put_u8(HOLD);
+            Command::Hold { member, at, frees_space } => {
+                out.put_u8(if *frees_space { HOLD_FOR_DELETION } else { HOLD });
                 out.put_u64(member.0);
                 put_timestamp(out, *at);
             }
@@ -387,6 +394,7 @@ impl Proposable for Command {
             Command::Part { .. } => true,
             Command::Stage(command) => command.takes_space(),
             Command::Shard(ShardCommand::Arrive { .. } | ShardCommand::Reserve { .. }) => true,
+            Command::Hold { at, frees_space, .. } => at.is_some() && !frees_space,
             // What is prepared can always be resolved.
             _ => false,
         };

@@ -2,7 +2,7 @@
 //!
 //! The member renews its hold regularly. One that was not renewed for the retention time lapses,
 //! so a dead member keeps no versions for long. While disk space is short, the retention time is
-//! shorter than the pause between usual renewals: long readers fail, and the space comes back.
+//! short, and only a transaction that deletes can renew: long readers fail, and space comes back.
 //!
 //! Invariant: the horizon that the leader proposes never passes a hold that has not lapsed.
 

@@ -422,7 +422,7 @@ impl Machine for RowMachine {
                 batch.hash.note("advanced", &self.main.clock.0.to_be_bytes());
                 Outcome::Done
             }
-            Command::Hold { member, at } => {
+            Command::Hold { member, at, .. } => {
                 self.hold_snapshot(batch, member, at);
                 Outcome::Done
             }

@@ -85,6 +85,7 @@ pub fn spill_error(error: SpillError) -> Error {
     match error {
         SpillError::DiskFull(reason) => {
             Error::new(state::DISK_FULL, format!("could not write to a temporary file: {reason}"))
+                .hint("Work on fewer rows at a time. TRUNCATE needs no temporary space.")
         }
         SpillError::OverLimit(bytes) => {
             let kib = bytes >> 10;

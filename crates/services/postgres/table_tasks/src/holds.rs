@@ -3,12 +3,13 @@
 //! Each session notes its oldest snapshot in memory. A task logs the oldest of those that are in
 //! use for long, in all groups, and renews that. A short transaction logs nothing.
 //!
-//! On a short disk, a hold lapses before its next renewal. Only that of a running DELETE is renewed
-//! often enough.
+//! A short disk rejects holds, and keeps versions for seconds only. So the snapshot of a running
+//! DELETE is renewed often, and held alone if the usual hold is rejected.
 
 use crate::limits::{CLUSTER_TIMEOUT, HOLD_RENEWALS, LONGEST_HOLD, RENEWALS_UNHELD};
 use crate::{Tables, lock};
 use clocks::{GroupId, Monotonic};
+use replica::RequestError;
 use rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL};
 use rows::{Command, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +52,8 @@ pub(crate) struct Holds {
     sessions: Mutex<BTreeMap<u64, Slot>>,
     /// Groups in which this member may have a hold.
     groups: Mutex<BTreeSet<GroupId>>,
+    /// When a transaction of this member last found no place for its stage.
+    crowded_at: Mutex<Option<Monotonic>>,
 }
 
 /// Each session has a lock of its own, so that short transactions share none.
@@ -129,7 +132,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     loop {
         host.pause(step).await;
         waited += step;
-        if waited >= interval || tables.holds.has_urgent(host.now()) {
+        if waited >= interval || tables.holds.urgent(host.now()).is_some() {
             waited = Duration::ZERO;
             tables.renew_holds(&*host).await;
         }
@@ -141,8 +144,19 @@ impl Holds {
         self.limits.retention / HOLD_RENEWALS
     }
 
-    fn has_urgent(&self, now: Monotonic) -> bool {
-        lock(&self.sessions).values().any(|slot| lock(slot).is_some_and(|used| used.is_urgent(now)))
+    /// On a short disk, the stages that take the places may be waiting for the horizon. A hold
+    /// would then keep them there for ever.
+    pub(crate) fn note_crowded(&self, now: Monotonic) {
+        *lock(&self.crowded_at) = Some(now);
+    }
+
+    /// The oldest snapshot that is to outlast a short disk.
+    fn urgent(&self, now: Monotonic) -> Option<Timestamp> {
+        if lock(&self.crowded_at).is_some_and(|at| now.since(at) < URGENT_INTERVAL) {
+            return None;
+        }
+        let urgent = |slot: &Slot| lock(slot).filter(|used| used.is_urgent(now));
+        lock(&self.sessions).values().filter_map(urgent).map(|used| used.at).min()
     }
 
     /// The snapshots that need a hold, the oldest first.
@@ -199,7 +213,6 @@ impl Tables {
     /// Logs this member's holds, and ends those that it no longer needs. What fails is sent again
     /// with the next renewal, or lapses.
     async fn renew_holds(&self, host: &dyn Host) {
-        let timeout = self.holds.interval().min(CLUSTER_TIMEOUT);
         let mut sent = BTreeMap::new();
         loop {
             let wanted = self.wanted_holds(host).into_iter().map(|(group, held)| (group, held.at));
@@ -211,15 +224,26 @@ impl Tables {
                 return;
             }
             *lock(&self.holds.groups) = wanted.keys().copied().collect();
-            let send = async |group| {
-                let hold = Command::Hold { member: host.member(), at: wanted.get(&group).copied() };
-                let written = host.write_within::<Command>(None, group, hold.into(), timeout).await;
-                if let Err(error) = written {
-                    tracing::debug!(%group, "a snapshot is not held: {error}");
-                }
-            };
+            let send = |group| self.send_hold(host, group, wanted.get(&group).copied());
             all(groups.into_iter().map(send)).await;
             sent = wanted;
+        }
+    }
+
+    async fn send_hold(&self, host: &dyn Host, group: GroupId, at: Option<Timestamp>) {
+        let timeout = self.holds.interval().min(CLUSTER_TIMEOUT);
+        let send = |at, frees_space| {
+            let hold = Command::Hold { member: host.member(), at, frees_space };
+            host.write_within::<Command>(None, group, hold.into(), timeout)
+        };
+        let mut written = send(at, false).await;
+        if matches!(written, Err(RequestError::NoSpace))
+            && let Some(urgent) = self.holds.urgent(host.now())
+        {
+            written = send(Some(urgent), true).await;
+        }
+        if let Err(error) = written {
+            tracing::debug!(%group, "a snapshot is not held: {error}");
         }
     }
 }

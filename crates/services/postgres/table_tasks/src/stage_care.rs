@@ -9,6 +9,7 @@ use crate::limits::{CARE_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_PATIENCE};
 use crate::{Tables, lock};
 use clocks::{GroupId, LogIndex, Monotonic};
 use mutants::Threshold;
+use replica::RequestError;
 use rows::limits::{STAGED_BYTES, STAGED_KEYS};
 use rows::{Command, Outcome, Reader, StageCommand, StageHolder, StageState, StageStatus, Staged};
 use std::collections::BTreeMap;
@@ -168,14 +169,12 @@ async fn discard_if_silent(
     host.write(group, Command::Stage(discard)).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// The stages take turns, so that short ones do not keep their places behind a long one. A short
-/// disk ends this, and the leader tries again ([`OrphanedStages`]).
+/// The stages take turns, so that short ones do not keep their places behind a long one. Those that
+/// a short disk rejects are left to the leader ([`OrphanedStages`]).
 async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
-    loop {
+    let mut has_folded = true;
+    while std::mem::take(&mut has_folded) {
         let decided: Vec<_> = stages_of(host, group)?.into_iter().filter(is_decided).collect();
-        if decided.is_empty() {
-            return Ok(());
-        }
         let horizon = Reader::open(&host.engine(), group).map(|reader| reader.horizon());
         let horizon = horizon.map_err(|error| error.to_string())?;
         for StageStatus { transaction, folds, state, .. } in decided {
@@ -184,10 +183,15 @@ async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
             let keeps_versions = matches!(state, StageState::Committed(at) if at > horizon);
             let fold = StageCommand::Fold { transaction, keys, bytes, keeps_versions };
             let pace = Pace::begin(host, group);
-            host.write(group, Command::Stage(fold)).await.map_err(|error| error.to_string())?;
+            match host.write(group, Command::Stage(fold)).await {
+                Ok(_) => has_folded = true,
+                Err(RequestError::NoSpace) => continue,
+                Err(error) => return Err(error.to_string()),
+            }
             pace.rest(host).await;
         }
     }
+    Ok(())
 }
 
 /// The stages in the groups that a member leads, with how often each was found as it is.

@@ -263,6 +263,7 @@ impl Tables {
                     false => return blocked(Blocker::Reservation(other)),
                 },
                 Ok(Outcome::Crowded) => {
+                    self.holds.note_crowded(host.now());
                     host.pause(CROWDED_INTERVAL).await;
                     continue;
                 }

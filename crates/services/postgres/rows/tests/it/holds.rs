@@ -8,7 +8,7 @@ use rows::{Command, Outcome, ReadError, Refounding, Span, Timestamp};
 use store::Proposable;
 
 fn hold(member: u64, at: Option<u64>) -> Command {
-    Command::Hold { member: NodeId(member), at: at.map(Timestamp) }
+    Command::Hold { member: NodeId(member), at: at.map(Timestamp), frees_space: false }
 }
 
 fn move_horizon(group: &mut Group, to: u64) -> u64 {
@@ -73,8 +73,10 @@ fn a_restored_cluster_has_no_holds() {
 }
 
 #[test]
-fn a_short_disk_rejects_no_hold() {
+fn on_a_short_disk_a_hold_can_only_end_or_serve_a_deletion() {
     let [renewal, end] = [Some(1), None].map(|at| hold(1, at).needs());
-    assert_eq!((renewal.takes_space, end.takes_space), (false, false));
+    assert_eq!((renewal.takes_space, end.takes_space), (true, false));
+    let deleting = Command::Hold { member: NodeId(1), at: Some(Timestamp(1)), frees_space: true };
+    assert!(!deleting.needs().takes_space);
     assert_eq!((renewal.feature_level, end.feature_level), (STAGES_LEVEL, STAGES_LEVEL));
 }

@@ -174,7 +174,8 @@ fn nothing_moves_while_a_snapshot_is_held() {
     begin_balancing(&mut cluster, APART, BUSY);
     cluster.pass(SECOND / 2);
     for (at, expected) in [(Some(rows::Timestamp(1)), 1), (None, 2)] {
-        cluster.enter(FIRST, rows::Command::Hold { member: clocks::NodeId(2), at });
+        let member = clocks::NodeId(2);
+        cluster.enter(FIRST, rows::Command::Hold { member, at, frees_space: false });
         cluster.pass(5 * SECOND);
         assert_eq!(BTreeSet::from_iter(places(&mut cluster, &rows)).len(), expected);
     }

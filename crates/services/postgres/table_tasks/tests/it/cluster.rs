@@ -54,6 +54,7 @@ pub(crate) enum Fate {
     Late(Duration),
     /// The group does not take it.
     Refused(Refusal),
+    NoSpace,
 }
 
 type Fates = Box<dyn FnMut(GroupId, &Ask) -> Fate + Send>;
@@ -269,6 +270,10 @@ impl Host for MemberHost {
             Fate::Lost => return Box::pin(answer),
             Fate::Refused(refusal) => {
                 filler.fill(Err(RequestError::Refused(refusal)));
+                return Box::pin(answer);
+            }
+            Fate::NoSpace => {
+                filler.fill(Err(RequestError::NoSpace));
                 return Box::pin(answer);
             }
             Fate::Late(delay) => arrives.after(delay),
@@ -579,6 +584,14 @@ impl Cluster {
     /// Has the last requests of a task that is stopped be lost, or not.
     pub(crate) fn lose_orphans(&mut self, are_lost: bool) {
         self.state().loses_orphans = are_lost;
+    }
+
+    /// From now on, commands that take space are rejected.
+    pub(crate) fn fill_disks(&mut self) {
+        self.decide(|_, ask| match ask {
+            Ask::Write(proposal) if proposal.needs().takes_space => Fate::NoSpace,
+            _ => Fate::Answered,
+        });
     }
 
     pub(crate) fn now(&self) -> Monotonic {

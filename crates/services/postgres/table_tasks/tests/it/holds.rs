@@ -74,12 +74,16 @@ fn short_transactions_and_older_feature_levels_log_no_hold() {
 }
 
 #[test]
-fn the_snapshot_of_a_delete_is_renewed_within_the_retention_of_a_short_disk() {
+fn on_a_short_disk_only_the_snapshot_of_a_delete_is_renewed() {
     let (mut cluster, rows) = three_groups();
     cluster.raise_rules(STAGES_LEVEL);
     let client = Client::of(&cluster, 1);
     cluster.begin_member(&client, 1);
-    let (at, _) = cluster.run(client.read(&rows));
+    let (older, _) = cluster.run(client.read(&rows));
+    let mut dump = SnapshotUse::new(&client.tables, 6);
+    cluster.run(dump.import(&*client.host, older));
+    let at = cluster.run(client.add(&rows));
+    cluster.fill_disks();
     let mut used = SnapshotUse::new(&client.tables, 7);
     used.set(&*client.host, Some(at));
     used.set_frees_space(true);

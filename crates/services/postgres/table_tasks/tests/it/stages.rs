@@ -5,10 +5,12 @@ use crate::cluster::{Cluster, FIRST, SECOND, STORAGES, three_groups};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{ShrunkThresholds, Threshold};
-use rows::limits::STAGES_LEVEL;
-use rows::{Commit, Intent, StagedKey};
+use rows::limits::{SHORT_RETENTION, STAGES_LEVEL, STAGES_MAX};
+use rows::{Command, Commit, Intent, StageCommand, StageEntry, Staged, StagedKey};
 use std::sync::Arc;
-use table_tasks::{Attempts, Blocker, Ending, Obstacle, Staging, Unstaged, leader_tasks};
+use table_tasks::{
+    Attempts, Blocker, Ending, Obstacle, SnapshotUse, Staging, Unstaged, leader_tasks,
+};
 use transactions::Bulk;
 
 const ROWS: u32 = 3;
@@ -153,4 +155,30 @@ fn rows_move_once_their_stage_is_folded() {
     cluster.pass(5 * SECOND);
     assert_ne!(route(&mut cluster), before);
     assert_eq!(cluster.run(client.read(&rows)).1, [1; 9]);
+}
+
+/// The stages wait for the horizon, which would wait for the hold of the DELETE.
+#[test]
+fn a_delete_that_finds_no_place_on_a_short_disk_gives_up_its_hold() {
+    let (mut cluster, rows) = cluster();
+    let client = Client::of(&cluster, 1);
+    cluster.begin_member(&client, 1);
+    let (at, _) = cluster.run(client.read(&rows));
+    let deletion = |key| StagedKey { key, since: None, intent: Intent::Delete };
+    cluster.fill_disks();
+    for transaction in 0..STAGES_MAX as u128 {
+        let keys = vec![deletion(row(STORAGES[0], 100 + transaction as u32))];
+        let entry = StageEntry { transaction, number: 0, began: 0, reserver: 0, keys };
+        cluster.enter(FIRST, Command::Stage(StageCommand::Add(entry)));
+        let stage = Some(Staged { transaction, entries: 1 });
+        cluster.enter(FIRST, Command::Commit(Commit { stage, ..Commit::default() }));
+    }
+    let mut used = SnapshotUse::new(&client.tables, 7);
+    used.set(&*client.host, Some(at));
+    used.set_frees_space(true);
+    let bulk = Bulk { keys: Arc::new(vec![deletion(rows[0].clone())]), ranges: Vec::new() };
+    let staging = Staging::new(&*client.host, bulk, Arc::default());
+    let waited = cluster.run(client.host.within(SHORT_RETENTION, commit(&client, staging)));
+    assert!(waited.is_none() && stages(&mut cluster) == STAGES_MAX);
+    assert_eq!(cluster.reader(FIRST).oldest_hold(), Ok(None));
 }
