@@ -80,7 +80,7 @@ pub use storage::directory_identity::{DirectoryIdentity, KnownMember};
 pub use storage::journal::{Earlier, Journal, Journals, MayBeBatch};
 pub use storage::log_disk::{LogDisk, OnCompletion, SyncForm};
 pub use storage::lsm_engine::{EngineLimits, LsmEngine, readable_pairs};
-pub use storage::temporary_files::TemporaryFile;
+pub use storage::temporary_files::{TemporaryFile, TemporaryRoom};
 pub use tasks::{DecidedGroup, Pending};
 pub use upgrade::{FinalizeError, Finalized};
 

@@ -1,8 +1,8 @@
 //! Temporary files, for work that exceeds its memory.
 //!
 //! A file loses its name as soon as it is open, so its space comes back however the process ends.
-//! Invariant: a temporary file is refused before it causes the shortage that its user has named,
-//! and no error here stops the node.
+//! Invariant: temporary files are refused before the writes of any group are, unless they serve to
+//! free space. No error here stops the node.
 
 use crate::NodeHandle;
 use crate::storage::free_space::FreeSpace;
@@ -17,12 +17,21 @@ use store::{Engine, Shortage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const FOLDER: &str = "temporary";
-/// Free space that temporary files leave above a shortage, for what groups write meanwhile.
+/// Free space that temporary files leave above the first shortage, for what groups write meanwhile.
 const MARGIN_BYTES: u64 = 64 << 20;
 /// The disk is measured whenever so much was written.
 const MEASURED_BYTES: u64 = 1 << 20;
 /// Files that are open at once. They share the descriptors that connections leave to the node.
 const FILES_MAX: usize = 384;
+
+/// How much of the disk a temporary file may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TemporaryRoom {
+    /// What no group needs.
+    Spare,
+    /// Also half of the reserve. For work that frees space, which must go on when all else stops.
+    Reserve,
+}
 
 /// The temporary files of one node.
 pub(crate) struct TemporaryFiles {
@@ -40,7 +49,7 @@ pub struct TemporaryFile {
     file: File,
     _descriptor: OwnedSemaphorePermit,
     length: u64,
-    avoided: Shortage,
+    room: TemporaryRoom,
     all: Arc<TemporaryFiles>,
 }
 
@@ -51,8 +60,8 @@ impl TemporaryFiles {
         Arc::new(TemporaryFiles { disk, engine, descriptors, made, used_bytes, unmeasured_bytes })
     }
 
-    fn create(self: &Arc<Self>, avoided: Shortage) -> Result<TemporaryFile> {
-        self.check_room(0, avoided)?;
+    fn create(self: &Arc<Self>, room: TemporaryRoom) -> Result<TemporaryFile> {
+        self.check_room(0, room)?;
         let _descriptor = Arc::clone(&self.descriptors).try_acquire_owned().map_err(|_| {
             let why = format!("this node has {FILES_MAX} temporary files open already");
             Error::new(ErrorKind::QuotaExceeded, why)
@@ -65,13 +74,18 @@ impl TemporaryFiles {
         options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
         let file = options.open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(TemporaryFile { file, _descriptor, length: 0, avoided, all: Arc::clone(self) })
+        Ok(TemporaryFile { file, _descriptor, length: 0, room, all: Arc::clone(self) })
     }
 
-    fn check_room(&self, bytes: u64, avoided: Shortage) -> Result<()> {
+    fn check_room(&self, bytes: u64, room: TemporaryRoom) -> Result<()> {
         let free = self.disk.left_beside(&*self.engine).map_err(Error::other)?;
-        let shortage = avoided.begins_below(self.disk.reserve_bytes);
-        let kept = shortage.saturating_add(MARGIN_BYTES);
+        let reserve = self.disk.reserve_bytes;
+        let kept = match room {
+            TemporaryRoom::Spare => {
+                Shortage::Streams.begins_below(reserve).saturating_add(MARGIN_BYTES)
+            }
+            TemporaryRoom::Reserve => reserve / 2,
+        };
         if free.saturating_sub(bytes) < kept {
             let (free, kept) = (free >> 20, kept >> 20);
             let why = format!("the disk has {free} MiB free, and keeps {kept} MiB for stored data");
@@ -89,7 +103,7 @@ impl TemporaryFile {
     pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
         let more = bytes.len() as u64;
         if self.all.unmeasured_bytes.fetch_add(more, Relaxed) + more >= MEASURED_BYTES {
-            self.all.check_room(more, self.avoided)?;
+            self.all.check_room(more, self.room)?;
         }
         self.file.write_all_at(bytes, self.length)?;
         self.length += more;
@@ -113,13 +127,12 @@ impl Drop for TemporaryFile {
 }
 
 impl NodeHandle {
-    /// An empty file under the data directory, which never grows so far that the `avoided` shortage
-    /// begins. Its calls block.
+    /// An empty file under the data directory. Its calls block.
     ///
     /// # Errors
     /// As for [`TemporaryFile::append`].
-    pub fn temporary_file(&self, avoided: Shortage) -> Result<TemporaryFile> {
-        self.shared.temporary.as_ref().ok_or(ErrorKind::Unsupported)?.create(avoided)
+    pub fn temporary_file(&self, room: TemporaryRoom) -> Result<TemporaryFile> {
+        self.shared.temporary.as_ref().ok_or(ErrorKind::Unsupported)?.create(room)
     }
 
     /// The size of all temporary files that exist now.
@@ -141,7 +154,7 @@ mod tests {
         let disk = FreeSpace { directory: directory.path().to_owned(), reserve_bytes, pretended };
         let engine: Arc<dyn Engine> = Arc::new(store::MemEngine::new());
         let all = TemporaryFiles::new(disk, &engine);
-        let create = || all.create(Shortage::Streams);
+        let create = || all.create(TemporaryRoom::Spare);
         let mut file = create().expect("there is room");
         file.append(b"one ").and_then(|()| file.append(b"two")).expect("there is room");
         let names = std::fs::read_dir(directory.path().join(FOLDER)).expect("it was made");
@@ -153,13 +166,16 @@ mod tests {
 
         let left = 4 * reserve_bytes + MARGIN_BYTES / 2;
         assert_eq!(Shortage::of(left, reserve_bytes, Shortage::None), Shortage::None);
-        std::fs::write(free, left.to_string()).expect("write");
+        std::fs::write(&free, left.to_string()).expect("write");
         let block = vec![0; MEASURED_BYTES as usize];
         for refused in [file.append(&block), file.append(b"1"), create().map(drop)] {
             assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::StorageFull));
         }
-        let urgent = all.create(Shortage::Keys).and_then(|mut file| file.append(&block));
-        urgent.expect("keys have room");
+        for (left, fits) in [(reserve_bytes * 3 / 4, true), (reserve_bytes / 2, false)] {
+            std::fs::write(&free, left.to_string()).expect("write");
+            let file = all.create(TemporaryRoom::Reserve);
+            assert_eq!(file.and_then(|mut file| file.append(&block)).is_ok(), fits);
+        }
         let mut read = [0; 3];
         file.read_at(&mut read, 4).expect("it stays readable");
         assert_eq!(&read, b"two");

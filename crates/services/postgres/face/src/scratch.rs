@@ -1,8 +1,7 @@
 //! Gives sessions the node's temporary files.
 
-use node::{NodeHandle, TemporaryFile};
+use node::{NodeHandle, TemporaryFile, TemporaryRoom};
 use std::io::{Error, ErrorKind};
-use store::Shortage;
 use transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
 pub(crate) struct NodeScratch(pub(crate) NodeHandle);
@@ -11,11 +10,11 @@ struct NodeFile(TemporaryFile);
 
 impl Scratch for NodeScratch {
     fn create(&self, purpose: Purpose) -> Result<Box<dyn ScratchFile>, SpillError> {
-        let avoided = match purpose {
-            Purpose::Ordinary => Shortage::Streams,
-            Purpose::FreesSpace => Shortage::Keys,
+        let room = match purpose {
+            Purpose::Ordinary => TemporaryRoom::Spare,
+            Purpose::FreesSpace => TemporaryRoom::Reserve,
         };
-        Ok(Box::new(NodeFile(self.0.temporary_file(avoided).map_err(spill_error)?)))
+        Ok(Box::new(NodeFile(self.0.temporary_file(room).map_err(spill_error)?)))
     }
 }
 
