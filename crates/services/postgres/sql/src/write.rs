@@ -355,6 +355,11 @@ impl TableWriter {
         Err(Error::new(state::TRIGGERED_CHANGE, message).hint(hint).into())
     }
 
+    /// Whether the table holds its rows itself, and has no triggers.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.triggers.is_none() && self.parts.is_none() && !self.is_view()
+    }
+
     /// Returns whether the row is deleted, and not kept by a trigger.
     pub(crate) fn delete(&self, key: &Bytes, row: &[Datum], context: &mut Context) -> Result<bool> {
         self.remove(key, row, None, context)

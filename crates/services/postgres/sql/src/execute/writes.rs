@@ -6,16 +6,21 @@
 //! The rows that were found, and those that RETURNING gives, spill.
 
 use bytes::Bytes;
+use mutants::Threshold;
 use sql_types::error::state;
 use sql_types::value::datum::Datum;
-use transactions::{KeySet, Phase};
+use sql_types::work::footprint;
+use transactions::{Check, KeySet, Phase};
 
-use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node};
+use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node, stored_row};
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Delete, Expr, Insert, MergeStep, Node, OnConflict, PlanKind, Update};
 use crate::write::{Change, Queue, TableWriter, in_turn};
+
+/// Of the rows that a DELETE has found. Beyond it, only their keys are kept.
+const KEPT_TARGET_BYTES: usize = 1 << 20;
 
 pub(crate) struct Written {
     /// What RETURNING asks for.
@@ -202,10 +207,12 @@ pub(super) fn assign(
 /// A row that a statement writes: its key, and its columns with what was joined.
 type Target = (Bytes, Row);
 
-/// Each row once. They are locked or reserved.
+/// Each row once. They are locked or reserved. Once the rows exceed `room` bytes, the further ones
+/// are empty.
 fn targets(
     source: &std::sync::Arc<Node>,
     width: usize,
+    mut room: Option<usize>,
     context: &mut Context,
 ) -> Result<Queue<Target>> {
     let mut rows = open_node(source, context)?;
@@ -226,7 +233,8 @@ fn targets(
             }
             changed.add(&key, context);
         }
-        targets.add((key, row), context)?;
+        room = room.map(|room| room.saturating_sub(footprint(&row)));
+        targets.add((key, if room == Some(0) { Row::new() } else { row }), context)?;
     }
     context.lock_changed(changed)?;
     Ok(targets)
@@ -241,7 +249,7 @@ struct Updated {
 
 fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("UPDATE")?;
-    let targets = targets(&update.source, update.table.columns.len(), context)?;
+    let targets = targets(&update.source, update.table.columns.len(), None, context)?;
     let mut updated = Updated::default();
     match context.statement.run.collects_first {
         true => {
@@ -290,10 +298,20 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("DELETE")?;
     context.transaction.deletes = true;
     let width = delete.table.columns.len();
-    let targets = targets(&delete.source, width, context)?;
+    // A DELETE must not need as much temporary space as it frees. So it reads its rows again, unless
+    // code of users could change them meanwhile.
+    let may_read_again = delete.returning.is_empty()
+        && !context.statement.run.collects_first
+        && delete.writer.is_plain();
+    let room = may_read_again.then(|| Threshold::SpooledBytes.of(KEPT_TARGET_BYTES));
+    let targets = targets(&delete.source, width, room, context)?;
     let (mut rows, mut count) = (RowSpool::default(), 0_usize);
     for (number, target) in targets.into_items().enumerate() {
-        let (key, row) = target?;
+        let (key, mut row) = target?;
+        if row.is_empty() {
+            let Some(stored) = context.get(&key, Check::AtCommit)? else { continue };
+            row = stored_row(&delete.table, &key, &stored, context)?;
+        }
         context.burn(4)?;
         context.report(Phase::Writing, number);
         if !delete.writer.delete(&key, &row[..width], context)? {

@@ -219,6 +219,16 @@ fn only_a_transaction_that_frees_space_spills_on_a_full_disk() {
 }
 
 #[test]
+fn a_delete_needs_no_temporary_space_for_the_columns_of_its_rows() {
+    let (mut client, _) = clients(Nodes::One, "create table t (id int unique, v text)");
+    works(&mut client, "insert into t select g, repeat('x', 400000) from generate_series(1, 40) g");
+    works(&mut client, "set temp_file_limit = '1MB'");
+    run(&mut client, "delete from t where id > 1", "DELETE 39");
+    works(&mut client, "insert into t values (40, '')");
+    run(&mut client, "select count(*) from t where id > 0", "count\n2");
+}
+
+#[test]
 fn a_statement_without_space_changes_nothing_and_frees_its_files() {
     let _shrunk = spill_early(1000);
     let (mut client, _) = clients(Nodes::One, TABLE);
