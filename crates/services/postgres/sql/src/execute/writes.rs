@@ -298,8 +298,8 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("DELETE")?;
     context.transaction.deletes = true;
     let width = delete.table.columns.len();
-    // A DELETE must not need as much temporary space as it frees. So it reads its rows again, unless
-    // code of users could change them meanwhile.
+    // A DELETE must not need as much temporary space as it frees. So it reads its rows again,
+    // unless code of users could change them meanwhile.
     let may_read_again = delete.returning.is_empty()
         && !context.statement.run.collects_first
         && delete.writer.is_plain();
