@@ -3,6 +3,7 @@
 mod compaction;
 mod known_producers;
 mod offsets;
+mod partition_moves;
 mod partitions;
 mod producers;
 mod support;
