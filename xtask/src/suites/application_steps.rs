@@ -7,12 +7,15 @@
 use std::process::Command;
 
 use super::Context;
-use super::client_suites::{python_program, told};
+use super::client_suites::{python_program_within, told};
 use super::shell::{ensure_installed, output, packages};
 use super::tally::Tally;
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5860";
+
+/// For all applications with their downloads and builds. Each has a shorter limit of its own.
+const TIMEOUT_SECONDS: &str = "1800";
 
 /// Job queues, object mappers and migrations.
 pub(super) fn applications(context: &Context, tally: &mut Tally) {
@@ -26,7 +29,7 @@ fn run(context: &Context, tally: &mut Tally) -> Result<(), String> {
     ensure_installed("mvn", "maven")?;
     ensure_installed("go", "golang")?;
     install_rails()?;
-    let mut checks = python_program(context, "applications", "checks.py")?;
+    let mut checks = python_program_within(context, "applications", "checks.py", TIMEOUT_SECONDS)?;
     let directory = context.scratch("applications")?;
     checks.arg(context.binary()).arg(directory).arg(FIRST_PORT);
     told(tally, "applications", &mut checks)

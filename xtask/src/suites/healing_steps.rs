@@ -61,7 +61,13 @@ pub(super) fn troubles(context: &Context, tally: &mut Tally) {
 
 /// Gigabytes of records, and a member that misses some of them while clients go on.
 pub(super) fn size(context: &Context, tally: &mut Tally) {
-    if let Err(why) = run_program(context, tally, "size.py", "size", "3".as_ref()) {
+    const SECONDS: &str = "1800";
+    let run =
+        python_program_within(context, "healing", "size.py", SECONDS).and_then(|mut checks| {
+            checks.arg("3").arg(context.binary()).arg(context.scratch("healing-size")?);
+            told(tally, "healing", checks.arg(FIRST_PORT))
+        });
+    if let Err(why) = run {
         tally.fail("healing: size runs to its end", &why);
     }
 }
