@@ -109,10 +109,10 @@ fn a_row_that_arrives_in_an_empty_table_does_not_survive_its_truncation() {
 }
 
 #[test]
-fn statistics_show_the_committed_rows() {
+fn statistics_show_the_committed_rows_and_no_pages() {
     let mut client = client(&mut MemoryHost::default(), ORDERS);
     works(&mut client, "delete from orders where id > 30");
     let query = "select reltuples, relpages, n_live_tup from pg_class
                  join pg_stat_user_tables on relid = oid where oid = 'orders'::regclass";
-    run(&mut client, query, "reltuples|relpages|n_live_tup\n30|1|30");
+    run(&mut client, query, "reltuples|relpages|n_live_tup\n30|0|30");
 }

@@ -21,9 +21,6 @@ use crate::outcome::Result;
 
 pub(super) const PG_CLASS: u32 = 1259;
 
-/// `relpages` counts in PostgreSQL's pages.
-const PAGE_BYTES: u64 = 8 << 10;
-
 pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let (view, forms) = (context.transaction()?.view(), context.forms());
     for relation in system_relations() {
@@ -124,10 +121,8 @@ fn class(
         ("relfilenode", number(relation.oid)),
         ("relam", number(if relation.has_rows() && kind != 'p' { 2 } else { 0 })),
         ("reltuples", Datum::Float(size.map_or(-1.0, |size| f64::from(size.rows as f32)))),
-        (
-            "relpages",
-            Datum::Int(size.map_or(0, |size| size.bytes.div_ceil(PAGE_BYTES)).cast_signed()),
-        ),
+        // Given pages, DuckDB reads a table by ranges of them. But `ctid` is a key here.
+        ("relpages", Datum::Int(0)),
         ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
         ("relhasrules", Datum::Bool(relation.is_view())),
         ("relhastriggers", Datum::Bool(foreign > 0 || is_referred || has_triggers)),
