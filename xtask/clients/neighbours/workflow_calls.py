@@ -44,6 +44,8 @@ OWN, OWN_TYPE = {"DescribeQueue", "LimitQueue", "List"}, workflowservice.v1.Desc
 # None of these is an answer to a request that is merely too large.
 BROKEN = {grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN, grpc.StatusCode.UNIMPLEMENTED,
           grpc.StatusCode.UNAVAILABLE}
+# The response to a request with this field, whatever its size.
+UNSUPPORTED = "completion callbacks are not supported"
 HOUR = {"seconds": 3600}
 
 Fields = dict[str, Any]
@@ -71,7 +73,8 @@ class Client:
         try:
             self.send(name, request, WAIT_SECONDS if name in WAITING else CALL_SECONDS)
         except grpc.RpcError as error:
-            assert error.code() not in BROKEN, f"{name}: {error.code()}: {error.details()[:200]}"
+            is_broken = error.code() in BROKEN and error.details() != UNSUPPORTED
+            assert not is_broken, f"{name}: {error.code()}: {error.details()[:200]}"
             return error.code()
         return grpc.StatusCode.OK
 
