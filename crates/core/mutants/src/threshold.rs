@@ -76,6 +76,16 @@ thresholds! {
     ExpiredKeys,
     /// Bytes of names that a pass of a slot's move remembers as sent.
     SentNameBytes,
+    /// Elements of a Redis key that a command deletes one by one. More get a range tombstone.
+    DeletedElements,
+    /// Records under range tombstones that one step of a sweep visits.
+    SweptRecords,
+    /// Elements that a change in the middle of a list shifts. With more, the list gets gaps.
+    ShiftedElements,
+    /// Elements in a span of a counted B-tree.
+    SpanElements,
+    /// Entries in a node of that tree.
+    NodeParts,
     /// Deadlines of workflows that one decision handles.
     WorkflowDeadlines,
     /// Bytes of an answer between members of available databases.

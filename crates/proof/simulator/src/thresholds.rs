@@ -58,6 +58,8 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         | Threshold::JoinedParts => 1..=3,
         Threshold::ScanChunk | Threshold::ReservedRows => 1..=8,
         Threshold::StagedKeys | Threshold::FoldedKeys | Threshold::MergedRuns => 2..=4,
+        Threshold::DeletedElements | Threshold::SweptRecords | Threshold::ShiftedElements => 1..=4,
+        Threshold::SpanElements | Threshold::NodeParts => 4..=8,
         Threshold::IndexedRows => 4..=16,
         Threshold::StagedBlockBytes | Threshold::SpillBlockBytes => 1..=200,
         Threshold::SpilledWriteBytes | Threshold::SpooledBytes | Threshold::WorkMemory => 1..=800,
