@@ -46,6 +46,20 @@ pub enum Bug {
     ReadBeforeOwnTerm,
     /// A request whose deadline has passed gets no reply.
     ExpiryUnanswered,
+    /// The writes of all flows wait in the order of their arrival.
+    OneQueue,
+    /// A small write passes the queued writes of its own flow.
+    FlowOvertaken,
+    /// A write must fit into the window as a whole.
+    LargeWriteNeverFits,
+    /// Bulk writes wait until a voter has synced, not until it has applied.
+    PacedBySync,
+    /// Bulk writes wait for a voter however slow it is, and while it is down.
+    SickMemberPaced,
+    /// Writes that a deposed leader had never give back their room in the window.
+    PermitsOutliveTerm,
+    /// A write that times out at the leader is answered as if it had no effect.
+    RejectedAfterSending,
     /// A member continues with the lease clock of an earlier leadership.
     DeposedTick,
     /// A lease ends exactly at its time, without the extra second for the reply to a renewal.

@@ -30,6 +30,10 @@ thresholds! {
     BackgroundStep,
     /// Bytes of decisions after which a leader logs them before it decides more.
     DecidedBytes,
+    /// Outstanding bytes above which a flow is heavy.
+    LightFlowBytes,
+    /// The base of the window for bulk writes.
+    WindowBaseBytes,
     /// Outcomes in one message to a node without a copy of the group.
     AnswersInMessage,
     /// Keys that a range deletion of the keyspace reads at a time.

@@ -79,6 +79,8 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         | Threshold::TrimmedEntries
         | Threshold::CollectedContents
         | Threshold::SweptChunks => 6..=24,
+        Threshold::LightFlowBytes => 150..=600,
+        Threshold::WindowBaseBytes => 300..=3_000,
         Threshold::ClearedVersions => 32..=128,
         Threshold::DecidedBytes
         | Threshold::CompactedKeyBytes
