@@ -216,6 +216,12 @@ pub enum Bug {
     RangeClockDropped,
     /// The stamps of a range of slots begin anew in its new group.
     StampsRestart,
+    /// A range arrives in its new group without its count of bytes.
+    MovedBytesForgotten,
+    /// The bytes of a key still count after RENAME has overwritten it.
+    OverwrittenKeyCounts,
+    /// A volatile policy evicts a key that has no deadline.
+    LastingKeyEvicted,
     /// A write without an answer from a range's old group is sent to the new one.
     UnsettledWriteFollows,
     /// The target of a range takes a part of an earlier attempt to move it.
@@ -281,7 +287,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 104] = [
+    pub const ALL: [Bug; 107] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -370,6 +376,9 @@ impl Bug {
         Bug::LastPassSkipped,
         Bug::RangeClockDropped,
         Bug::StampsRestart,
+        Bug::MovedBytesForgotten,
+        Bug::OverwrittenKeyCounts,
+        Bug::LastingKeyEvicted,
         Bug::UnsettledWriteFollows,
         Bug::OldAttemptTaken,
         Bug::SourceDeletesEarly,
