@@ -2,6 +2,7 @@
 //! docs/internals/formats.md, Commands.
 
 use crate::available_databases::{QuorumView, get_options, put_options};
+use crate::budget_table::{BUDGETS_LEVEL, get_budget, put_budget};
 use crate::member::{
     get_face_addresses, get_member, put_face_addresses, put_member, weigh_addresses,
 };
@@ -12,8 +13,8 @@ use crate::topic_table::{self, TopicCommand, TopicRefusal};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, NodeId};
-use store::codec::{get_flags, get_u8, get_u32, get_u64};
-use store::{DecodeError, Needs, Proposable, Refusal, Stop, TypedCommand};
+use store::codec::{get_flags, get_string, get_u8, get_u32, get_u64, put_bytes};
+use store::{Budget, DecodeError, Needs, Proposable, Refusal, Stop, TypedCommand};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
@@ -60,6 +61,11 @@ pub enum Command {
         view: Option<QuorumView>,
         has_conditions: bool,
     },
+    /// Sets a storage budget. One without a limit and without eviction is removed.
+    SetBudget {
+        name: String,
+        budget: Budget,
+    },
     Topics(TopicCommand),
     Moves(MoveCommand),
     Slots(SlotCommand),
@@ -72,6 +78,7 @@ const REGISTER_ADDRESSES: u8 = 47;
 const PLACE_GROUP: u8 = 53;
 const DRAIN_MEMBER: u8 = 54;
 const DECLARE_DATABASE: u8 = 59;
+const SET_BUDGET: u8 = 61;
 
 impl Command {
     /// Reads a command.
@@ -103,6 +110,9 @@ impl Command {
                 let (index, copies) = (get_u8(input)?, get_u8(input)?);
                 let (view, has_conditions) = get_options(input)?;
                 Command::DeclareDatabase { index, copies, view, has_conditions }
+            }
+            SET_BUDGET => {
+                Command::SetBudget { name: get_string(input)?, budget: get_budget(input)? }
             }
             SLOT_COMMAND => Command::Slots(SlotCommand::decode(input)?),
             kind if member_table::KINDS.contains(&kind) => {
@@ -160,6 +170,11 @@ impl Proposable for Command {
                 out.put_u8(*copies);
                 put_options(out, *view, *has_conditions);
             }
+            Command::SetBudget { name, budget } => {
+                out.put_u8(SET_BUDGET);
+                put_bytes(out, name.as_bytes());
+                put_budget(out, *budget);
+            }
             Command::RegisterAddresses { id, addresses } => {
                 out.put_u8(REGISTER_ADDRESSES);
                 out.put_u64(id.0);
@@ -183,6 +198,7 @@ impl Proposable for Command {
                     let texts = addresses.iter().flat_map(|one| [&one.face, &one.address]);
                     weigh_addresses(texts)
                 }
+                Command::SetBudget { name, .. } => name.len(),
                 Command::PlaceGroup { placement, .. } => 8 * placement.len(),
                 Command::RaiseFeatureLevel { .. }
                 | Command::FoundGroup { .. }
@@ -205,6 +221,7 @@ impl Proposable for Command {
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
             Command::Slots(_) => SLOTS_LEVEL,
+            Command::SetBudget { .. } => BUDGETS_LEVEL,
         };
         // Only a leader may log a refusal.
         let is_leaders = matches!(self, Command::Membership(MembershipCommand::Refuse { .. }));

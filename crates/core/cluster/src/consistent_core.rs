@@ -9,7 +9,7 @@ use crate::member::{get_member, put_face_addresses, put_member};
 use crate::member_table::Table;
 use crate::refounding::NewBeginning;
 use crate::snapshot::RECORDS;
-use crate::{FaceAddress, Member, available_databases, group_table, key_layout};
+use crate::{FaceAddress, Member, available_databases, budget_table, group_table, key_layout};
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use std::sync::Arc;
@@ -102,6 +102,10 @@ impl Machine for ConsistentCore {
             }
             Command::DeclareDatabase { index, copies, view, has_conditions } => {
                 available_databases::declare(batch, index, copies, view, has_conditions)?;
+                Outcome::Registered
+            }
+            Command::SetBudget { name, budget } => {
+                budget_table::set(batch, &name, budget)?;
                 Outcome::Registered
             }
             Command::Topics(command) => Outcome::Topic(command.run(batch)?),

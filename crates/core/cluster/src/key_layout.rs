@@ -24,6 +24,8 @@ pub(crate) const DRAINED: u8 = 17;
 pub(crate) const PARTITION_MOVES: u8 = 18;
 /// Index of one of Redis' databases → how it is available.
 pub(crate) const AVAILABLE_DATABASES: u8 = 19;
+/// Name → storage budget.
+pub(crate) const BUDGETS: u8 = 20;
 /// The single record that counts partitions.
 pub(crate) const META_TOPICS: u8 = b't';
 /// The single record of the map of slots.

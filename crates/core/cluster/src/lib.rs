@@ -1,5 +1,5 @@
 //! Consistent Core: a small group that holds the metadata of the cluster: its members, its feature
-//! level, its other groups, its topics and its map of slots.
+//! level, its other groups, its topics, its storage budgets and its map of slots.
 //!
 //! Used by Kafka (KRaft controller), CockroachDB (liveness and gossip of node descriptors), and by
 //! HDFS and Kubernetes through ZooKeeper and etcd. This crate is a state machine on top of `store`.
@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod available_databases;
+mod budget_table;
 mod command;
 mod consistent_core;
 mod group_table;
@@ -22,6 +23,7 @@ mod snapshot;
 mod topic_table;
 
 pub use available_databases::{AvailableDatabase, AvailableDatabases, QuorumView};
+pub use budget_table::{BUDGET_DOES_NOT_FIT, BUDGETS_LEVEL, BudgetTable};
 pub use command::{ClusterError, Command, Outcome};
 pub use consistent_core::kind;
 pub use group_table::{Duty, FoundedGroup, GroupTable};

@@ -22,4 +22,9 @@ pub const TOPIC_SETTINGS_MAX: usize = 64;
 /// Longest setting, including its name.
 pub const TOPIC_SETTING_BYTES_MAX: usize = 4096;
 
+/// Most storage budgets.
+pub const BUDGETS_MAX: usize = 1024;
+/// Longest name of a budget, with the kind of its resource.
+pub const BUDGET_NAME_BYTES_MAX: usize = 1024;
+
 const _: () = core::assert!(LEARNERS_MAX < MEMBERS_MAX);

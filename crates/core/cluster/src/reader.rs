@@ -1,6 +1,7 @@
 //! Reads the state of the consistent core at one moment, on any thread.
 
 use crate::available_databases::{self, AvailableDatabases};
+use crate::budget_table::{self, BudgetTable};
 use crate::consistent_core::members;
 use crate::group_table::{self, GroupTable};
 use crate::member_table::{self, ListedMember, MemberTable};
@@ -114,6 +115,14 @@ impl Reader {
     /// If the engine fails.
     pub fn available_databases(&self) -> Result<AvailableDatabases, StoreFailure> {
         available_databases::read(self.view.snapshot(), self.view.layout())
+    }
+
+    /// The storage budgets.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn budgets(&self) -> Result<BudgetTable, StoreFailure> {
+        budget_table::read(self.view.snapshot(), self.view.layout())
     }
 
     /// Where Redis Cluster's slots are. `None` until a client has used them.

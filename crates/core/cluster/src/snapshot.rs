@@ -1,12 +1,14 @@
 //! The consistent core's records in snapshots.
 
 use crate::key_layout::{
-    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, DRAINED, GROUPS, MEMBERS, META_CLUSTER, META_SLOTS,
-    META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
+    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, BUDGETS, DRAINED, GROUPS, MEMBERS, META_CLUSTER,
+    META_SLOTS, META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
 };
 use crate::member::{get_face_addresses, get_member};
 use crate::member_table::{ClusterRecord, parse_id};
-use crate::{SlotMap, available_databases, group_table, partition_moves, topic_table};
+use crate::{
+    SlotMap, available_databases, budget_table, group_table, partition_moves, topic_table,
+};
 use bytes::Bytes;
 use store::SnapshotPart::{Single, Space};
 use store::{DecodeError, META, PREFIX_LENGTH, SnapshotRecords, TakenRecord};
@@ -28,6 +30,7 @@ pub(crate) const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: PARTITION_MOVES, tag: 26 },
         Space { space: AVAILABLE_DATABASES, tag: 27 },
         Single(META_SLOTS),
+        Space { space: BUDGETS, tag: 28 },
     ],
     // Older versions send only these.
     before_sessions: 3,
@@ -57,6 +60,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
             Err(DecodeError("a removed or drained member has the wrong form"))
         }
         AVAILABLE_DATABASES => available_databases::decode(&name, record).map(drop),
+        BUDGETS => budget_table::decode(&name, record).map(drop),
         GROUPS => group_table::decode(&name, record).map(drop),
         PARTITION_MOVES | ADDRESSES if id.is_none() => {
             Err(DecodeError("a record of the snapshot has no id"))

@@ -14,6 +14,7 @@ pub mod command;
 mod command_codec;
 mod delivery;
 mod event;
+mod history_size;
 mod key_layout;
 mod keyspace;
 mod keyspace_view;
@@ -35,6 +36,7 @@ pub use auth::{
 };
 pub use delivery::Delivery;
 pub use event::{Event, EventKind, RevisionEvents};
+pub use history_size::HistorySize;
 pub use keyspace::{Keyspace, kind, kind_within};
 pub use keyspace_view::range_read::{RangeChunk, RangeCursor, RangeEnd, StreamError};
 pub use lease::{Lease, LeaseStatus};

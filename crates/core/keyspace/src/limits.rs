@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+/// Most versions that one step of [`crate::HistorySize`] reads.
+pub const COUNTED_VERSIONS: usize = 2048;
+/// The step also ends after this many bytes.
+pub const COUNTED_BYTES: u64 = 4 << 20;
+
 /// Deepest nesting of transactions that the decoder accepts. Front ends allow less.
 pub const TXN_DEPTH_MAX: usize = 128;
 /// Most comparisons and operations in one command that the decoder accepts, over all levels.

@@ -270,7 +270,8 @@ impl Applier {
             }
             ApplierEvent::GiveUp { group } => self.give_up(group)?,
             ApplierEvent::Apply { group, entries } => self.apply(group, entries)?,
-            ApplierEvent::Decide { group, term, now, requests } => {
+            ApplierEvent::Decide { group, term, now, requests, allowance } => {
+                self.group(group).machine.allow(allowance);
                 let decisions = self.group(group).machine.decide(term, requests, now)?;
                 self.tell_log(LogEvent::Decided { group, term, decisions });
             }

@@ -7,13 +7,14 @@
 //! disk ──────Disk─────▶ └────────────┘ ◀───LogEvent─── └─────────┘
 //! ```
 
+use crate::storage_policy::StoragePolicy;
 use crate::{DistantAnswers, Passage, PeerMessage, Reply, Request, RequestError, RequestId};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use cluster::{GroupTable, MemberTable};
 use consensus::{Entry, Membership, Role, SnapshotRead};
 use std::collections::{BTreeMap, BTreeSet};
-use store::{Kind, Parcel, SessionId, Shortage};
+use store::{Allowance, Kind, Parcel, SessionId, Shortage};
 use wal::DiskCompletion;
 
 /// Input of the log machine.
@@ -35,6 +36,8 @@ pub enum LogEvent {
     Disk(DiskCompletion),
     /// Free disk space fell below the reserve, or rose above it again.
     ShortOfSpace(Shortage),
+    /// Replaces the storage policies of all groups.
+    StoragePolicies(BTreeMap<GroupId, StoragePolicy>),
     /// From the applier: entries were applied.
     Applied {
         group: GroupId,
@@ -222,6 +225,7 @@ pub enum ApplierEvent {
         now: Monotonic,
         /// Encoded envelopes, in the order in which they are to be logged.
         requests: Vec<Bytes>,
+        allowance: Allowance,
     },
     /// A request of this node was proposed: answer it when its entry is applied.
     Expect {

@@ -18,7 +18,7 @@ use consensus::{
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
-use store::{Caller, Envelope, FrameCommand, Kind, LeaderSide, Parcel, SessionId, Shortage};
+use store::{Caller, Envelope, FrameCommand, Kind, LeaderSide, Parcel, SessionId};
 
 /// The log machine's state of one group.
 pub(crate) struct GroupLog {
@@ -317,8 +317,7 @@ impl GroupLog {
         }
     }
 
-    pub(crate) fn on_shortage(&mut self, worst: Shortage) {
-        let refuses = self.kind.gives_way_at().is_some_and(|shortage| worst >= shortage);
+    pub(crate) fn on_shortage(&mut self, refuses: bool) {
         self.leader_side.on_shortage(refuses);
     }
 

@@ -35,6 +35,7 @@ mod peer_message;
 mod placement;
 mod request;
 mod request_waiting_list;
+mod storage_policy;
 
 pub use applier::{Applier, ApplierScope};
 pub use config::{AppliedState, CoreConfig, FIRST_FEATURE_LEVEL, ReplicationWindow};
@@ -49,3 +50,4 @@ pub use request::{
     Ask, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request, RequestError,
     RequestId,
 };
+pub use storage_policy::StoragePolicy;

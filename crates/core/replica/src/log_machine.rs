@@ -95,6 +95,7 @@ pub struct LogMachine {
     host_shortage: Shortage,
     /// Members, this one included, that are short of disk space.
     shortages: BTreeMap<NodeId, Shortage>,
+    storage_policies: BTreeMap<GroupId, crate::StoragePolicy>,
     next_condition: Monotonic,
     next_shortage_flush: Monotonic,
     /// Bytes of entries that this process has appended to the log, in all groups.
@@ -168,6 +169,7 @@ impl LogMachine {
             log_readers: BTreeMap::new(),
             next_log_read: 1,
             host_shortage: Shortage::None,
+            storage_policies: BTreeMap::new(),
             shortages: BTreeMap::new(),
             next_condition: now,
             next_shortage_flush: now,
@@ -262,6 +264,7 @@ impl LogMachine {
                 self.host_shortage = shortage;
                 self.check_space(disk);
             }
+            LogEvent::StoragePolicies(policies) => self.storage_policies = policies,
             LogEvent::Removed => self.on_removed(),
             LogEvent::RefusedAsRemoved => self.on_refused_as_removed(),
             LogEvent::MemberTable(table) => self.on_member_table(table),
@@ -519,7 +522,7 @@ impl LogMachine {
             Some(command) => command.needs(),
             None => self.groups.get(&group)?.kind.needs(&asked.command).ok()?,
         };
-        let fits = self.has_space_for(group, needs);
+        let fits = self.has_space_for_forwarded(group, needs);
         // This member may not have applied a new feature level yet, although `from` has.
         let spoken = needs.feature_level <= self.level_to_write();
         *refused |= !fits || !spoken;

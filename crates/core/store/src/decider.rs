@@ -8,6 +8,7 @@
 //! is deposed, or a session has expired. The machine must recognise the decisions that relied on a
 //! lost one, and must not apply them.
 
+use crate::budget::Allowance;
 use crate::failure::StoreFailure;
 use crate::parcel::Parcel;
 use crate::state_view::StateView;
@@ -21,6 +22,9 @@ pub trait Decider: Send {
 
     /// Takes over [`crate::Machine::legacy`], before the first request.
     fn inherit(&mut self, _legacy: Parcel) {}
+
+    /// Tells how far the group may grow, before each batch of requests.
+    fn allow(&mut self, _allowance: &Allowance) {}
 
     /// Decides a request, as a member encoded it. Returns the command to log in its place.
     ///

@@ -10,6 +10,7 @@
 #[macro_use]
 extern crate mutants;
 
+mod budget;
 mod chain_hash;
 pub mod codec;
 mod counting_engine;
@@ -33,6 +34,7 @@ mod snapshot;
 mod state_machine;
 mod state_view;
 
+pub use budget::{Allowance, Budget, BudgetExceeded, EvictionPolicy, GroupBudget, Usage};
 pub use chain_hash::ChainHash;
 pub use codec::DecodeError;
 pub use counting_engine::{CountingEngine, Looks};

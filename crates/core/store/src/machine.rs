@@ -68,6 +68,7 @@ pub trait MachineKind: Debug + Send + Sync {
     }
 
     /// From this shortage of disk space on, commands that need space are refused. `None`: never.
+    /// A host that knows the sizes of the services overrides it.
     fn gives_way_at(&self) -> Option<Shortage> {
         Some(Shortage::Streams)
     }

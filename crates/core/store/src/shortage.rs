@@ -1,8 +1,8 @@
 //! Shortage: how short of disk space a member is, and which writes are refused then.
 //!
-//! As space runs out, writes to one kind of group after another are refused. Streams, which are
-//! written most, come first, so that they leave space for keyspaces. Commands that free space are
-//! never refused, and neither is the consistent core. All thresholds are in this module.
+//! As space runs out, one service after another stops growing. The largest come first, so that they
+//! leave space for the others. Commands that free space are never refused, and neither is the
+//! consistent core. All thresholds of free space are in this module.
 
 /// The severity of a shortage. Each level also refuses the writes of the levels before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -10,9 +10,9 @@ pub enum Shortage {
     /// There is enough space.
     #[default]
     None,
-    /// Writes to streams of records are refused.
+    /// Writes to large services are refused; without known sizes, those to streams of records.
     Streams,
-    /// Writes to tables and workflows are refused too.
+    /// All writes but those to keyspaces are refused.
     Tables,
     /// Writes to keyspaces are refused too.
     Keys,

@@ -24,7 +24,7 @@ use crate::parcel::Parcel;
 use crate::refusal::Refusal;
 use crate::snapshot::{SnapshotReader, SnapshotRefusal, SnapshotWrite, Staged, Staging};
 use crate::state_view::{StateView, live_layout};
-use crate::{Engine, Shortage, WriteBatch};
+use crate::{Allowance, Engine, Shortage, WriteBatch};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use mutants::{Bug, planted};
@@ -100,6 +100,7 @@ pub struct StateMachine {
     machine: Box<dyn Machine>,
     /// What decides requests at the leader, and the term in which this member led then.
     deciding: Option<(Term, Box<dyn Decider>)>,
+    allowance: Allowance,
     staging: Option<Staging>,
     /// Keys of old generations may exist from this key on; `None` if there are none. Deletion
     /// continues here, because scanning a deleted range again would be slow.
@@ -129,6 +130,7 @@ impl StateMachine {
             receiver: IdempotentReceiver::load(&*view.snapshot, layout, limits)?,
             machine: kind.open(&view)?,
             deciding: None,
+            allowance: Allowance::default(),
             engine,
             layout,
             kind,
@@ -180,6 +182,11 @@ impl StateMachine {
     #[must_use]
     pub fn gives_way_at(&self) -> Option<Shortage> {
         self.kind.gives_way_at()
+    }
+
+    /// Sets what [`Decider::allow`] gets from now on.
+    pub fn allow(&mut self, allowance: Allowance) {
+        self.allowance = allowance;
     }
 
     /// The group's machine, if it has type `M`.

@@ -14,7 +14,9 @@ use crate::space::Space;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{Monotonic, Term, WallTime};
 use store::codec::get_u64;
-use store::{Batch, Decider, EngineError, EngineSnapshot, Layout, Parcel, StateView, StoreFailure};
+use store::{
+    Allowance, Batch, Decider, EngineError, EngineSnapshot, Layout, Parcel, StateView, StoreFailure,
+};
 
 /// In [`Space::Counters`]: the number of the last decision in the backup, and its date (u64 each).
 const RECORD: &[u8] = b"restored";
@@ -86,6 +88,10 @@ impl RestoredClock {
 impl Decider for RestoredClock {
     fn begin(&mut self, term: Term) {
         self.decider.begin(term);
+    }
+
+    fn allow(&mut self, allowance: &Allowance) {
+        self.decider.allow(allowance);
     }
 
     fn inherit(&mut self, legacy: Parcel) {

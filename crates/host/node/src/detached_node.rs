@@ -70,6 +70,7 @@ impl DetachedNode {
             traces: None,
             log_bytes: AtomicU64::new(0),
             quota: Arc::default(),
+            budgets: Default::default(),
             temporary: None,
             memory: Arc::new(Pool::new(CLIENTS_BYTES)),
             compacted: watch::Sender::new(0),

@@ -6,6 +6,7 @@
 //! Invariant: no call waits for a lock that a thread of the core holds while it works. A handle is
 //! cheap to clone and works on any runtime.
 
+use crate::budgets::Budgets;
 use crate::clients::applied_lease_clock::AppliedLeaseClock;
 use crate::clients::leased_reads::LeasedReads;
 use crate::clients::mailbox::Mailbox;
@@ -114,8 +115,9 @@ pub(crate) struct Shared {
     pub(crate) traces: Option<CallTraces>,
     /// Size of the log on disk, updated about once a second.
     pub(crate) log_bytes: AtomicU64,
-    /// Limit on the size of the state.
+    /// Limit on the size of etcd keys.
     pub(crate) quota: Arc<StateQuota>,
+    pub(crate) budgets: Budgets,
     /// `None` without a data directory.
     pub(crate) temporary: Option<Arc<TemporaryFiles>>,
     /// What the work for clients may take.

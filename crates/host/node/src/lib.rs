@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod backup;
+mod budgets;
 mod clients;
 mod config;
 mod console;
@@ -31,6 +32,7 @@ pub use backup::backup_file::{
 };
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster, restore};
+pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
 pub use clients::connection_limit::ConnectionLimit;

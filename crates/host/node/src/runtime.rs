@@ -32,6 +32,7 @@ pub(crate) mod update_queue;
 mod urgency;
 
 use crate::backup::disaster_recovery::force_new_cluster;
+use crate::budgets::accountant;
 use crate::clients::client_port::ClientPort;
 use crate::clients::connection_limit::ConnectionLimit;
 use crate::clients::face_addresses;
@@ -53,7 +54,7 @@ use crate::service::Service;
 use crate::storage::damage::FileKind;
 use crate::storage::data_directory::{DataDirectory, random_bytes};
 use crate::storage::directory_identity::DirectoryIdentity;
-use crate::storage::free_space::{FreeSpace, StateSize};
+use crate::storage::free_space::FreeSpace;
 use crate::storage::log_disk::{LogDisk, OnCompletion, disk_sentence};
 use crate::storage::lsm_engine::LsmEngine;
 use crate::storage::repair::{self, Healer, Others, Outcome, Scrub};
@@ -442,13 +443,9 @@ impl Node {
         exporter: Option<TraceExporter>,
     ) -> Result<(), String> {
         let free_space = FreeSpace::of(config);
-        let log = self.handle.shared.log.clone();
-        let stopping = self.handle.shared.stopping.subscribe();
-        let state = Arc::new(StateSize {
-            engine: Arc::clone(&self.handle.shared.state),
-            quota: Arc::clone(&self.handle.shared.quota),
-            exempt_bytes: self.handle.exempt_bytes(&config.data_dir),
-        });
+        if !config.faces.is_empty() {
+            self.handle.shared.quota.note_shared();
+        }
         let retention = config.retention;
         let faults = config.enable_faults.then(injected_faults::enable);
         let for_operators = faces.iter().map(|face| face.operators(self.handle.clone()));
@@ -464,9 +461,8 @@ impl Node {
             addresses.extend(place.as_ref().map(named));
         }
         self.outer.push(self.runtime("admin", async move {
-            spawn_own(&handle, move |_| {
-                free_space.clone().watch(Arc::clone(&state), log.clone(), stopping.clone())
-            });
+            spawn_own(&handle, accountant::run);
+            spawn_own(&handle, move |node| free_space.clone().watch(node));
             spawn_own(&handle, move |node| face_addresses::register(node, addresses.clone()));
             if let Some(retention) = retention {
                 spawn_own(&handle, move |node| compact_while_leading(node, retention));

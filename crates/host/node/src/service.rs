@@ -6,7 +6,7 @@
 
 use crate::backup::backup_rules::BackupRules;
 use crate::runtime::supervisor::NODE;
-use crate::{ConsolePart, Face, LeaderlessState, NodeHandle};
+use crate::{Accounting, ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
 use diagnosis::HeldSnapshot;
@@ -31,7 +31,9 @@ pub struct Service {
     pub faces: Vec<Arc<dyn Face>>,
     /// When its groups agree for a backup, and what a restore changes in them.
     pub backup: Option<Box<dyn BackupRules>>,
-    /// Whether the long values of its groups do not count towards `quota-backend-bytes`.
+    /// How its storage is measured. Without this it can have no budget.
+    pub accounting: Option<Accounting>,
+    /// Whether its data does not count towards the budget `state`.
     pub is_outside_quota: bool,
     /// What it keeps beside its groups.
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
@@ -58,7 +60,7 @@ impl Service {
     }
 }
 
-const KEYS: &str = "keys";
+pub(crate) const KEYS: &str = "keys";
 /// Stands in place of a service for the consistent core.
 const CLUSTER: &str = "cluster";
 

@@ -26,6 +26,8 @@ pub(crate) enum CallKind {
     Report = 128,
     /// A step of finalizing an upgrade.
     Upgrade = 129,
+    /// What a group stores.
+    Usage = 130,
 }
 
 impl NodeHandle {
@@ -44,6 +46,9 @@ impl NodeHandle {
             (Some((kind, rest)), _) if *kind == CallKind::Report as u8 => self.on_report_call(rest),
             (Some((kind, rest)), _) if *kind == CallKind::Upgrade as u8 => {
                 self.on_upgrade_call(rest)
+            }
+            (Some((kind, rest)), _) if *kind == CallKind::Usage as u8 => {
+                Box::pin(std::future::ready(self.on_usage_call(rest)))
             }
             (_, Some(answering)) => answering(Arc::new(self.clone()), content),
             (_, None) => Box::pin(async { None }),

@@ -10,14 +10,16 @@
 //! another build. Not here: raising the level (`replica`).
 
 use crate::NodeHandle;
+use crate::budgets::STATE;
 use crate::console::gathering::shown_name;
 use crate::task_host::CallKind;
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
-use cluster::{Command, Member};
+use cluster::{BUDGETS_LEVEL, Command, Member};
 use replica::{FIRST_FEATURE_LEVEL, RequestError};
 use std::fmt;
 use std::time::Duration;
+use store::Budget;
 use tasks::Pending;
 use tasks::join::all;
 use tokio::time::{Instant, sleep, timeout};
@@ -129,7 +131,24 @@ impl NodeHandle {
         let after = tokio::time::timeout_at(give_up, finalizing).await.ok().flatten();
         let after = after.ok_or(FinalizeError::Unfinished { level })?;
         tracing::info!("the upgrade is finalized: feature level {after} is in force");
+        if before < BUDGETS_LEVEL && after >= BUDGETS_LEVEL {
+            self.keep_quota_as_budget().await;
+        }
         Ok(Finalized { before, after })
+    }
+
+    /// Before there were budgets, `quota-backend-bytes` limited all services together. A cluster
+    /// that may rely on that keeps the limit, until an operator removes it.
+    async fn keep_quota_as_budget(&self) {
+        let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
+        if self.quota_bytes() == 0 || groups.is_empty() {
+            return;
+        }
+        let budget = Budget { limit: Some(self.quota_bytes()), ..Budget::default() };
+        match self.set_budget(STATE, budget).await {
+            Ok(()) => tracing::info!("the budget {STATE} now limits all services to the quota"),
+            Err(error) => tracing::warn!("cannot keep the quota as the budget {STATE}: {error}"),
+        }
     }
 
     /// Answers the call of a member that finalizes.

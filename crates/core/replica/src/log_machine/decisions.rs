@@ -95,7 +95,8 @@ impl LogMachine {
         }
         let undecided = log.undecided.as_mut().expect("seen above");
         if let Some(requests) = undecided.next_batch() {
-            let decide = ApplierEvent::Decide { group, term, now, requests };
+            let allowance = self.allowance(group);
+            let decide = ApplierEvent::Decide { group, term, now, requests, allowance };
             self.effects.push_back(LogEffect::Applier(decide));
         }
     }

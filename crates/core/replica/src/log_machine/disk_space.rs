@@ -1,4 +1,4 @@
-//! Disk space: when the log is cut, and how members report a shortage to each other.
+//! Disk space: when the log is cut, how members report a shortage, and which groups may grow.
 //!
 //! The log is cut at the low-water mark. This is the last entry that the engine has flushed, minus
 //! the entries that are kept for members that were away for a moment. Invariant: the log keeps
@@ -10,7 +10,7 @@ use crate::{ApplierEvent, LogEffect, PeerMessage};
 use clocks::{GroupId, LogPosition, Monotonic, NodeId};
 use mutants::{Bug, planted};
 use std::time::Duration;
-use store::Shortage;
+use store::{Allowance, Needs, Shortage};
 use wal::Disk;
 
 /// From this feature level on, members report every kind of [`Shortage`].
@@ -74,10 +74,44 @@ impl LogMachine {
     }
 
     fn tell_leader_sides(&mut self) {
-        let worst = self.groups.keys().map(|group| (*group, self.worst_shortage(*group)));
-        for (group, worst) in worst.collect::<Vec<_>>() {
-            self.log(group).on_shortage(worst);
+        let short = self.groups.keys().map(|group| (*group, self.is_disk_short(*group)));
+        for (group, is_short) in short.collect::<Vec<_>>() {
+            self.log(group).on_shortage(is_short);
         }
+    }
+
+    /// Whether there is space for a command of this node. Deletions and compactions are always
+    /// allowed, since they free space.
+    pub(super) fn has_space_for(&self, group: GroupId, needs: Needs) -> bool {
+        let is_full = || self.storage_policies.get(&group).is_some_and(|policy| policy.is_full);
+        !(takes_space(needs) && (self.is_disk_short(group) || is_full()))
+    }
+
+    /// The same for a command that another member has accepted. Members measure sizes at different
+    /// moments, and the sender would retry until its deadline. So its service counts as small here.
+    pub(super) fn has_space_for_forwarded(&self, group: GroupId, needs: Needs) -> bool {
+        let least = self.shortage_by_size(group).map_or(Shortage::None, |_| Shortage::Tables);
+        let has_space = |shortage: Shortage| self.worst_shortage(group) < shortage.max(least);
+        !takes_space(needs) || self.shortage_by_kind(group).is_none_or(has_space)
+    }
+
+    pub(super) fn allowance(&self, group: GroupId) -> Allowance {
+        let budgets = self.storage_policies.get(&group).map(|policy| policy.budgets.clone());
+        Allowance { is_disk_short: self.is_disk_short(group), budgets: budgets.unwrap_or_default() }
+    }
+
+    fn is_disk_short(&self, group: GroupId) -> bool {
+        let gives_way_at = || self.shortage_by_size(group).or_else(|| self.shortage_by_kind(group));
+        !self.shortages.is_empty()
+            && gives_way_at().is_some_and(|shortage| self.worst_shortage(group) >= shortage)
+    }
+
+    fn shortage_by_size(&self, group: GroupId) -> Option<Shortage> {
+        self.storage_policies.get(&group)?.gives_way_at
+    }
+
+    fn shortage_by_kind(&self, group: GroupId) -> Option<Shortage> {
+        self.groups.get(&group)?.kind.gives_way_at()
     }
 
     /// The greatest shortage of any member of a group. While they change, all members count.
@@ -165,4 +199,8 @@ impl LogMachine {
         let away_log_bytes = if self.peers.iter().any(is_away) { limits.away_log_bytes } else { 0 };
         self.wal.live_bytes() > limits.retained_log_bytes.max(away_log_bytes)
     }
+}
+
+fn takes_space(needs: Needs) -> bool {
+    needs.takes_space || planted(Bug::DeletionsRefused)
 }

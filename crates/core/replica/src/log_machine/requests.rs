@@ -10,7 +10,7 @@ use crate::request_waiting_list::{Expired, Leadership};
 use crate::{ApplierEvent, Ask, LogEffect, PeerMessage, Reply, Request, RequestError, RequestId};
 use clocks::{GroupId, Monotonic, WallTime};
 use mutants::{Bug, planted};
-use store::{Caller, Needs, Proposal, Refusal};
+use store::{Caller, Proposal, Refusal};
 
 impl LogMachine {
     pub(super) fn on_request(&mut self, request: Request, now: Monotonic) {
@@ -81,15 +81,6 @@ impl LogMachine {
         let expect = ApplierEvent::Expect { group, session, sequence, request, admitted };
         self.effects.push_back(LogEffect::Applier(expect));
         Ok(())
-    }
-
-    /// Whether the members have enough disk space for a command. Deletions and compactions are
-    /// always allowed, since they free space.
-    pub(super) fn has_space_for(&self, group: GroupId, needs: Needs) -> bool {
-        let worst = self.worst_shortage(group);
-        let gives_way_at = self.groups.get(&group).and_then(|log| log.kind.gives_way_at());
-        let takes_space = needs.takes_space || planted(Bug::DeletionsRefused);
-        !takes_space || gives_way_at.is_none_or(|shortage| worst < shortage)
     }
 
     /// Writes the record of this node to the consistent core. The request has no deadline, so it is

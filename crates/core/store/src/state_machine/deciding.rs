@@ -34,6 +34,7 @@ impl StateMachine {
             (term, decider)
         };
         let (_, mut decider) = known.unwrap_or_else(fresh);
+        decider.allow(&self.allowance);
         let state = self.view();
         let (mut decisions, mut bytes) = (Vec::with_capacity(requests.len()), 0);
         for request in requests {

@@ -7,7 +7,7 @@ use replica::NodeStatus;
 use std::sync::atomic::Ordering;
 use store::Shortage;
 
-/// The kinds of writes, in the order in which a shortage of space refuses them.
+/// The steps of a shortage of space. Each is named after a service that typically stops there.
 const KINDS: [(&str, Shortage); 3] =
     [("topics", Shortage::Streams), ("tables", Shortage::Tables), ("keys", Shortage::Keys)];
 
@@ -43,7 +43,8 @@ impl NodeHandle {
         let mut gauge = LabelledGauge::begin(text, "quorate_writes_refused", help);
         let now = self.space_shortage(status);
         for (kind, shortage) in KINDS {
-            gauge.sample(&[("kind", kind)], u8::from(now >= shortage).into());
+            let is_full = shortage == Shortage::Keys && self.is_keyspace_full();
+            gauge.sample(&[("kind", kind)], u8::from(now >= shortage || is_full).into());
         }
     }
 

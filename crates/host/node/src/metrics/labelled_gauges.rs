@@ -15,6 +15,12 @@ impl<'a> LabelledGauge<'a> {
         LabelledGauge { name, text }
     }
 
+    /// As [`LabelledGauge::begin`], for values that only grow.
+    pub fn counter(text: &'a mut String, name: &'static str, help: &str) -> LabelledGauge<'a> {
+        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+        LabelledGauge { name, text }
+    }
+
     /// Appends a sample. The labels' values may be any text.
     pub fn sample(&mut self, labels: &[(&str, &str)], value: f64) {
         let pair = |(name, value): &(&str, &str)| {

@@ -79,6 +79,7 @@ pub(super) fn shared(
         traces: None,
         log_bytes: AtomicU64::new(0),
         quota: Arc::new(StateQuota::new(config.quota_bytes)),
+        budgets: Default::default(),
         temporary: Some(TemporaryFiles::new(FreeSpace::of(config), engine)),
         memory: Arc::new(Pool::new(config.clients_bytes)),
         compacted: watch::channel(0).0,

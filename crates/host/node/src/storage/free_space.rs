@@ -1,28 +1,24 @@
-//! Watches free disk space and the size of the state. If the disk falls below its reserve, or the
-//! state exceeds its quota, the log machine is told and refuses writes before proposing them.
+//! Watches free disk space and the size of the state. If the disk falls below its reserve, or etcd
+//! keys exceed their quota, the log machine is told and refuses writes before proposing them.
 //! Compaction and the log itself still need the reserve.
 
+use crate::NodeHandle;
 use crate::config::NodeConfig;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
-use crate::runtime::update_queue::UpdateQueue;
-use crate::storage::state_quota::StateQuota;
-use crate::{LogInput, NodeHandle};
+use crate::service::KEYS;
 use replica::LogEvent;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 use store::{Engine, Shortage};
-use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Between two looks, uploads could take the room that is kept for tables and keys. So a disk that
 /// these bytes would make short is measured more often.
 const INTERVAL_BYTES_MAX: u64 = 2 << 30;
 const GLANCE_INTERVAL: Duration = Duration::from_millis(25);
-
-/// Where the engine keeps long values (docs/internals/formats.md, Data directory).
-const VALUE_FILES: &str = "state/long-values";
+/// How long a report waits for the sizes of the services, which decide who gives way.
+const SIZES_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The log may take this much of the disk for members that are away, and no more than this many
 /// bytes: each start reads the whole log.
@@ -88,19 +84,15 @@ impl FreeSpace {
     }
 
     /// Checks once a second, and on request, until the node stops. Reports every change.
-    pub(crate) async fn watch(
-        self,
-        state: Arc<StateSize>,
-        log: UpdateQueue<LogInput>,
-        mut stopping: watch::Receiver<bool>,
-    ) {
+    pub(crate) async fn watch(self, node: NodeHandle) {
+        let (engine, quota) = (&**node.own_engine(), &node.shared.quota);
         let (mut shortage, mut full, mut told) = (Shortage::None, false, Shortage::None);
-        let (mut looks, mut answered) = (state.quota.looks(), 0);
+        let (mut looks, mut answered) = (quota.looks(), 0);
         loop {
             let wanted = looks.borrow_and_update().wanted;
-            match self.left_beside(&*state.engine) {
+            match self.left_beside(engine) {
                 Ok(free) => {
-                    state.quota.note_room(free.saturating_sub(self.reserve_bytes));
+                    quota.note_room(free.saturating_sub(self.reserve_bytes));
                     let now = Shortage::of(free, self.reserve_bytes, shortage);
                     let mib = free >> 20;
                     if now != shortage {
@@ -112,25 +104,32 @@ impl FreeSpace {
             }
             // An operator who just freed space need only get below the quota, without the margin.
             let margin = if wanted == answered { Margin::Kept } else { Margin::Waived };
-            full = state.look(full, margin);
-            if full || shortage > Shortage::None {
-                state.engine.reclaim();
+            let timeout = if margin == Margin::Waived { INTERVAL } else { SIZES_TIMEOUT };
+            if margin == Margin::Waived {
+                node.refresh_usage(timeout).await;
             }
-            let now = if full { Shortage::Keys } else { shortage };
-            if told != now {
+            let was_full = full;
+            full = node.exceeds_quota(was_full, margin);
+            if full || shortage > Shortage::None {
+                engine.reclaim();
+            }
+            // Files differ between members, so the others must be told. Logical bytes do not.
+            let now = if full && !quota.is_shared() { Shortage::Keys } else { shortage };
+            if told != now || full != was_full {
+                node.refresh_usage(timeout).await;
                 told = now;
-                state.quota.note_shortage(told);
-                log.push(LogEvent::ShortOfSpace(told).into());
+                quota.note_shortage(told);
+                node.shared.log.push(LogEvent::ShortOfSpace(told).into());
             }
             if wanted != answered {
                 answered = wanted;
-                state.quota.looked(wanted);
+                quota.looked(wanted);
             }
             tokio::select! {
-                _ = stopping.wait_for(|stopping| *stopping) => return,
+                () = node.stopping() => return,
                 _ = looks.wait_for(|looks| looks.wanted != answered) => {}
                 () = tokio::time::sleep(INTERVAL) => {}
-                () = self.running_short(&*state.engine, shortage) => {}
+                () = self.running_short(engine, shortage) => {}
             }
         }
     }
@@ -143,28 +142,6 @@ enum Margin {
     Waived,
 }
 
-/// The state and its quota.
-pub(crate) struct StateSize {
-    pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) quota: Arc<StateQuota>,
-    /// Measures the bytes that do not count towards the quota.
-    pub(crate) exempt_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
-}
-
-impl StateSize {
-    /// Whether the state exceeds its quota, given whether it did before.
-    fn look(&self, was_full: bool, margin: Margin) -> bool {
-        self.quota.note_exempt((self.exempt_bytes)());
-        let size = self.quota.counted(self.engine.disk_bytes());
-        let full = self.quota.is_exceeded(size, was_full && margin == Margin::Kept);
-        if full != was_full {
-            let quota = self.quota.bytes();
-            tracing::warn!(full, "the state takes {size} bytes of its quota of {quota}");
-        }
-        full
-    }
-}
-
 impl NodeHandle {
     /// How short of disk space this member is.
     #[must_use]
@@ -172,27 +149,31 @@ impl NodeHandle {
         self.shared.quota.shortage()
     }
 
-    /// The bytes of the state that count towards `quota-backend-bytes`.
+    /// The bytes that count towards `quota-backend-bytes`; without a quota, the whole state.
     #[must_use]
     pub fn counted_bytes(&self) -> u64 {
-        self.shared.quota.counted(self.engine_bytes())
+        match self.quota_bytes() > 0 && self.shared.quota.is_shared() {
+            true => self.used_bytes(KEYS).min(self.engine_bytes()),
+            false => self.engine_bytes(),
+        }
     }
 
-    /// Measures what [`crate::Service::is_outside_quota`] exempts. Long values of all groups share
-    /// their files, and dropped ones take room until a merge. So all of them are exempt, once such
-    /// a service has a group.
-    pub(crate) fn exempt_bytes(&self, data_dir: &Path) -> Box<dyn Fn() -> u64 + Send + Sync> {
-        let (node, values) = (self.clone(), data_dir.join(VALUE_FILES));
-        Box::new(move || {
-            let services = || node.shared.services.iter().filter(|one| one.is_outside_quota);
-            let groups = node.cluster().and_then(|core| core.groups()).unwrap_or_default();
-            if !groups.values().any(|group| services().any(|one| one.has_kind(group.kind))) {
-                return 0;
-            }
-            let files = std::fs::read_dir(&values).into_iter().flatten().flatten();
-            let on_disk: u64 = files.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
-            on_disk + node.shared.state.memory().buffer_bytes
-        })
+    /// Whether etcd keys exceed their quota, given whether they did before.
+    fn exceeds_quota(&self, was_full: bool, margin: Margin) -> bool {
+        let quota = &self.shared.quota;
+        let has_others = || {
+            let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
+            !groups.is_empty() || !self.shared.member_list.borrow().available.is_empty()
+        };
+        if quota.bytes() > 0 && !quota.is_shared() && has_others() {
+            quota.note_shared();
+        }
+        let size = self.counted_bytes();
+        let full = quota.is_exceeded(size, was_full && margin == Margin::Kept);
+        if full != was_full {
+            tracing::warn!(full, "etcd keys take {size} bytes of their quota of {}", quota.bytes());
+        }
+        full
     }
 }
 
@@ -210,8 +191,8 @@ fn pretended(file: &Path) -> Result<u64, String> {
 fn refused(shortage: Shortage) -> &'static str {
     match shortage {
         Shortage::None => "all writes are taken",
-        Shortage::Streams => "writes to topics and files are refused",
-        Shortage::Tables => "writes to topics, files and tables are refused",
+        Shortage::Streams => "writes to the largest services are refused",
+        Shortage::Tables => "all writes but those of etcd keys are refused",
         Shortage::Keys => "all writes are refused",
     }
 }

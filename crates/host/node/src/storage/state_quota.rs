@@ -1,12 +1,13 @@
-//! The quota of the state: above it, writes that add data are refused until compaction and
-//! deletions have made the state smaller.
+//! The quota of etcd keys: above it, writes that add keys are refused until compaction and
+//! deletions have made room. A node that serves only etcd counts the files of its state, as etcd
+//! does. Other services share these files, so beside them it counts the logical bytes of the keys.
 //!
 //! Corresponds to etcd's `--quota-backend-bytes`, with two differences: there is none by default,
 //! and it can be exceeded, because the size is checked once a second and after an operator freed
 //! space. Not here: refusing writes (`replica`, disk space). That module also tells other members
 //! of the shortage and lets deletions through.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use store::Shortage;
@@ -26,8 +27,10 @@ pub(crate) struct StateQuota {
     looks: watch::Sender<Looks>,
     /// What the last check of disk and quota has found.
     shortage: Mutex<Shortage>,
-    /// Bytes of the state that do not count, since they are those of files.
-    exempt: AtomicU64,
+    /// Whether other services may have data in the state.
+    is_shared: AtomicBool,
+    /// Whether the last check found the quota exceeded.
+    is_full: AtomicBool,
 }
 
 /// Counts the requested checks of the sizes, and how many of them are done.
@@ -86,13 +89,16 @@ impl StateQuota {
         self.bytes
     }
 
-    /// The part of a state of `size` bytes that counts towards the quota.
-    pub(crate) fn counted(&self, size: u64) -> u64 {
-        size.saturating_sub(self.exempt.load(Ordering::Relaxed))
+    pub(crate) fn is_shared(&self) -> bool {
+        self.is_shared.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn note_exempt(&self, bytes: u64) {
-        self.exempt.store(bytes, Ordering::Relaxed);
+    pub(crate) fn note_shared(&self) {
+        self.is_shared.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Relaxed)
     }
 
     /// Records the free disk space above the reserve.
@@ -135,6 +141,7 @@ impl StateQuota {
             self.tolerated.store(0, Ordering::Relaxed);
         }
         let is_exceeded = is_above && !is_tolerated;
+        self.is_full.store(is_exceeded, Ordering::Relaxed);
         if is_exceeded {
             *self.last_full() = Some(Instant::now());
         }

@@ -140,6 +140,7 @@ fn of_core_command(command: &::cluster::Command) -> Option<Mark> {
         ::cluster::Command::Topics(_)
         | ::cluster::Command::Slots(_)
         | ::cluster::Command::Moves(_)
+        | ::cluster::Command::SetBudget { .. }
         | ::cluster::Command::DeclareDatabase { .. } => return None,
     })
 }
