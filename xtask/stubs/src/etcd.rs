@@ -5,7 +5,7 @@ use protox::Compiler;
 use std::path::Path;
 
 /// Files that import all others: of etcd, of gRPC's health checks, and our own.
-const ROOTS: [&str; 9] = [
+const ROOTS: [&str; 10] = [
     "rpc.proto",
     "lock.proto",
     "election.proto",
@@ -15,6 +15,7 @@ const ROOTS: [&str; 9] = [
     "topics.proto",
     "shards.proto",
     "workflows.proto",
+    "budgets.proto",
 ];
 
 pub(crate) fn generate(proto: &Path, folder: &Path) -> Outcome {

@@ -95,8 +95,11 @@ fn own_state(member: &Member) -> Vec<Finding> {
         Contact::Answered(_) | Contact::Refused => {}
     }
     let Some(report) = member.report() else { return findings };
+    let largest =
+        format!("writes to the largest services ({})", report.largest_services.join(", "));
     let refused = match report.shortage {
         Shortage::None => None,
+        Shortage::Streams if !report.largest_services.is_empty() => Some(&*largest),
         Shortage::Streams => Some("writes to topics, files and Redis keys"),
         Shortage::Tables => Some("all writes but those of etcd's keys"),
         Shortage::All => Some("all writes"),

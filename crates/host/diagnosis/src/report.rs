@@ -16,6 +16,9 @@ pub struct Report {
     /// The members whose messages arrive.
     pub hears: BTreeSet<String>,
     pub shortage: Shortage,
+    /// The services that [`Shortage::Streams`] stops, if their sizes decide that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub largest_services: Vec<String>,
     #[serde(default)]
     pub panics: Panics,
     /// Whether it knows of damaged files, or still copies what it has discarded.
@@ -89,9 +92,9 @@ pub struct AvailableReport {
 pub enum Shortage {
     #[default]
     None,
-    /// Those to topics and Redis keys.
+    /// Those to the largest services; with little data, to topics, files and Redis keys.
     Streams,
-    /// Those to tables and workflows, too.
+    /// All but those to etcd keys.
     Tables,
     All,
 }

@@ -10,6 +10,7 @@ mod ledger;
 mod usage_calls;
 
 use crate::NodeHandle;
+use crate::service::KEYS;
 use clocks::GroupId;
 use cluster::Command;
 use cluster::limits::BUDGET_NAME_BYTES_MAX;
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use store::{Budget, BudgetExceeded, EvictionPolicy, StoreFailure, Usage};
+use store::{Budget, BudgetExceeded, EvictionPolicy, Shortage, StoreFailure, Usage};
 use tasks::limits::CLUSTER_TIMEOUT;
 use tokio::sync::watch;
 
@@ -177,9 +178,7 @@ impl NodeHandle {
         reports.sort_by_key(BudgetReport::is_resource);
         add_rejections(&mut reports, &self.shared.budgets.rejected());
         let quota = self.quota_bytes();
-        if let Some(keys) =
-            reports.iter_mut().find(|one| quota > 0 && one.name == crate::service::KEYS)
-        {
+        if let Some(keys) = reports.iter_mut().find(|one| quota > 0 && one.name == KEYS) {
             keys.limit = Some(keys.limit.map_or(quota, |limit| limit.min(quota)));
         }
         reports
@@ -200,6 +199,14 @@ impl NodeHandle {
     #[must_use]
     pub fn is_keyspace_full(&self) -> bool {
         self.shared.budgets.ledger().is_keyspace_full
+    }
+
+    /// The services that stop growing first on a short disk. Empty while there is little data.
+    #[must_use]
+    pub fn largest_services(&self) -> Vec<&'static str> {
+        let ledger = self.shared.budgets.ledger();
+        let names = ledger.services.iter().map(|service| service.name);
+        names.filter(|name| ledger.gives_way_at(name) == Some(Shortage::Streams)).collect()
     }
 
     /// The logical bytes under the name of a service or resource, as last measured.

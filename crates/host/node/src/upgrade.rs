@@ -137,14 +137,29 @@ impl NodeHandle {
         Ok(Finalized { before, after })
     }
 
+    /// Whether the previous release would apply a quota to the data of other services than etcd.
+    /// Once there were objects, it left topics out too, which no budget can express.
+    pub(crate) fn has_shared_quota(&self) -> bool {
+        let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
+        let mut outside = self.shared.services.iter().filter(|service| service.is_outside_quota);
+        self.quota_bytes() > 0
+            && !groups.is_empty()
+            && !outside.any(|service| groups.values().any(|group| service.has_kind(group.kind)))
+    }
+
     /// Before there were budgets, `quota-backend-bytes` limited all services together. A cluster
     /// that may rely on that keeps the limit, until an operator removes it.
     async fn keep_quota_as_budget(&self) {
-        let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
-        if self.quota_bytes() == 0 || groups.is_empty() {
+        if !self.has_shared_quota() {
             return;
         }
-        let budget = Budget { limit: Some(self.quota_bytes()), ..Budget::default() };
+        // The quota counted compressed files. No larger share of the budget may be used.
+        let services =
+            self.budget_reports().into_iter().filter(|one| !one.is_resource() && one.name != STATE);
+        let logical: u64 = services.map(|service| service.used).sum();
+        let compression = (logical as f64 / self.engine_bytes().max(1) as f64).max(1.0);
+        let limit = Some((self.quota_bytes() as f64 * compression) as u64);
+        let budget = Budget { limit, ..Budget::default() };
         match self.set_budget(STATE, budget).await {
             Ok(()) => tracing::info!("the budget {STATE} now limits all services to the quota"),
             Err(error) => tracing::warn!("cannot keep the quota as the budget {STATE}: {error}"),

@@ -1,5 +1,5 @@
-//! What only operators call: the services for members, users, shards, topics and buckets, which
-//! share etcd's port (`routes.rs`), and the console's own pages (`console.rs`).
+//! What only operators call: the services for members, users, shards, topics, buckets and budgets,
+//! which share etcd's port (`routes.rs`), and the console's own pages (`console.rs`).
 //!
 //! Release builds do not optimise this crate. Invariant: it exports nothing generic or `async`,
 //! because callers would compile such code themselves.
@@ -12,6 +12,7 @@ mod access_key_service;
 mod auth_requests;
 mod auth_service;
 mod bucket_service;
+mod budget_service;
 mod cluster_service;
 mod console;
 mod grant_service;

@@ -1,6 +1,7 @@
 //! The console's own pages, Cluster, Metrics and Storage, and the questions that they ask. Any
 //! user may see them.
 
+mod budgets;
 mod cluster;
 mod space;
 mod time;
@@ -23,6 +24,9 @@ const CLUSTER: &str = "cluster";
 const MEMBER: &str = "member";
 const HISTORY: &str = "history";
 const DISK: &str = "disk";
+const BUDGETS: &str = "budgets";
+const BUDGET_FINDINGS: &str = "budgets.findings";
+const BUDGET_SPACE: &str = "budgets.space";
 
 /// The interval at which pages poll.
 const POLL: Duration = Duration::from_secs(2);
@@ -32,6 +36,9 @@ pub(crate) const QUESTIONS: &[QuestionRule] = &[
     QuestionRule { name: MEMBER, answered: Answered::Everywhere(POLL) },
     QuestionRule { name: HISTORY, answered: Answered::Everywhere(POLL) },
     QuestionRule { name: DISK, answered: Answered::Everywhere(POLL) },
+    QuestionRule { name: BUDGETS, answered: Answered::Here(POLL) },
+    QuestionRule { name: BUDGET_FINDINGS, answered: Answered::Here(POLL) },
+    QuestionRule { name: BUDGET_SPACE, answered: Answered::Here(POLL) },
 ];
 
 /// What the answers are made from, beside the node.
@@ -56,6 +63,9 @@ impl OwnPages {
             MEMBER => Ok(value(cluster::of_member(&node, history, &self.disk).await)),
             HISTORY => time::answer(history, self.slow_from, &question).map(value),
             DISK => space::answer(&node, history, &self.disk).await.map(value),
+            BUDGETS => Ok(budgets::list(&node)),
+            BUDGET_FINDINGS => Ok(budgets::findings(&node)),
+            BUDGET_SPACE => Ok(budgets::space(&node)),
             other => unreachable!("the node asks only declared questions, not {other}"),
         }
     }

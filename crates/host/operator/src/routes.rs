@@ -3,6 +3,7 @@
 use crate::access_key_service::AccessKeyService;
 use crate::auth_service::AuthService;
 use crate::bucket_service::BucketService;
+use crate::budget_service::BudgetService;
 use crate::cluster_service::ClusterService;
 use crate::grant_service::GrantService;
 use crate::shard_service::ShardService;
@@ -13,6 +14,7 @@ use etcd_api::etcdserverpb::auth_server::AuthServer;
 use etcd_api::etcdserverpb::cluster_server::ClusterServer;
 use etcd_api::quorate::access_keys_server::AccessKeysServer;
 use etcd_api::quorate::buckets_server::BucketsServer;
+use etcd_api::quorate::budgets_server::BudgetsServer;
 use etcd_api::quorate::grants_server::GrantsServer;
 use etcd_api::quorate::shards_server::ShardsServer;
 use etcd_api::quorate::topics_server::TopicsServer;
@@ -40,6 +42,7 @@ pub fn routes(handle: &NodeHandle, login: Login) -> Routes {
         route(with_port_settings!(ShardsServer::new(ShardService::new(handle.clone())))),
         route(with_port_settings!(TopicsServer::new(TopicService::new(handle.clone())))),
         route(with_port_settings!(BucketsServer::new(BucketService::new(handle.clone())))),
+        route(with_port_settings!(BudgetsServer::new(BudgetService::new(handle.clone())))),
         route(reflection().build_v1().expect(sound)),
         route(reflection().build_v1alpha().expect(sound)),
     ])

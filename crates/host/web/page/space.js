@@ -1,7 +1,7 @@
 // Storage: what uses the disk, and how long will it last?
 
 import {
-  Table, card, el, figures, fill, meter, notice, sparkline, tag, verdict,
+  Table, card, el, figures, fill, meter, sparkline, tag, verdict,
 } from "./components.js";
 import { bytes, count, duration, percent } from "./format.js";
 
@@ -23,13 +23,21 @@ import { bytes, count, duration, percent } from "./format.js";
  * @property {Forecast | null} forecast
  *
  * @typedef {{kind: string, name: string, bytes: number | null, count?: number}} Item
+ *
+ * @typedef {object} Budget
+ * @property {string} name
+ * @property {number} used
+ * @property {number | null} limit
+ * @property {string} policy
+ * @property {boolean} is_counting
+ * @property {number} rejected
+ * @property {number} evicted
+ * @property {import("./components.js").Tone} tone
  */
 
 const DAY_MS = 86_400e3;
 /** A disk that is full sooner is a warning; one that lasts longer is not given a date. */
 const [SOON_MS, FAR_MS] = [14 * DAY_MS, 365 * DAY_MS];
-const UNSIZED = "Shares compare only the topics and tables below. Redis, etcd keys and " +
-  "workflows are part of the state too, but are not measured one by one, and may be larger.";
 
 /** @param {import("./frame.js").Page} page */
 export function open(page) {
@@ -38,16 +46,19 @@ export function open(page) {
   const lists = new Map();
   let total = 0;
   const items = itemTable(() => total);
+  const budgets = budgetTable();
   page.root.append(
     top,
     card("Nodes", "The state holds the data; the log holds recent changes", nodes.element),
-    card("What uses the space", "Sizes of one replica", notice("idle", UNSIZED), items.element, more),
+    card("Services and budgets", "Set limits with quorate budget", budgets.element),
+    card("What uses the space", "Sizes of one replica", items.element, more),
   );
   page.poll("disk", {}, ({ answers }) => {
     const rows = answers.map(({ member, answer }) => ({ member, ...answer }));
     if (rows.length > 0) fill(top, headline(rows), totals(rows));
     nodes.update(rows);
   });
+  page.poll("budgets", {}, ({ answer }) => budgets.update(answer?.budgets ?? []));
   for (const question of page.session.questions.filter((name) => name.endsWith(".space"))) {
     page.poll(question, {}, ({ answer }) => {
       lists.set(question, answer ?? { items: [], more: false });
@@ -114,7 +125,7 @@ function totals(rows) {
     { title: "Log", value: bytes(sum(rows.map(({ log }) => log))), note },
     { title: "Least free", value: bytes(least?.free), note: least && `at ${least.member}` },
     {
-      title: "Topics and Redis stop at",
+      title: "The largest services stop at",
       value: least ? `${bytes(least.short_below)} free` : "–",
       note: least && `all writes stop at ${bytes(least.reserve)} free`,
     },
@@ -151,6 +162,35 @@ function nodeTable() {
       { title: "Trend", kind: "short", cell: ({ trend }) => sparkline(trend, "Size of the state") },
       { title: "Growth", kind: "number", cell: ({ forecast }) => growth(forecast?.state_growth) },
       { title: "Full in", kind: "number", cell: lasts },
+    ],
+  });
+}
+
+/** @returns {Table<Budget>} */
+function budgetTable() {
+  /** @param {Budget} budget */
+  const size = ({ used, is_counting }) => bytes(used) + (is_counting ? " (counting)" : "");
+  /** @param {Budget} budget */
+  const share = ({ used, limit, tone }) => {
+    if (limit === null) return "none";
+    const part = limit > 0 ? used / limit : 1;
+    return meter(Math.min(part, 1), `${percent(part)} of ${bytes(limit)}`, tone);
+  };
+  /** @param {Budget} budget */
+  const action = ({ limit, policy }) => {
+    return limit === null ? "–" : tag(policy === "noeviction" ? "reject" : policy);
+  };
+  return new Table({
+    label: "Services and budgets",
+    key: ({ name }) => name,
+    empty: "Nothing has been measured yet.",
+    columns: [
+      { title: "Name", cell: ({ name }) => name },
+      { title: "Size", kind: "number", cell: size },
+      { title: "Budget", kind: "short", cell: share },
+      { title: "When full", kind: "short", cell: action },
+      { title: "Rejected here", kind: "number", cell: ({ rejected }) => count(rejected) },
+      { title: "Evicted", kind: "number", cell: ({ evicted }) => count(evicted) },
     ],
   });
 }

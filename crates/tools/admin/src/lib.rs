@@ -8,6 +8,7 @@ pub mod accounts;
 pub mod advertised;
 pub mod backups;
 pub mod buckets;
+pub mod budgets;
 pub mod cluster_admission;
 pub mod command_error;
 pub mod grants;

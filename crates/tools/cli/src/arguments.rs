@@ -8,6 +8,7 @@ mod backup_options;
 mod batch_options;
 mod bench_options;
 mod bucket_options;
+mod budget_options;
 mod chaos_options;
 mod etcd_options;
 mod face_options;
@@ -34,6 +35,7 @@ pub use batch_options::{
 };
 pub use bench_options::BenchOptions;
 pub use bucket_options::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
+pub use budget_options::{BudgetOptions, BudgetTask};
 pub use chaos_options::ChaosOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
@@ -116,6 +118,8 @@ pub enum Task {
     AccessKey(AccessKeyOptions),
     /// Show the size of S3 buckets, set a quota, or check that all objects can be read.
     Buckets(BucketOptions),
+    /// Show what each service, database, topic, bucket and namespace stores, or limit it.
+    Budget(BudgetOptions),
     /// Show Kafka topics: leaders, in-sync replicas, offsets. Or create, change, move and delete
     /// them, and produce or consume records.
     Topics(TopicOptions),

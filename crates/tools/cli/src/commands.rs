@@ -6,6 +6,7 @@
 mod batch_jobs;
 mod bench;
 mod buckets;
+mod budget;
 mod chaos;
 mod completions;
 mod dev;
@@ -135,6 +136,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Role(options) => role::run(options),
         Task::Auth(options) => user::auth(&options),
         Task::AccessKey(options) => buckets::access_key(&options),
+        Task::Budget(options) => budget::run(&options),
         Task::Buckets(options) => buckets::run(&options),
         Task::Topics(options) => topics::topics(&options),
         Task::Groups(options) => topics::groups(&options),

@@ -115,7 +115,10 @@ fn measure(
 ) -> Result<BudgetTable, StoreFailure> {
     let core = node.cluster()?;
     let (mut budgets, founded, quota) = (core.budgets()?, core.groups()?, node.quota_bytes());
-    if quota > 0 && !founded.is_empty() && core.feature_level() < BUDGETS_LEVEL {
+    if core.feature_level() < BUDGETS_LEVEL
+        && node.has_shared_quota()
+        && node.engine_bytes() > quota
+    {
         // In the previous release the quota covers all services. Finalization stores this budget.
         budgets.insert(STATE.to_owned(), Budget { limit: Some(quota), ..Budget::default() });
     }
@@ -143,13 +146,13 @@ fn measure(
     Ok(budgets)
 }
 
-/// Updates the groups without a local replica. One whose leader is silent keeps its last figures.
+/// Updates the groups without a local replica.
 async fn ask_leaders(node: &NodeHandle, meters: &mut [Meter]) {
     let mut calls = Vec::new();
     for meter in meters {
         for (group, usage) in &mut meter.usage.groups {
             if !node.engine().holds(*group) {
-                calls.push(node.update_from_leader(*group, usage));
+                calls.push(node.update_from_replica(*group, usage));
             }
         }
     }

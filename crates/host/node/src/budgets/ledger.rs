@@ -151,7 +151,7 @@ impl Ledger {
         Some(GroupBudget { name: name.to_owned(), limit, policy, used_elsewhere })
     }
 
-    fn gives_way_at(&self, service: &str) -> Option<Shortage> {
+    pub(super) fn gives_way_at(&self, service: &str) -> Option<Shortage> {
         let others =
             self.services.iter().filter(|one| one.name != service && !one.groups.is_empty());
         let (own, others) = (self.used(service), others.map(|other| self.used(other.name)));

@@ -25,14 +25,16 @@ impl NodeHandle {
         }
         let ledger = self.shared.budgets.ledger();
         let usage = ledger.services.iter().find_map(|service| service.groups.get(&group))?;
-        Some(encode(usage))
+        self.engine().holds(group).then(|| encode(usage))
     }
 
-    pub(super) async fn update_from_leader(&self, group: GroupId, known: &mut Arc<Usage>) {
-        if let Some(leader) = self.leader(group)
-            && let Some(usage) = self.usage_at(leader, group).await
-        {
-            *known = Arc::new(usage);
+    /// Asks the group's leader, or else the other nodes in turn. Keeps `known` if none responds.
+    pub(super) async fn update_from_replica(&self, group: GroupId, known: &mut Arc<Usage>) {
+        for member in self.leader(group).map_or_else(|| self.other_member_ids(), |one| vec![one]) {
+            if let Some(usage) = self.usage_at(member, group).await {
+                *known = Arc::new(usage);
+                return;
+            }
         }
     }
 

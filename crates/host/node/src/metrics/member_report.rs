@@ -97,6 +97,7 @@ impl NodeHandle {
             available,
             hears: BTreeSet::new(),
             shortage: self.shortage(&status),
+            largest_services: self.largest_services().into_iter().map(str::to_owned).collect(),
             panics: self.meters().panics.report(),
             is_damaged,
             is_joining: !votes_everywhere(&status, self.member_id()) && !self.is_learner(),

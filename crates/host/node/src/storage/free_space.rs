@@ -149,6 +149,12 @@ impl NodeHandle {
         self.shared.quota.shortage()
     }
 
+    /// Whether the state holds only etcd keys, so that a quota counts its files.
+    #[must_use]
+    pub fn quota_covers_state(&self) -> bool {
+        !self.shared.quota.is_shared()
+    }
+
     /// The bytes that count towards `quota-backend-bytes`; without a quota, the whole state.
     #[must_use]
     pub fn counted_bytes(&self) -> u64 {

@@ -21,7 +21,7 @@ pub(super) struct Space {
     disk: Option<DiskSpace>,
     state: u64,
     log: u64,
-    /// Zero: none is set.
+    /// Zero: none limits the whole state.
     quota: u64,
     /// Whether it refuses some writes for lack of space.
     is_full: bool,
@@ -62,7 +62,8 @@ pub(super) async fn answer(
     let window = Window { first_second, step_s: 60, columns: MINUTES_SEEN };
     let trend = history.map(|history| history.series().read("state", window));
     let trend: Vec<_> = trend.into_iter().flatten().skip_while(Option::is_none).collect();
-    let (disk, state, quota) = (disk.space(), node.engine_bytes(), node.quota_bytes());
+    let (disk, state) = (disk.space(), node.engine_bytes());
+    let quota = if node.quota_covers_state() { node.quota_bytes() } else { 0 };
     let room = Room {
         on_disk: disk.map(|disk| disk.free.saturating_sub(disk.short_below)),
         in_quota: (quota > 0).then(|| quota.saturating_sub(state)),

@@ -131,7 +131,7 @@ async fn unhealthy(handle: &NodeHandle, query: Query<'_>) -> Option<String> {
     // Wait only briefly: if the core is stuck, the two checks below report it.
     if let Ok(status) = handle.status(Duration::from_secs(1)).await {
         let excluded = query.all("exclude");
-        for alarm in alarms(&status) {
+        for alarm in alarms(handle, &status) {
             let kind = pb::AlarmType::try_from(alarm.alarm).unwrap_or_default();
             if !excluded.contains(kind.as_str_name()) {
                 return Some(format!("ALARM {}", kind.as_str_name()));

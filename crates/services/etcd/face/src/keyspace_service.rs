@@ -30,6 +30,7 @@ use keyspace::reply::{KeyspaceError, Outcome};
 use keyspace::{RangeCursor, Reader, StreamError};
 use node::NodeHandle;
 use node::{RangeLengths, Subject};
+use replica::RequestError;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use store::StoreFailure;
@@ -72,7 +73,10 @@ impl KeyspaceService {
         let deadline = Deadline::of(metadata, &self.handle);
         let (caller, group) = (admitted.caller(), GroupId::KEYSPACE);
         let outcome = self.handle.write_as(caller, group, command, deadline.timeout).await;
-        outcome.map_err(|error| refusal::status(deadline.explain(error)))
+        outcome.map_err(|error| match error {
+            RequestError::NoSpace => refusal::no_space(&self.handle),
+            error => refusal::status(deadline.explain(error)),
+        })
     }
 
     /// The deadline of a call with this metadata.

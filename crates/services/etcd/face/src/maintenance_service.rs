@@ -92,7 +92,7 @@ impl Maintenance for MaintenanceService {
         if leader.is_none() {
             errors.push(errors::NO_LEADER.to_string());
         }
-        errors.extend(alarms(&status).iter().map(described));
+        errors.extend(alarms(handle, &status).iter().map(described));
         let keyspace = status.groups.iter().find(|group| group.group == GroupId::KEYSPACE);
         let size = i64::try_from(handle.counted_bytes()).unwrap_or(i64::MAX);
         let quota = i64::try_from(handle.quota_bytes()).unwrap_or(i64::MAX);
@@ -128,7 +128,7 @@ impl Maintenance for MaintenanceService {
         };
         let message = request.into_inner();
         let status = self.node_status(deadline).await?;
-        let mut alarms = alarms(&status);
+        let mut alarms = alarms(&self.handle, &status);
         let own = pb::AlarmMember {
             member_id: self.handle.member_id().0,
             alarm: pb::AlarmType::Nospace as i32,
@@ -284,9 +284,12 @@ async fn measured(mut writer: BackupWriter, handle: &NodeHandle) -> Result<Backu
 
 /// Members short of space, and states that differ without a majority for one of them, as etcd's
 /// alarms.
-pub(super) fn alarms(status: &NodeStatus) -> Vec<pb::AlarmMember> {
+pub(super) fn alarms(handle: &NodeHandle, status: &NodeStatus) -> Vec<pb::AlarmMember> {
     let alarm = |member_id, kind: pb::AlarmType| pb::AlarmMember { member_id, alarm: kind as i32 };
-    let short = status.short_of_space.iter().map(|id| alarm(id.0, pb::AlarmType::Nospace));
+    let own = handle.member_id();
+    let is_full = handle.is_keyspace_full() && !status.short_of_space.contains(&own);
+    let short = status.short_of_space.iter().chain(is_full.then_some(&own));
+    let short = short.map(|id| alarm(id.0, pb::AlarmType::Nospace));
     // It is unknown whose state is wrong. etcd names member 0 in that case.
     let corrupt = (!status.corrupt.is_empty()).then(|| alarm(0, pb::AlarmType::Corrupt));
     short.chain(corrupt).collect()

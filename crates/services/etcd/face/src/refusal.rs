@@ -1,6 +1,8 @@
 //! Converts the protocol's errors into gRPC statuses.
 
 use crate::wire::ProtocolError;
+use crate::wire::errors::NO_SPACE;
+use node::NodeHandle;
 use store::StoreFailure;
 use tonic::{Code, Status};
 
@@ -8,6 +10,18 @@ use tonic::{Code, Status};
 #[must_use]
 pub fn status(error: ProtocolError) -> Status {
     Status::new(Code::from_i32(error.code as i32), error.message)
+}
+
+/// etcd's error for a full keyspace. Clients compare its text, so the name of a budget that is used
+/// up goes into the metadata.
+pub(crate) fn no_space(node: &NodeHandle) -> Status {
+    let mut status = status(NO_SPACE);
+    if let Err(exceeded) = node.check_budgets("keys", None)
+        && let Ok(name) = exceeded.name.parse()
+    {
+        status.metadata_mut().insert("quorate-budget", name);
+    }
+    status
 }
 
 /// The engine failed to read the local state. Logged as an error, because it affects the whole

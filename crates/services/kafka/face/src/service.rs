@@ -4,8 +4,12 @@ use crate::backup_rules::TopicRules;
 use crate::console::CONSOLE;
 use crate::front_end::KafkaFace;
 use crate::topic_metrics;
-use node::{Protocol, Service};
+use clocks::GroupId;
+use node::{Accounting, NodeHandle, Protocol, Service};
 use std::sync::Arc;
+use store::{StoreFailure, Usage};
+
+pub(crate) const NAME: &str = "topics";
 
 /// The protocols of its faces.
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "kafka", usual_port: 9092 }];
@@ -21,6 +25,19 @@ pub fn service() -> Service {
         backup: Some(Box::new(TopicRules)),
         metrics: Some(Box::new(move |node, text| topic_metrics::render(node, &reads, text))),
         console: CONSOLE,
-        ..Service::named("topics")
+        accounting: Some(Accounting::rejecting(Some("topic:"), || Box::new(usage))),
+        ..Service::named(NAME)
     }
+}
+
+/// The record batches in a group, by topic. A partition that moves counts where clients find it.
+fn usage(node: &NodeHandle, group: GroupId) -> Result<Usage, StoreFailure> {
+    let (reader, mut usage) = (topics::Reader::open(node.own_engine(), group)?, Usage::default());
+    for topic in node.cluster()?.topics()? {
+        for place in topic.partitions.iter().filter(|place| place.group == group) {
+            let bytes = reader.held_bytes(place.id, &reader.partition(place.id)?)?;
+            usage.add(format!("topic:{}", topic.name), bytes);
+        }
+    }
+    Ok(usage)
 }

@@ -519,12 +519,11 @@ impl Proposable for Command {
 
     fn needs(&self) -> Needs {
         // Commands of coordinators are allowed when disk space is short. Otherwise transactions
-        // would stay open, and their readers and consumer groups would wait.
+        // would stay open, and consumer groups could not work through their backlog.
         let takes_space = matches!(
             self,
             Command::Append { .. }
                 | Command::BeginTransaction { .. }
-                | Command::CommitOffsets { .. }
                 | Command::Move(MoveCommand::Arrive { .. })
         );
         let feature_level = if matches!(self, Command::Admit { .. }) { ADMISSION_LEVEL } else { 3 };

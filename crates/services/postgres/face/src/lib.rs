@@ -14,6 +14,7 @@ mod backup_rules;
 mod cancellation;
 mod connection;
 mod console;
+mod database_sizes;
 mod fair_queue;
 mod front_end;
 mod limits;

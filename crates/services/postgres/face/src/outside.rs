@@ -1,5 +1,6 @@
 //! Outside: what SQL functions ask about topics, the keyspace and workflows.
 
+use crate::database_sizes::budget_error;
 use crate::front_end::Shared;
 use crate::notifications::Inbox;
 use bytes::Bytes;
@@ -95,6 +96,7 @@ impl Rights<'_> {
                 .hint("Create it with a Kafka client first, such as kafka-topics.sh --create.")
         })?;
         check_record(&topic, has_key, bytes)?;
+        self.node.check_budgets("topics", Some(name)).map_err(budget_error)?;
         Ok(topic.id)
     }
 
@@ -115,7 +117,8 @@ impl Rights<'_> {
             let hint =
                 "An administrator can grant it to a role of the user, as for etcd's clients.";
             Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint)
-        })
+        })?;
+        self.node.check_budgets("keys", None).map_err(budget_error)
     }
 }
 
@@ -146,6 +149,7 @@ impl Rights<'_> {
             let message = format!("namespace \"{namespace}\" of workflows does not exist");
             return Err(Error::new(state::UNDEFINED_OBJECT, message));
         }
+        self.node.check_budgets("workflows", Some(namespace)).map_err(budget_error)?;
         let request = sql_starts::request(&SqlStart { namespace, workflow_type, id, queue, input });
         request.map_err(|why| Error::new(state::PROGRAM_LIMIT, why))
     }

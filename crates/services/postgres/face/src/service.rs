@@ -4,9 +4,11 @@ use crate::PostgresFace;
 use crate::backup_rules::TableRules;
 use crate::console::CONSOLE;
 use crate::front_end::Shared;
-use crate::table_metrics;
-use node::{HeldSnapshot, NodeHandle, Protocol, Service};
+use crate::{database_sizes, table_metrics};
+use node::{Accounting, HeldSnapshot, NodeHandle, Protocol, Service};
 use std::sync::Arc;
+
+pub(crate) const NAME: &str = "tables";
 
 /// The protocols of its faces.
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 5432 }];
@@ -22,7 +24,8 @@ pub fn service(face: PostgresFace) -> Service {
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),
         held_snapshot: Some(Box::new(move |node| held_snapshot(node, &holder))),
         console: CONSOLE,
-        ..Service::named("tables")
+        accounting: Some(Accounting::rejecting(Some("database:"), database_sizes::meter)),
+        ..Service::named(NAME)
     }
 }
 

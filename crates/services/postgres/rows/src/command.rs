@@ -385,11 +385,9 @@ impl Proposable for Command {
     }
 
     fn needs(&self) -> Needs {
-        let deletes = |writes: &[Write]| writes.iter().all(|write| write.value.is_none());
-        // A transaction that only deletes frees space once the horizon has passed it.
         let takes_space = match self {
             Command::Commit(commit) | Command::Prepare { commit, .. } => {
-                commit.parts.is_some_and(|parts| parts.count > 0) || !deletes(&commit.writes)
+                commit.parts.is_some_and(|parts| parts.count > 0) || !commit.only_removes()
             }
             Command::Part { .. } => true,
             Command::Stage(command) => command.takes_space(),

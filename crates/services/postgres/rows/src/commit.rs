@@ -1,7 +1,7 @@
 //! Commit: everything that a transaction asks of the state machine, in one command.
 
 use crate::Span;
-use crate::limits::{SHARED_STORAGES, STORAGE_BYTES};
+use crate::limits::{ABANDONED_STORAGES, FIXED_STORAGES, SHARED_STORAGES, STORAGE_BYTES};
 use bytes::Bytes;
 use clocks::GroupId;
 
@@ -65,6 +65,18 @@ pub struct Commit {
 }
 
 impl Commit {
+    /// Whether it adds no rows, and so frees space once the horizon has passed it. DROP and
+    /// TRUNCATE abandon storages and rewrite their definitions and sequences. TRUNCATE first
+    /// advances the counter of storages, the only definition that is ever written alone.
+    pub(crate) fn only_removes(&self) -> bool {
+        let puts = || self.writes.iter().filter(|write| write.value.is_some());
+        let is_fixed = |write: &Write| write.key[..] < FIXED_STORAGES.to_be_bytes()[..];
+        let abandons = |write: &Write| write.key.starts_with(&ABANDONED_STORAGES.to_be_bytes());
+        puts().next().is_none()
+            || matches!(&self.writes[..], [only] if is_shared(&only.key))
+            || (puts().all(is_fixed) && puts().any(abandons))
+    }
+
     /// The last moment at which it read.
     #[must_use]
     pub fn start(&self) -> Timestamp {

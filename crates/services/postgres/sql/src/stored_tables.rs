@@ -110,6 +110,16 @@ impl StoredDatabase {
         tables
     }
 
+    /// The storages of all of its tables and indexes.
+    pub fn storages(&self) -> Vec<u32> {
+        let mut storages = Vec::new();
+        for StoredTable { relation, .. } in self.tables() {
+            let indexes = relation.indexes.iter().filter(|index| !index.primary);
+            storages.extend(indexes.map(|index| index.storage).chain([relation.storage]));
+        }
+        storages
+    }
+
     /// # Errors
     /// See [`Unread`].
     pub fn size(&self, table: &StoredTable) -> std::result::Result<TableSize, Unread> {

@@ -76,6 +76,19 @@ pub trait Client: Send {
     /// What the client is told if its user lacks the right.
     fn check_right(&self, right: Right) -> Result<(), Error>;
 
+    /// The bytes that a transaction may add to the session's database. `None`: no budget applies.
+    fn budget_room(&self) -> Option<u64> {
+        None
+    }
+
+    /// Checks the storage budgets for a transaction that adds this many bytes.
+    ///
+    /// # Errors
+    /// What the client is told if they do not fit.
+    fn check_growth(&self, _bytes: u64) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Returns once the session was interrupted, because its client has cancelled or left.
     fn interrupted(&mut self, interrupter: &Interrupter) -> impl Future<Output = ()> + Send;
 

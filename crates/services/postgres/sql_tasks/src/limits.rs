@@ -22,3 +22,7 @@ pub(crate) const DEADLOCK_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const FREED_LOCKS: Duration = Duration::from_millis(500);
 /// How long a session waits for a lock before it looks again.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_millis(sql::limits::LOCK_WAIT_MILLIS);
+
+/// Bytes by which a transaction may lengthen existing rows although its budget is used up: enough
+/// to mark a job as done.
+pub(crate) const BOOKKEEPING_BYTES: i64 = 64;

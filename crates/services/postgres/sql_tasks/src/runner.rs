@@ -6,6 +6,7 @@
 //! (`commits`), and waits for locks (`waits`).
 
 mod commits;
+mod growth;
 mod large_commits;
 mod waits;
 

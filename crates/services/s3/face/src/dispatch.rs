@@ -80,7 +80,25 @@ async fn serve(
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
         check_path(&head.bucket, &head.name)?;
     }
-    run(row.operation, &mut Call { connection, head, body, login, permission, signer }).await
+    check_service_budget(connection, row.operation, &head)?;
+    let mut call = Call { connection, head, body, login, permission, signer };
+    let served = run(row.operation, &mut call).await;
+    if served.as_ref().is_err_and(|refusal| refusal.code == "QuotaExceeded") {
+        connection.node.count_budget_rejection(&format!("bucket:{}", call.head.bucket));
+    }
+    served
+}
+
+/// The budget of a bucket is not checked here: the leader does so exactly.
+fn check_service_budget(connection: &Connection, operation: Operation, head: &Head) -> Result<()> {
+    use Operation::{CopyObject, PutObject, UploadPart, UploadPartCopy};
+    if !matches!(operation, PutObject | CopyObject | UploadPart | UploadPartCopy) {
+        return Ok(());
+    }
+    let length = head.header("x-amz-decoded-content-length").or(head.header("content-length"));
+    let bytes = length.and_then(|length| length.parse::<u64>().ok()).unwrap_or(0).max(1);
+    let fits = connection.node.check_growth(crate::service::NAME, None, bytes);
+    fits.or_else(|exceeded| refuse("QuotaExceeded", exceeded.to_string()))
 }
 
 fn admit(

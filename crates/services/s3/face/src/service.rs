@@ -4,9 +4,14 @@ use crate::backup_rules::FileRules;
 use crate::console::CONSOLE;
 use crate::file_metrics;
 use crate::front_end::{FACE, S3Face};
+use clocks::GroupId;
 use file_tasks::Limits;
-use node::{NodeConfig, Protocol, Service, processor_time};
+use files::Failure;
+use node::{Accounting, NodeConfig, NodeHandle, Protocol, Service, processor_time};
 use std::sync::Arc;
+use store::{StoreFailure, Usage};
+
+pub(crate) const NAME: &str = "files";
 
 /// The protocols of its face.
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: FACE, usual_port: 9000 }];
@@ -37,6 +42,24 @@ pub fn without_face() -> Service {
     Service {
         kinds: vec![files::kind_with(|| files::decider(Some(processor_time))), chunks::kind()],
         is_outside_quota: true,
-        ..Service::named("files")
+        accounting: Some(Accounting::rejecting(Some("bucket:"), || Box::new(usage))),
+        ..Service::named(NAME)
     }
+}
+
+/// Objects and unfinished uploads, by bucket. They count in the group that has their names.
+fn usage(node: &NodeHandle, group: GroupId) -> Result<Usage, StoreFailure> {
+    let mut usage = Usage::default();
+    if node.cluster()?.groups()?.get(&group).is_none_or(|group| group.kind != files::CODE) {
+        return Ok(usage);
+    }
+    let buckets = files::Reader::open(node.own_engine(), group)?.buckets();
+    let buckets = buckets.map_err(|failure| match failure {
+        Failure::Broken(failure) => failure,
+        Failure::Refused(_) => StoreFailure::CorruptState { group, record: "a bucket" },
+    })?;
+    for bucket in buckets {
+        usage.add(format!("bucket:{}", bucket.name), bucket.bytes + bucket.part_bytes);
+    }
+    Ok(usage)
 }

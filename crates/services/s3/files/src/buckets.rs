@@ -56,12 +56,14 @@ pub(crate) fn set_quota(work: &mut Work<'_>, call: &SetQuota) -> Result<()> {
 }
 
 /// Checks that `added` bytes fit in place of `removed`. A write that makes nothing larger does.
-pub(crate) fn check_room(bucket: &Bucket, added: u64, removed: u64) -> Result<()> {
-    let Some(quota) = bucket.quota.filter(|_| added > removed) else { return Ok(()) };
+pub(crate) fn check_room(work: &Work<'_>, bucket: &Bucket, added: u64, removed: u64) -> Result<()> {
     let used = bucket.bytes + bucket.part_bytes;
-    if used.saturating_add(added - removed) <= quota {
-        return Ok(());
+    let exceeds = |limit: u64| added > removed && used.saturating_add(added - removed) > limit;
+    let budget = work.budgets.iter().find(|budget| budget.resource() == Some(&*bucket.name));
+    if let Some(budget) = budget.filter(|budget| exceeds(budget.room())) {
+        return refuse(Code::QuotaExceeded, budget.exceeded(used).to_string());
     }
+    let Some(quota) = bucket.quota.filter(|quota| exceeds(*quota)) else { return Ok(()) };
     let name = &bucket.name;
     let text = format!("{name} holds {used} of its {quota} bytes, and has no room for {added}");
     refuse(Code::QuotaExceeded, text)

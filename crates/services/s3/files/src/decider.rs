@@ -12,7 +12,7 @@ use bytes::Bytes;
 use clocks::{Monotonic, Term};
 use mutants::{Bug, planted};
 use prost::Message;
-use store::{Decider, Kind, Shortage, StateView, StoreFailure};
+use store::{Allowance, Decider, Kind, Shortage, StateView, StoreFailure};
 use structures::frame::{Budget, Clock};
 use structures::{Decisions, Draft, Input, NewDecider, Reader};
 
@@ -28,7 +28,13 @@ pub fn kind_with(decider: NewDecider) -> Kind {
 /// With a clock, the processor time of each decision is limited.
 #[must_use]
 pub fn decider(clock: Option<Clock>) -> Box<dyn Decider> {
-    Box::new(NameDecider { term: Term(0), decisions: Decisions::default(), begun: None, clock })
+    Box::new(NameDecider {
+        term: Term(0),
+        decisions: Decisions::default(),
+        begun: None,
+        clock,
+        allowance: Allowance::default(),
+    })
 }
 
 /// What the leader knows of one leadership.
@@ -38,11 +44,16 @@ struct NameDecider {
     /// The group's time and the leader's clock when this round of decisions began.
     begun: Option<(u64, Monotonic)>,
     clock: Option<Clock>,
+    allowance: Allowance,
 }
 
 impl Decider for NameDecider {
     fn begin(&mut self, term: Term) {
         self.term = term;
+    }
+
+    fn allow(&mut self, allowance: &Allowance) {
+        self.allowance.clone_from(allowance);
     }
 
     fn decide(
@@ -61,7 +72,7 @@ impl Decider for NameDecider {
         let id = Id { term, decision: self.decisions.number() };
         let ran = Budget::of_decision(&request, self.clock).run(|| {
             let draft = Draft::new(&reader, self.decisions.pending());
-            let mut work = Work { draft, id, now_ms, date_ms: 0 };
+            let mut work = Work { draft, id, now_ms, date_ms: 0, budgets: &self.allowance.budgets };
             let answer = run(&mut work, Input::decode(request))?;
             Ok((work.draft.into_changes(), answer))
         });

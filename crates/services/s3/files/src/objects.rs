@@ -98,7 +98,7 @@ fn replaceable(
     check_name(name)?;
     let old: Option<File> = work.get(&names::file(bucket.number, name))?;
     condition.test(name, old.as_ref())?;
-    check_room(bucket, bytes, old.as_ref().map_or(0, |old| old.bytes))?;
+    check_room(work, bucket, bytes, old.as_ref().map_or(0, |old| old.bytes))?;
     Ok(old)
 }
 

@@ -169,7 +169,7 @@ fn replaceable_part(
         return refuse(Code::InvalidRequest, text);
     }
     let old: Option<Part> = work.get(&names::part(upload, number))?;
-    check_room(bucket, bytes, old.as_ref().map_or(0, |old| old.bytes))?;
+    check_room(work, bucket, bytes, old.as_ref().map_or(0, |old| old.bytes))?;
     Ok(old)
 }
 

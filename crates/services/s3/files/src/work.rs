@@ -5,7 +5,7 @@ use crate::records::{Bucket, Id, Totals};
 use crate::refusal::{Refusal, Result};
 use bytes::Bytes;
 use prost::{Message, Oneof};
-use store::after_prefix;
+use store::{GroupBudget, after_prefix};
 use structures::Draft;
 
 pub(crate) struct Work<'a> {
@@ -15,6 +15,7 @@ pub(crate) struct Work<'a> {
     /// The group's time.
     pub(crate) now_ms: u64,
     pub(crate) date_ms: u64,
+    pub(crate) budgets: &'a [GroupBudget],
 }
 
 /// The value of a deadline's record.

@@ -198,7 +198,16 @@ impl Served {
         if namespace.is_empty() && self.namespace != 0 {
             "default".clone_into(&mut namespace);
         }
-        login::check(node, client.caller.as_ref(), &namespace, right)
+        login::check(node, client.caller.as_ref(), &namespace, right)?;
+        let grows = match self.by {
+            By::Leader(call) | By::Update(call) => adds_work(call),
+            by => matches!(by, By::Start),
+        };
+        if grows {
+            let fits = node.check_budgets(crate::service::NAME, Some(&namespace));
+            fits.map_err(|exceeded| crate::refusals::of_budget(&exceeded))?;
+        }
+        Ok(())
     }
 
     pub(crate) async fn answer(
@@ -247,6 +256,15 @@ impl Served {
             By::WorkerHeartbeats => workers::hear(node, shared, request).await,
         }
     }
+}
+
+/// Whether a short disk or a full budget rejects the call. Runs can always progress and end.
+pub(crate) fn adds_work(call: Call) -> bool {
+    use Call::{CreateSchedule, MultiOperation, Reset, Signal, SignalWithStart, StartWorkflow};
+    matches!(
+        call,
+        StartWorkflow | SignalWithStart | Signal | Reset | MultiOperation | CreateSchedule
+    )
 }
 
 /// A caller that works itself gets the first task with the answer, which saves it a call.

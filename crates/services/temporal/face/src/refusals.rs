@@ -4,6 +4,7 @@ use crate::limits::{ERROR_DETAIL_BYTES, ERROR_TEXT_BYTES};
 use prost::Message;
 use prost_types::Any;
 use replica::RequestError;
+use store::BudgetExceeded;
 use structures::frame::Stopped;
 use temporal_api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use temporal_api::errordetails::v1::ResourceExhaustedFailure;
@@ -35,22 +36,32 @@ pub(crate) fn status(code: i32, mut text: String, detail: Option<Any>) -> Status
 /// Clients repeat after UNAVAILABLE, and go slower after RESOURCE_EXHAUSTED.
 pub(crate) fn of_request(error: &RequestError) -> Status {
     match error {
-        RequestError::Overloaded | RequestError::NoSpace => {
-            let failure = ResourceExhaustedFailure {
-                cause: ResourceExhaustedCause::SystemOverloaded as i32,
-                scope: ResourceExhaustedScope::System as i32,
-            };
-            let type_url =
-                "type.googleapis.com/temporal.api.errordetails.v1.ResourceExhaustedFailure";
-            let detail = Any { type_url: type_url.to_owned(), value: failure.encode_to_vec() };
-            status(Code::ResourceExhausted as i32, error.to_string(), Some(detail))
-        }
+        RequestError::Overloaded | RequestError::NoSpace => exhausted(
+            ResourceExhaustedCause::SystemOverloaded,
+            ResourceExhaustedScope::System,
+            error.to_string(),
+        ),
         RequestError::NotCapable => Status::failed_precondition(error.to_string()),
         RequestError::TooLarge => {
             Status::resource_exhausted(format!("grpc: received message larger than max: {error}"))
         }
         _ => Status::unavailable(error.to_string()),
     }
+}
+
+pub(crate) fn of_budget(exceeded: &BudgetExceeded) -> Status {
+    let scope = match exceeded.name.starts_with("namespace:") {
+        true => ResourceExhaustedScope::Namespace,
+        false => ResourceExhaustedScope::System,
+    };
+    exhausted(ResourceExhaustedCause::PersistenceStorageLimit, scope, exceeded.to_string())
+}
+
+fn exhausted(cause: ResourceExhaustedCause, scope: ResourceExhaustedScope, text: String) -> Status {
+    let failure = ResourceExhaustedFailure { cause: cause as i32, scope: scope as i32 };
+    let type_url = "type.googleapis.com/temporal.api.errordetails.v1.ResourceExhaustedFailure";
+    let detail = Any { type_url: type_url.to_owned(), value: failure.encode_to_vec() };
+    status(Code::ResourceExhausted as i32, text, Some(detail))
 }
 
 pub(crate) fn of_read(error: ReadError) -> Status {

@@ -1,5 +1,6 @@
 //! What the connections of a node have in common.
 
+use crate::calls::adds_work;
 use crate::census::Censuses;
 use crate::initial_setup::InitialSetup;
 use crate::limits::{EARLY_INTERVAL, EARLY_TIME, LARGE_READS, LONG_READS, SHORT_READ_FUEL};
@@ -222,15 +223,7 @@ impl Shared {
         message: Bytes,
         more: Ask,
     ) -> Result<Answer, Status> {
-        // What ends work may always be said.
-        let takes_space = matches!(
-            call,
-            Call::StartWorkflow
-                | Call::SignalWithStart
-                | Call::Signal
-                | Call::Reset
-                | Call::WorkerHeartbeats
-        );
+        let takes_space = adds_work(call) || call == Call::WorkerHeartbeats;
         let ask = Ask { call: call as i32, message, ..more };
         let give_up = Instant::now() + EARLY_TIME;
         loop {

@@ -45,6 +45,7 @@ pub use exchange::{
 };
 pub use failure::{Code, Refusal};
 pub use namespaces::{CLUSTER_NAME, PAYLOAD_LIMIT, SUGGESTED_EVENTS};
+pub use reads::history_sizes::HistorySizes;
 pub use reads::{
     census, deployment_reading, operator_reading, queue_reading, reading, schedule_reading,
     worker_reading,

@@ -2,6 +2,7 @@
 
 pub mod census;
 pub mod deployment_reading;
+pub(crate) mod history_sizes;
 pub mod operator_reading;
 pub(crate) mod paging;
 pub mod queue_reading;

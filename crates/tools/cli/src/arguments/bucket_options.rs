@@ -68,11 +68,16 @@ fn parse_quota(text: &str) -> Result<Quota, String> {
     if text == "none" {
         return Ok(Quota(None));
     }
+    let bytes = parse_size(text);
+    bytes.map(|bytes| Quota(Some(bytes))).ok_or_else(|| "it should look like 20GiB, or none".into())
+}
+
+/// The bytes in a whole number with a binary or decimal unit.
+pub(super) fn parse_size(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let place = |units: [&'static str; 5]| (0..).zip(units).find(|(_, one)| *one == unit.trim());
     let binary = place(["", "KiB", "MiB", "GiB", "TiB"]).map(|(power, _)| 1024_u64.pow(power));
     let decimal = place(["B", "kB", "MB", "GB", "TB"]).map(|(power, _)| 1000_u64.pow(power));
     let factors = number.parse::<u64>().ok().zip(binary.or(decimal));
-    let bytes = factors.and_then(|(number, unit)| number.checked_mul(unit));
-    bytes.map(|bytes| Quota(Some(bytes))).ok_or_else(|| "it should look like 20GiB, or none".into())
+    factors.and_then(|(number, unit)| number.checked_mul(unit))
 }

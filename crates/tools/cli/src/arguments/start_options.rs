@@ -135,8 +135,8 @@ pub struct StartOptions {
     /// With --force-new-cluster: continue without the topics and rows that only lost nodes had.
     #[arg(long)]
     pub drop_missing_groups: Option<bool>,
-    /// Largest size of the state in bytes. Above it, writes that add data are rejected. 0: no
-    /// limit.
+    /// Largest size of etcd keys with their history, in bytes. Above it, puts and new leases are
+    /// rejected. 0: no limit.
     #[arg(long, allow_negative_numbers = true)]
     pub quota_backend_bytes: Option<i64>,
     /// Unit of --auto-compaction-retention: periodic (time) or revision [default: periodic].

@@ -97,13 +97,13 @@ impl Opening {
             groups.push(GroupSnapshot { group, kind, position: part.position(), chunks: 0 });
             snapshots.push(Part::Leaderless(part));
         }
-        if groups.len() == 1 && self.left_out == 0 {
-            // Without founded groups, nothing of the core is kept.
+        // Read after the groups. The feature level never falls, so it covers everything in them.
+        let core = cluster::Reader::open(&self.engine)?;
+        if groups.len() == 1 && self.left_out == 0 && core.budgets()?.is_empty() {
+            // Without founded groups or budgets, nothing of the core is kept.
             groups.clear();
             snapshots.truncate(1);
         }
-        // Read after the groups. The feature level never falls, so it covers everything in them.
-        let core = cluster::Reader::open(&self.engine)?;
         let described = |member: Member| {
             let address = member.peer_addresses.into_iter().next().unwrap_or_default();
             (member.name, address)

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 70] = [
+pub(crate) const GUARDS: [(&str, Guard); 72] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -72,6 +72,8 @@ pub(crate) const GUARDS: [(&str, Guard); 70] = [
     ("/quorate.AccessKeys/AddKey", Guard::Root),
     ("/quorate.AccessKeys/RemoveKey", Guard::Root),
     ("/quorate.AccessKeys/ListKeys", Guard::User),
+    ("/quorate.Budgets/ListBudgets", Guard::Root),
+    ("/quorate.Budgets/SetBudget", Guard::Root),
     ("/quorate.Buckets/ListBuckets", Guard::User),
     ("/quorate.Buckets/SetQuota", Guard::Root),
     ("/quorate.Buckets/CheckBucket", Guard::User),

@@ -151,6 +151,9 @@ impl Dispatch {
         let times = finding.map_err(|(error, why)| refuse(error, why))?;
         let batch = timed(batch, (&header, times), (settings, now_ms));
         let batch = batch.map_err(|why| refuse(ErrorCode::InvalidTimestamp, why))?;
+        // Producers would retry a storage error until they time out, and never show its text.
+        let fits = self.node.check_budgets(crate::service::NAME, Some(&topic.name));
+        fits.map_err(|exceeded| refuse(ErrorCode::PolicyViolation, &exceeded.to_string()))?;
         Ok((place, batch))
     }
 

@@ -5,7 +5,9 @@
 
 use super::{Connection, Ended};
 use crate::connection::turns::{left, now_micros};
+use crate::database_sizes::budget_error;
 use crate::limits::OUTPUT_BYTES;
+use crate::service::NAME;
 use crate::turn;
 use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::FrontendMessage;
@@ -169,6 +171,14 @@ impl Client for Connection {
             Right::Write => self.check_access(PermissionKind::Write),
             Right::WriteAllDatabases => self.check_access_to(None, PermissionKind::Write),
         }
+    }
+
+    fn budget_room(&self) -> Option<u64> {
+        self.node.budget_room(NAME, Some(&self.database))
+    }
+
+    fn check_growth(&self, bytes: u64) -> Result<(), Error> {
+        self.node.check_growth(NAME, Some(&self.database), bytes).map_err(budget_error)
     }
 
     async fn interrupted(&mut self, interrupter: &Interrupter) {

@@ -78,7 +78,10 @@ impl SessionRunner {
                 && self.commits.staging.as_ref().is_some_and(Staging::notifies));
         let outcome = match client.check_right(right) {
             Ok(()) if session.is_on_errand() => self.commit_errand(client, session, commit).await,
-            Ok(()) => self.commit_transaction(client, session, commit).await,
+            Ok(()) => match self.check_commit_growth(client, session, &commit).await {
+                Ok(()) => self.commit_transaction(client, session, commit).await,
+                Err(refused) => refused,
+            },
             Err(error) => Outcome::Refused(Box::new(error)),
         };
         if let Outcome::Committed(at) = outcome {

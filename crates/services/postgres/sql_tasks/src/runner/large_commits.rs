@@ -26,6 +26,9 @@ impl SessionRunner {
         if let Err(error) = client.check_right(Right::Write) {
             return session.provide_staged(Err(Outcome::Refused(Box::new(error))));
         }
+        if let Err(refused) = self.check_bulk_growth(client, session, &bulk).await {
+            return session.provide_staged(Err(refused));
+        }
         let mut staging = Staging::new(&*self.host, bulk, session.progress());
         let staged = match self.stage_all(client, session, &mut staging, &mut 0).await {
             Ok(()) => {
@@ -129,7 +132,7 @@ impl SessionRunner {
         }
     }
 
-    fn interrupted(&self, session: &mut Session) -> Outcome {
+    pub(super) fn interrupted(&self, session: &mut Session) -> Outcome {
         self.check_time(session);
         let cancelled =
             || Error::new(state::QUERY_CANCELED, "canceling statement due to user request");
