@@ -20,9 +20,9 @@ pub enum Access {
     /// It reads, and tells how long keys still live. A member without a copy of the group has the
     /// leader do it.
     Ask,
-    /// It changes keys, and needs no space for that. It works while disks are short of space.
+    /// It changes keys, and adds at most bookkeeping. No budget and no short disk rejects it.
     Free,
-    /// It changes keys.
+    /// It changes keys. Without room, it is rejected if it turns out to add data.
     Write,
 }
 
@@ -107,6 +107,11 @@ impl Command {
     #[must_use]
     pub fn only_reads(&self, arguments: &[Bytes]) -> bool {
         matches!(self.access, Access::Read | Access::Ask) || (self.reads_only)(arguments)
+    }
+
+    /// Whether it can add to a database by itself. A script does so through other commands.
+    pub(crate) fn may_grow(&self) -> bool {
+        self.access == Access::Write && self.merging != Merging::Apart && !self.is_scripting
     }
 
     /// Whether it runs scripts, or changes which there are.

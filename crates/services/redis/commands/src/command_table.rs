@@ -2,6 +2,7 @@
 //!
 //! Each command has its row beside its function. A module with commands is listed here.
 
+use crate::budgets::END_OF_TRANSACTION;
 use crate::command::Command;
 use crate::notifications::changed_keys::TRACK;
 use crate::{
@@ -57,7 +58,7 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
 static BY_NAME: LazyLock<[Option<&Command>; SLOTS]> = LazyLock::new(|| {
     assert!(COMMANDS.len() < SLOTS / 2, "every search meets a free slot");
     let mut slots = [None; SLOTS];
-    for command in COMMANDS.iter().chain([&TRACK]) {
+    for command in COMMANDS.iter().chain([&TRACK, &END_OF_TRANSACTION]) {
         let mut slot = slot_of(command.name.as_bytes());
         while slots[slot].is_some() {
             slot = (slot + 1) % SLOTS;

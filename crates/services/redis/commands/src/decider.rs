@@ -2,13 +2,15 @@
 //! they only read.
 
 use crate::answer::Answer;
+use crate::budgets::upkeep::Upkeep;
+use crate::budgets::usage::{Layout, databases};
+use crate::budgets::{Budgets, eviction, run_calls};
 use crate::command::Merging;
 use crate::command_table::find;
 use crate::failure::{Failure, Result};
 use crate::keys::expiry;
-use crate::limits::{
-    ANSWER_WEIGHT_MAX, DATABASES, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES,
-};
+use crate::keys::watched_keys;
+use crate::limits::{ANSWER_WEIGHT_MAX, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES};
 use crate::notifications::changed_keys::{self, ChangedKeys};
 use crate::notifications::events::{self, Notices};
 use crate::program::{Call, Ending, Program, Watched};
@@ -21,14 +23,12 @@ use crate::state::State;
 use crate::streams::reads;
 use crate::surroundings::Surroundings;
 use crate::value::{DatabaseRecord, SETTINGS, TRACKED};
-use crate::watched_keys;
 use bytes::Bytes;
 use clocks::Monotonic;
 use mutants::{Bug, planted};
 use std::sync::Arc;
-use store::{Decider, DecodeError, Parcel, StateView, StoreFailure};
+use store::{Allowance, Decider, DecodeError, Parcel, StateView, StoreFailure};
 use structures::frame::{self, Budget, Stopped};
-use structures::limits::DECISION_BYTES;
 use structures::{Change, Decisions, Deletions, Input, Pending, Reader};
 
 type Checked<T> = std::result::Result<T, StoreFailure>;
@@ -60,25 +60,21 @@ pub fn range_decider(clocks: Option<Clocks>) -> Box<dyn Decider> {
     Box::new(Sequencer::new(Layout::Ranges, clocks))
 }
 
-/// How a group holds its keys.
-#[derive(Clone, Copy, Default)]
-enum Layout {
-    #[default]
-    Databases,
-    Ranges,
-}
-
 /// What the leader is asked to decide.
 enum Work {
     Program(Program),
     Order(Order),
     Expiry(Layout),
+    Upkeep(Upkeep, Layout),
     Unreadable(DecodeError),
 }
 
 impl Work {
     fn decode(request: Bytes, layout: Layout) -> Work {
         let work = match (Input::decode(request), layout) {
+            (Input::Request(body), _) if let Some(upkeep) = Upkeep::decode(&body) => {
+                Ok(Work::Upkeep(upkeep, layout))
+            }
             (Input::Request(body), Layout::Databases) => Program::decode(body).map(Work::Program),
             (Input::Request(body), Layout::Ranges) => Order::decode(body).map(Work::Order),
             (Input::DueTimers, _) => Ok(Work::Expiry(layout)),
@@ -93,7 +89,7 @@ impl Work {
         match self {
             Work::Program(program) => Some(program.wall_ms),
             Work::Order(Order::Run(program)) => Some(program.wall_ms),
-            Work::Order(_) | Work::Expiry(_) | Work::Unreadable(_) => None,
+            Work::Order(_) | Work::Expiry(_) | Work::Upkeep(..) | Work::Unreadable(_) => None,
         }
     }
 
@@ -101,8 +97,17 @@ impl Work {
         match self {
             Work::Program(program) => program.calls.len(),
             Work::Order(order) => order.answers(),
+            Work::Upkeep(..) => 1,
             Work::Expiry(_) | Work::Unreadable(_) => 0,
         }
+    }
+
+    /// Steps of a move are not: they bring and take whole ranges.
+    fn is_budgeted(&self) -> bool {
+        matches!(
+            self,
+            Work::Program(_) | Work::Order(Order::Run(_)) | Work::Expiry(_) | Work::Upkeep(..)
+        )
     }
 
     /// No key has a deadline before `expired_ms`.
@@ -115,7 +120,7 @@ impl Work {
         let ending = match self {
             Work::Program(program) => match objection(state, &program.watched, deletions)? {
                 Some(ending) => ending,
-                None => run_each(state, &program.calls, DECISION_BYTES, call_in)?,
+                None => run_calls(state, &program.calls, call_in)?,
             },
             Work::Order(order) => ranges::decide(state, order, deletions)?,
             Work::Expiry(layout) => {
@@ -124,6 +129,16 @@ impl Work {
                     Layout::Ranges => ranges::delete_expired(state, *expired_ms)?,
                 };
                 Ending::Done(Vec::new())
+            }
+            Work::Upkeep(upkeep, layout) => {
+                if *layout == Layout::Ranges {
+                    state.begin_scope();
+                }
+                match upkeep.run(state).and_then(|answer| finish(state).map(|()| answer)) {
+                    Ok(answer) => Ending::Done(vec![answer]),
+                    Err(Failure::Broken(failure)) => return Err(failure),
+                    Err(Failure::Refused(_) | Failure::TooLarge) => Ending::TooLarge,
+                }
             }
             Work::Unreadable(error) => {
                 Ending::Done(vec![Answer::Error(format!("ERR the request: {error}"))])
@@ -149,6 +164,7 @@ struct Sequencer {
     deletions: Option<Deletions>,
     scripts: ScriptRunner,
     processor: Option<frame::Clock>,
+    budgets: Option<Box<Budgets>>,
 }
 
 struct Round {
@@ -185,6 +201,7 @@ impl Sequencer {
         if let Some(round) = known.filter(|_| !is_new) {
             return Ok(round);
         }
+        self.forget_sizes();
         Ok(Round {
             expired_ms: 0,
             clock: (time_ms, now),
@@ -193,12 +210,23 @@ impl Sequencer {
         })
     }
 
+    fn forget_sizes(&mut self) {
+        self.budgets.iter_mut().for_each(|budgets| budgets.forget_sizes());
+    }
+
     fn log(&mut self, time_ms: u64, ending: Ending, changes: Vec<Change>) -> Bytes {
         let number = self.decisions.number();
-        let refusal = || Ending::TooLarge.encode();
+        let mut is_dropped = matches!(ending, Ending::TooLarge);
+        let refusal = || {
+            is_dropped = true;
+            Ending::TooLarge.encode()
+        };
         let decision = self.decisions.log_or_refuse(time_ms, changes, ending.encode(), refusal);
         if let Some(deletions) = &mut self.deletions {
             deletions.note(number, &decision.changes);
+        }
+        if is_dropped {
+            self.forget_sizes();
         }
         decision.encode()
     }
@@ -207,6 +235,10 @@ impl Sequencer {
 impl Decider for Sequencer {
     fn inherit(&mut self, legacy: Parcel) {
         self.deletions = legacy.unpack();
+    }
+
+    fn allow(&mut self, allowance: &Allowance) {
+        self.budgets = Budgets::renewed(self.budgets.take(), allowance);
     }
 
     fn decide(&mut self, state: &StateView, request: Bytes, now: Monotonic) -> Checked<Bytes> {
@@ -223,7 +255,10 @@ impl Decider for Sequencer {
         let records = Records::for_decision(&beneath, pending);
         let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
         state.notices = round.notices;
-        state.changed = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
+        let tracked = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
+        state.changed = tracked.as_ref().map(|_| ChangedKeys::default());
+        state.budgets = self.budgets.as_deref_mut().filter(|_| work.is_budgeted());
+        state.budgets.iter_mut().for_each(|budgets| budgets.begin_decision(time_ms, state.stamp));
         self.scripts.begin_program();
         std::mem::swap(&mut state.scripts, &mut self.scripts);
         let mut expired_ms = round.expired_ms;
@@ -235,16 +270,24 @@ impl Decider for Sequencer {
         });
         let scripts = std::mem::take(&mut state.scripts);
         self.scripts.clock = scripts.clock;
+        let mut knows_sizes = false;
         let (ending, changes) = match ran {
             Ok(ending) => {
                 (self.scripts, round.expired_ms) = (scripts, expired_ms);
                 let ending = ending?;
                 let keeps = !matches!(ending, Ending::TooLarge);
+                if keeps && state.budgets.is_some() {
+                    (state.changed, state.expired) = (tracked, 0);
+                    knows_sizes = evict(&mut state, &ending)?;
+                }
                 (ending, if keeps { state.records.into_changes() } else { Vec::new() })
             }
             // The interpreter is dropped, since it may have been left anywhere.
             Err(why) => (stopped(why, work.answers()), Vec::new()),
         };
+        if !knows_sizes {
+            self.forget_sizes();
+        }
         if let Some((_, new)) = changes.iter().find(|(name, _)| **name == *SETTINGS) {
             round.notices = settings::notices(&reader, new.clone())?;
         }
@@ -255,6 +298,29 @@ impl Decider for Sequencer {
         self.round = Some(round);
         Ok(decision)
     }
+}
+
+/// Evicts in a frame of its own, so that it costs no client its answer. Returns whether it has run
+/// to its end; if not, it has changed nothing.
+fn evict(state: &mut State<'_>, ending: &Ending) -> Checked<bool> {
+    let answers = if let Ending::Done(answers) = ending { &answers[..] } else { &[] };
+    let step = state.records.step();
+    let evicted = Budget::of_write(None).with_fuel(usize::MAX).run(|| {
+        eviction::make_room(state, answers.iter().map(Answer::weight).sum())?;
+        finish(state)?;
+        Ok(tell_of_changes(state)?)
+    });
+    match evicted {
+        Ok(Ok(())) => return Ok(true),
+        Ok(Err(Failure::Broken(failure))) => return Err(failure),
+        Ok(Err(Failure::Refused(_) | Failure::TooLarge)) | Err(_) => state.records.take_back(step),
+    }
+    Ok(false)
+}
+
+/// Ends the leader's own work on keys.
+fn finish(state: &mut State<'_>) -> Result<()> {
+    if state.scope.is_some() { ranges::finish(state) } else { Ok(()) }
 }
 
 /// What a client is told whose program has met a mistake of ours.
@@ -364,6 +430,7 @@ pub(crate) fn call_in(state: &mut State<'_>, call: &Call) -> Result<Answer> {
         _ => state.select(call.index())?,
     }
     state.touched.clear();
+    state.may_grow |= command.may_grow();
     let answer = (command.run)(state, &call.arguments)?;
     events::tell_all(state, &command.events, &call.arguments)?;
     Ok(answer)
@@ -448,14 +515,8 @@ pub struct Keyspace {
 /// # Errors
 /// The node must stop.
 pub fn keyspaces(reader: &Reader) -> Checked<Vec<Keyspace>> {
-    let of = |index| {
-        let record = reader.get(&DatabaseRecord::name(index))?;
-        let record = DatabaseRecord::decode(index, record);
-        let DatabaseRecord { keys, expiring, .. } =
-            record.map_err(|_| reader.corrupt("a database"))?;
-        Ok(Keyspace { keys, expiring })
-    };
-    (0..DATABASES).map(of).collect()
+    let of = |DatabaseRecord { keys, expiring, .. }| Keyspace { keys, expiring };
+    Ok(databases(reader, Layout::Databases)?.into_values().map(of).collect())
 }
 
 /// The states of keys for WATCH, to compare them in a later program. The caller's frame limits it.

@@ -175,8 +175,9 @@ pub(crate) fn put(
     for pair in pairs.chunks_exact(2) {
         check_name(&pair[0])?;
         let name = state.element(&hash, &pair[0]);
-        added += u64::from(state.records.get(&name)?.is_none());
-        state.records.put(name, pair[1].clone());
+        let old = state.records.get(&name)?;
+        added += u64::from(old.is_none());
+        state.records.replace(name, old.as_deref(), pair[1].clone());
         if !command.starts_with("hincr") {
             field_deadlines::clear(state, &mut hash, &pair[0])?;
         }

@@ -5,6 +5,7 @@ pub(crate) mod expiry;
 pub(crate) mod object;
 pub(crate) mod rdb;
 pub(crate) mod sort;
+pub(crate) mod watched_keys;
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, has_word, integer};
@@ -23,6 +24,7 @@ use crate::value::{
     key_place,
 };
 use bytes::Bytes;
+use mutants::{Bug, planted};
 use store::after_prefix;
 use structures::Space;
 
@@ -186,7 +188,7 @@ fn empty(state: &mut State<'_>) -> Result<()> {
     }
     let number = new_database(state)?;
     delete_database(state, old);
-    state.put_database(DatabaseRecord { number, keys: 0, expiring: 0 });
+    state.put_database(state.counted_if_empty(DatabaseRecord::empty(number)));
     let index = state.index;
     if let Some(changed) = &mut state.changed {
         changed.add_all(index);
@@ -243,7 +245,7 @@ fn fitting(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     Ok(Answer::texts(found))
 }
 
-fn key_and_record(
+pub(crate) fn key_and_record(
     state: &State<'_>,
     (name, record): (Bytes, Bytes),
 ) -> Result<(u64, Bytes, KeyRecord)> {
@@ -297,6 +299,11 @@ fn rename_to(state: &mut State<'_>, from: &Bytes, to: &Bytes) -> Result<()> {
     let record = state.take(from, true)?.ok_or_else(no_such_key)?;
     if let Value::Structure(structure) = &record.value {
         field_deadlines::give_to(state, structure, to);
+    }
+    if planted(Bug::OverwrittenKeyCounts) {
+        let bytes = state.database.bytes;
+        state.remove(to)?;
+        state.put_database(DatabaseRecord { bytes, ..state.database });
     }
     state.put(to, record.value, record.deadline_ms)?;
     if let Some((deadline_ms, date)) = dated {

@@ -17,6 +17,7 @@ mod answer;
 mod arguments;
 mod available;
 mod awaited;
+mod budgets;
 mod command;
 mod command_help;
 mod command_table;
@@ -46,13 +47,17 @@ mod streams;
 mod strings;
 mod surroundings;
 mod value;
-mod watched_keys;
 
 pub use answer::Answer;
 pub use available::declarations::{Conditions, Declared, declared_by};
 pub use available::events::messages_of;
 pub use available::quorum_view::{ViewProgram, Viewed, check_view};
 pub use available::{AvailableProgram, check_available, needs_one_order, read_available};
+pub use budgets::key_uses::{counts_uses, used_keys};
+pub use budgets::recount::{Miscount, find_miscount};
+pub use budgets::upkeep::{Upkeep, Upkept};
+pub use budgets::usage::{Layout, usage};
+pub use budgets::{CLUSTER_PORT_BUDGET, END_OF_TRANSACTION, PORT_BUDGET};
 pub use command::{Access, Command, Docs, Merging};
 pub use command_table::{all, find, named};
 pub use decider::{
@@ -69,7 +74,7 @@ pub use numbers::float_text;
 pub use program::{Call, Ending, Program, ProgramWriter, Watched};
 pub use records::key_reader::KeyReader;
 pub use scripts::Clock;
-pub use settings::notices_now;
+pub use settings::{budget_set_by, notices_now, show_budget};
 pub use surroundings::Surroundings;
 
 /// The version of Redis whose commands these are. Clients choose their features by it.

@@ -112,6 +112,40 @@ pub(crate) const ARENA_BYTES: usize = 2 << 10;
 /// Nested lists of an answer.
 pub(crate) const ANSWER_DEPTH_MAX: usize = 32;
 
+/// From this feature level on, the bytes of databases are counted, and keys are evicted.
+pub const SIZES_FEATURE_LEVEL: u32 = 6;
+/// What a key counts beside its name and value. Stored sizes rely on it.
+pub(crate) const KEY_OVERHEAD_BYTES: usize = 64;
+/// To look for a record takes as long as to read so many bytes.
+pub(crate) const LOOKUP_BYTES: usize = LOOKUP_RECORDS as usize * RECORD_BYTES;
+/// Bytes that are read to learn the sizes of a structure's deleted elements. Further ones count as
+/// the mean of these.
+pub(crate) const MEASURED_BYTES_MAX: usize = 128 << 20;
+/// What a call that removes a key or an element may add to a full database.
+pub(crate) const BOOKKEEPING_BYTES: u64 = 4 << 10;
+/// Bytes that one request counts or evicts in the background, about.
+pub const UPKEEP_BYTES: u32 = 1 << 20;
+/// A decision may evict twice what it adds, and so much more.
+pub(crate) const EVICTED_BYTES_MIN: u64 = 16 << 10;
+/// What it may read for each of these bytes.
+pub(crate) const EVICTION_FUEL_PER_BYTE: usize = 16;
+/// What eviction leaves free in a decision, for the events of its last key and for tracking.
+pub(crate) const EVICTION_MARGIN_BYTES: usize = 1 << 20;
+/// Eviction ends at the latest when one part in so many of a budget is free.
+pub(crate) const EVICTION_SLACK: u64 = 50;
+/// A sample for eviction ends with so many candidates, bytes or runs …
+pub(crate) const SAMPLE_KEYS: usize = 64;
+pub(crate) const SAMPLE_BYTES: usize = 4 << 20;
+pub(crate) const SAMPLE_RUNS: usize = 16;
+/// … and a run of neighbours with so many candidates, bytes or records.
+pub(crate) const RUN_KEYS: usize = 16;
+pub(crate) const RUN_BYTES: usize = 1 << 20;
+pub(crate) const RUN_RECORDS_MAX: usize = 512;
+/// Keys whose last use a leader knows at least. It forgets as many when it has twice that.
+pub(crate) const KEY_USES_KNOWN: usize = 500_000;
+/// LFU halves its counts this often.
+pub(crate) const USE_HALF_LIFE: Duration = Duration::from_secs(600);
+
 /// Longest name of a channel, and longest pattern of channels.
 pub const CHANNEL_BYTES_MAX: usize = 64 << 10;
 /// Longest message with the name of its channel.

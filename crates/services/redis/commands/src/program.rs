@@ -118,6 +118,12 @@ fn head(wall_ms: u64, watched: &[Watched], call_bytes: usize) -> BytesMut {
     out
 }
 
+impl AsRef<Call> for Call {
+    fn as_ref(&self) -> &Call {
+        self
+    }
+}
+
 impl Call {
     /// Added to the database.
     pub const CONFINED: u8 = 1 << 7;

@@ -35,9 +35,9 @@ pub use serving::{Stamp, found, read};
 pub use steps::Stepped;
 
 pub(crate) use deadlines::delete_expired;
-pub(crate) use record::{get_group, put_group};
+pub(crate) use record::{get_group, put_group, range_of_database, served_databases};
 pub(crate) use scope::Scope;
-pub(crate) use serving::decide;
+pub(crate) use serving::{decide, finish};
 
 use std::ops::RangeInclusive;
 

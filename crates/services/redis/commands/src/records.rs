@@ -5,6 +5,7 @@ mod arena;
 mod heads;
 pub(crate) mod key_reader;
 
+use crate::budgets::sizes::Owner;
 use crate::failure::{Failure, Result};
 use crate::glob::fits_within;
 use crate::limits::{
@@ -73,12 +74,34 @@ impl Source for Reader {
     }
 }
 
+/// A change, with what it has replaced among the changes.
+struct Undo {
+    name: Bytes,
+    replaced: Option<Option<Bytes>>,
+    /// Of the record before, if the command has told.
+    bytes: Option<usize>,
+}
+
+/// A record of a structure whose change is not counted yet.
+pub(crate) struct Replaced {
+    pub(crate) owner: Owner,
+    pub(crate) name: Bytes,
+    /// Of its name and its value before the change. `None`: it was as before the program.
+    pub(crate) bytes: Option<usize>,
+}
+
 pub(crate) struct Records<'a> {
     pub(crate) reader: &'a dyn Source,
     pending: &'a Pending,
     changes: BTreeMap<Bytes, Option<Bytes>>,
     /// What the current call has replaced in `changes`, in order.
-    undo: Vec<(Bytes, Option<Option<Bytes>>)>,
+    undo: Vec<Undo>,
+    /// Earlier calls stay in `undo`, up to `call_start`, for [`Records::join_calls`].
+    pub(crate) keeps_calls: bool,
+    call_start: usize,
+    /// So many entries of `undo` are counted, or among `uncounted`.
+    collected: usize,
+    uncounted: Vec<Replaced>,
     changed_bytes: usize,
     /// Where the last scan in each direction found its first record.
     heads: RefCell<Heads>,
@@ -99,6 +122,10 @@ impl<'a> Records<'a> {
             pending,
             changes,
             undo,
+            keeps_calls: false,
+            call_start: 0,
+            collected: 0,
+            uncounted: Vec::new(),
             changed_bytes: 0,
             heads,
             last_database: Cell::default(),
@@ -164,6 +191,19 @@ impl<'a> Records<'a> {
         }
     }
 
+    /// Without fuel, and without the changes of this program.
+    pub(crate) fn before_program(&self, name: &[u8]) -> Result<Option<Bytes>> {
+        match self.pending.get(name) {
+            Some(changed) => Ok(changed.clone()),
+            None => Ok(self.reader.get(name)?),
+        }
+    }
+
+    /// The value that this program has given a record.
+    pub(crate) fn own(&self, name: &[u8]) -> Option<&Bytes> {
+        self.changes.get(name)?.as_ref()
+    }
+
     /// Such a record counts once among the changes, however many calls write it.
     pub(crate) fn put_upkept(&mut self, name: Bytes, value: Bytes) {
         let old = self.changes.get(&name).and_then(Option::as_ref);
@@ -208,7 +248,7 @@ impl<'a> Records<'a> {
 
     pub(crate) fn put_database(&mut self, index: u8, database: DatabaseRecord) {
         let name = self.join(&DatabaseRecord::name(index), &[]);
-        self.put(name, self.join(&database.encode(), &[]));
+        self.put(name, database.encode_by(|record| self.join(record, &[])));
         self.last_database.set(Some((index, database)));
     }
 
@@ -270,14 +310,31 @@ impl<'a> Records<'a> {
     }
 
     pub(crate) fn put(&mut self, name: Bytes, value: Bytes) {
-        self.change(name, Some(value));
+        self.change(name, Some(value), None);
     }
 
     pub(crate) fn delete(&mut self, name: Bytes) {
-        self.change(name, None);
+        self.change(name, None, None);
     }
 
-    fn change(&mut self, name: Bytes, value: Option<Bytes>) {
+    /// As `put`, for a record that does not exist. It saves the lookup of its old size.
+    pub(crate) fn put_new(&mut self, name: Bytes, value: Bytes) {
+        self.change(name, Some(value), Some(0));
+    }
+
+    /// As `put`, for a record whose value was just read, with the same saving.
+    pub(crate) fn replace(&mut self, name: Bytes, old: Option<&[u8]>, value: Bytes) {
+        let bytes = old.map_or(0, |old| name.len() + old.len());
+        self.change(name, Some(value), Some(bytes));
+    }
+
+    /// As `delete`, for a record with this value, with the same saving.
+    pub(crate) fn delete_found(&mut self, name: Bytes, value: &[u8]) {
+        let bytes = name.len() + value.len();
+        self.change(name, None, Some(bytes));
+    }
+
+    fn change(&mut self, name: Bytes, value: Option<Bytes>, bytes: Option<usize>) {
         self.changed_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
         if value.is_some() {
             self.heads.get_mut().on_put(&name);
@@ -287,15 +344,46 @@ impl<'a> Records<'a> {
         // If this ends the program, its next read fails.
         let _ = frame::burn(0);
         let replaced = self.changes.insert(name.clone(), value);
-        self.undo.push((name, replaced));
+        self.undo.push(Undo { name, replaced, bytes });
     }
 
     /// Ends a call: keeps its changes, or takes them back.
     pub(crate) fn end_call(&mut self, keeps: bool) {
         if !keeps {
-            self.take_back(0);
+            self.take_back(self.call_start);
         }
-        self.undo.clear();
+        if !self.keeps_calls {
+            self.collect_uncounted();
+            self.undo.clear();
+            self.collected = 0;
+        }
+        self.call_start = self.undo.len();
+    }
+
+    /// All calls that were kept are the current one now.
+    pub(crate) fn join_calls(&mut self) {
+        self.call_start = 0;
+    }
+
+    /// The names that the current call has changed, some of them several times.
+    pub(crate) fn changed_by_call(&self) -> impl Iterator<Item = &Bytes> {
+        self.undo[self.call_start..].iter().map(|change| &change.name)
+    }
+
+    /// The changes of structures since the last time, in order.
+    pub(crate) fn take_uncounted(&mut self) -> Vec<Replaced> {
+        self.collect_uncounted();
+        std::mem::take(&mut self.uncounted)
+    }
+
+    fn collect_uncounted(&mut self) {
+        for Undo { name, replaced, bytes } in &self.undo[self.collected..] {
+            let Some(owner) = Owner::of(name) else { continue };
+            let size = |old: &Option<Bytes>| old.as_ref().map_or(0, |old| name.len() + old.len());
+            let bytes = replaced.as_ref().map(size).or(*bytes);
+            self.uncounted.push(Replaced { owner, name: name.clone(), bytes });
+        }
+        self.collected = self.undo.len();
     }
 
     /// How much this call has changed, for [`Records::take_back`].
@@ -306,7 +394,8 @@ impl<'a> Records<'a> {
     /// Takes back what this call has changed since then.
     pub(crate) fn take_back(&mut self, step: usize) {
         (*self.last_key.get_mut(), *self.last_database.get_mut()) = (None, None);
-        for (name, replaced) in self.undo.drain(step..).rev() {
+        self.collected = self.collected.min(step);
+        for Undo { name, replaced, .. } in self.undo.drain(step..).rev() {
             self.heads.get_mut().on_put(&name);
             match replaced {
                 Some(value) => self.changes.insert(name, value),
@@ -318,6 +407,12 @@ impl<'a> Records<'a> {
     /// Bytes of all changes so far, also of those that were changed again.
     pub(crate) fn changed_bytes(&self) -> usize {
         self.changed_bytes
+    }
+
+    /// At least what the changes take in the log.
+    pub(crate) fn logged_bytes(&self) -> usize {
+        const LENGTHS_AND_FLAG: usize = 9;
+        self.changed_bytes + LENGTHS_AND_FLAG * self.changes.len()
     }
 
     pub(crate) fn has_changes(&self) -> bool {

@@ -289,6 +289,7 @@ fn run_command(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer
     }
     let command = allowed(state, call, may)?;
     let (index, step) = (state.index, state.records.step());
+    state.may_grow |= command.may_grow();
     let done = (command.run)(state, call).and_then(|answer| {
         events::tell_all(state, &command.events, call)?;
         Ok(answer)

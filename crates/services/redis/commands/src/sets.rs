@@ -120,9 +120,10 @@ pub(crate) fn put<'a>(
     for member in members {
         check_name(member)?;
         let name = state.element(&set, member);
-        let is_new = state.records.get(&name)?.is_none();
+        let old = state.records.get(&name)?;
+        let is_new = old.is_none();
         if is_new || state.is_available {
-            state.records.put(name, Bytes::new());
+            state.records.replace(name, old.as_deref(), Bytes::new());
         }
         added += u64::from(is_new);
     }

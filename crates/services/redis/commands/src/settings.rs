@@ -2,7 +2,8 @@
 //!
 //! One of them has an effect: which keyspace events clients are told. Those that only tune how
 //! Redis stores and cleans up are kept for programs that set them, and change nothing here. All
-//! others are fixed.
+//! others are fixed, but for `maxmemory` and its policy. These are a budget in group 0: the command
+//! only checks them, and the face stores and shows them.
 
 use crate::answer::Answer;
 use crate::arguments::is_subcommand;
@@ -22,7 +23,7 @@ use crate::value::{DatabaseRecord, SETTINGS};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use store::codec::{get_bytes, get_u32, put_bytes, put_count};
-use store::{DecodeError, StoreFailure};
+use store::{Budget, DecodeError, EvictionPolicy, StoreFailure};
 
 pub(crate) const COMMANDS: &[Command] = &[command("config", -2, Write, Apart, config)
     .keys(Keys::NONE)
@@ -31,6 +32,8 @@ pub(crate) const COMMANDS: &[Command] = &[command("config", -2, Write, Apart, co
     .docs("server", "2.0.0", "Reads and changes settings")];
 
 const NOTICES: &str = "notify-keyspace-events";
+const MAXMEMORY: &str = "maxmemory";
+const POLICY: &str = "maxmemory-policy";
 /// A database has this value unless it was declared available.
 const STRONG: &str = "strong";
 
@@ -41,6 +44,8 @@ enum Kind {
     YesOrNo,
     Notices,
     Fixed,
+    Size,
+    Policy,
     /// Whether a database has one order of all writes.
     Database,
 }
@@ -90,8 +95,8 @@ const KNOWN: &[(&str, Kind, &str)] = &[
     ("list-max-listpack-size", Kind::Number, "-2"),
     ("list-max-ziplist-size", Kind::Number, "-2"),
     ("lua-time-limit", Kind::Number, "5000"),
-    ("maxmemory", Kind::Fixed, "0"),
-    ("maxmemory-policy", Kind::Fixed, "noeviction"),
+    (MAXMEMORY, Kind::Size, "0"),
+    (POLICY, Kind::Policy, "noeviction"),
     ("maxmemory-samples", Kind::Number, "5"),
     (NOTICES, Kind::Notices, ""),
     ("proto-max-bulk-len", Kind::Fixed, ""),
@@ -219,6 +224,7 @@ fn set(state: &mut State<'_>, pairs: &[Bytes]) -> Result<Answer> {
         }
         seen.push(name);
         match check(*kind, value, &standard(name, default)) {
+            Ok(_) if matches!(kind, Kind::Size | Kind::Policy) => None,
             Ok(value) => changed.insert(Bytes::from_static(name.as_bytes()), value),
             Err(why) => return failed(why),
         };
@@ -274,7 +280,7 @@ fn declare(
     if !is_available && known.keys > 0 {
         return Ok(Err("the database has keys, so its kind cannot change"));
     }
-    let record = DatabaseRecord { number: DatabaseRecord::ELSEWHERE, keys: 0, expiring: 0 };
+    let record = DatabaseRecord::empty(DatabaseRecord::ELSEWHERE);
     state.records.put_database(index, record);
     Ok(Ok(()))
 }
@@ -304,7 +310,59 @@ fn check(kind: Kind, value: &Bytes, fixed: &str) -> std::result::Result<Bytes, &
             Some(notices) => Ok(notices.text().into()),
             None => Err("Invalid event class character. Use 'Ag$lshzxeKEtdn'."),
         },
-        Kind::Number | Kind::YesOrNo | Kind::Fixed => Ok(Bytes::copy_from_slice(value)),
+        Kind::Size if size(value).is_none() => Err("argument must be a memory value"),
+        Kind::Policy if policy(value).is_none() => {
+            Err("argument(s) must be one of the following: volatile-lru, volatile-lfu, \
+             volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction")
+        }
+        Kind::Number | Kind::YesOrNo | Kind::Fixed | Kind::Size | Kind::Policy => {
+            Ok(Bytes::copy_from_slice(value))
+        }
+    }
+}
+
+/// Bytes in Redis' units: `1k` is 1,000, and `1kb` is 1,024.
+fn size(value: &[u8]) -> Option<u64> {
+    let digits = value.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let unit: u64 = match &*value[digits..].to_ascii_lowercase() {
+        b"" | b"b" => 1,
+        b"k" => 1_000,
+        b"kb" => 1 << 10,
+        b"m" => 1_000_000,
+        b"mb" => 1 << 20,
+        b"g" => 1_000_000_000,
+        b"gb" => 1 << 30,
+        _ => return None,
+    };
+    unit.checked_mul(std::str::from_utf8(&value[..digits]).ok()?.parse().ok()?)
+}
+
+fn policy(value: &[u8]) -> Option<EvictionPolicy> {
+    EvictionPolicy::from_name(std::str::from_utf8(value).ok()?)
+}
+
+/// The port's budget after a call of CONFIG that has succeeded. `None` if it sets no part of it.
+#[must_use]
+pub fn budget_set_by(call: &[Bytes], before: Budget) -> Option<Budget> {
+    let mut after = None;
+    for pair in call.get(2..).filter(|_| is_subcommand(call, &["SET"]))?.chunks_exact(2) {
+        if pair[0].eq_ignore_ascii_case(MAXMEMORY.as_bytes()) {
+            after.get_or_insert(before).limit = size(&pair[1]).filter(|bytes| *bytes > 0);
+        } else if pair[0].eq_ignore_ascii_case(POLICY.as_bytes()) {
+            after.get_or_insert(before).policy = policy(&pair[1])?;
+        }
+    }
+    after
+}
+
+/// Puts the port's budget into the names and values that CONFIG GET has answered.
+pub fn show_budget(settings: &mut [Answer], budget: Budget) {
+    for pair in settings.chunks_exact_mut(2) {
+        pair[1] = Answer::Text(match &pair[0] {
+            Answer::Text(name) if name == MAXMEMORY => budget.limit.unwrap_or(0).to_string().into(),
+            Answer::Text(name) if name == POLICY => budget.policy.name().into(),
+            _ => continue,
+        });
     }
 }
 

@@ -1,12 +1,13 @@
 //! State: the keys of a database, as a command reads and changes them.
 //!
-//! Invariants: a database counts its keys; a key with a deadline has a record in the order of
-//! deadlines; a structure that no key has any more is on the list of deleted ones.
+//! Invariants: a database counts its keys and bytes; a key with a deadline has a record in the
+//! order of deadlines; a structure that no key has any more is on the list of deleted ones.
 
 use crate::arguments::check_name;
 use crate::available::needs_one_order;
+use crate::budgets::{Budgets, sizes};
 use crate::failure::{Failure, Result, WRONG_TYPE, refuse};
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, SIZES_FEATURE_LEVEL};
 use crate::notifications::changed_keys::ChangedKeys;
 use crate::notifications::events::{Fate, Notices, Touched};
 use crate::ranges::Scope;
@@ -16,7 +17,7 @@ use crate::streams::groups::forget_groups;
 use crate::strings::pieces::text_in;
 use crate::surroundings::Surroundings;
 use crate::value::{
-    DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
+    Counting, DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use store::StoreFailure;
@@ -57,11 +58,15 @@ pub(crate) struct State<'a> {
     pub(crate) first_message: Option<u64>,
     /// In a group with ranges of slots. The times and the stamp above are then those of a range.
     pub(crate) scope: Option<Box<Scope>>,
+    /// At the leader, while something limits the group's bytes.
+    pub(crate) budgets: Option<&'a mut Budgets>,
+    /// The current call has run a command that can add data.
+    pub(crate) may_grow: bool,
 }
 
 impl<'a> State<'a> {
     pub(crate) fn new(records: Records<'a>, (time_ms, wall_ms): (u64, u64), stamp: u64) -> Self {
-        let database = DatabaseRecord { number: 0, keys: 0, expiring: 0 };
+        let database = DatabaseRecord::empty(0);
         let chance = stamp ^ wall_ms.rotate_left(32) ^ time_ms;
         State {
             records,
@@ -82,6 +87,8 @@ impl<'a> State<'a> {
             expired: 0,
             first_message: None,
             scope: None,
+            budgets: None,
+            may_grow: false,
         }
     }
 
@@ -115,10 +122,23 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn database_at(&self, index: u8) -> Result<DatabaseRecord> {
-        match &self.scope {
+        let database = match &self.scope {
             None => self.records.database(index),
             Some(scope) => scope.database(self, index),
+        };
+        database.map(|database| self.counted_if_empty(database))
+    }
+
+    /// A database without keys needs no backfill.
+    pub(crate) fn counted_if_empty(&self, mut database: DatabaseRecord) -> DatabaseRecord {
+        if database.counting == Counting::NotBegun
+            && database.keys == 0
+            && !self.is_available
+            && self.records.reader.feature_level() >= SIZES_FEATURE_LEVEL
+        {
+            database.counting = Counting::Done;
         }
+        database
     }
 
     /// Gives the current database another record.
@@ -182,7 +202,7 @@ impl<'a> State<'a> {
     }
 
     /// The record of a key, also if the key has expired.
-    fn stored(&self, key: &[u8]) -> Result<Option<KeyRecord>> {
+    pub(crate) fn stored(&self, key: &[u8]) -> Result<Option<KeyRecord>> {
         if let Some(scope) = &self.scope {
             scope.check_key(key)?;
         }
@@ -243,6 +263,8 @@ impl<'a> State<'a> {
         let mut database = self.database;
         database.keys += u64::from(old.is_none());
         database.count_deadline(old_deadline, deadline_ms);
+        database.bytes =
+            sizes::with_key(self, key, old.as_ref().map(|old| &old.value), Some(&value))?;
         if database != self.database {
             self.put_database(database);
         }
@@ -283,6 +305,7 @@ impl<'a> State<'a> {
         let mut database = self.database;
         database.keys = database.keys.saturating_sub(1);
         database.count_deadline(old.deadline_ms, None);
+        database.bytes = sizes::with_key(self, key, Some(&old.value), None)?;
         self.put_database(database);
         self.move_deadline(key, old.deadline_ms, None);
         self.records.delete(self.records.key_name(self.database.number, key));

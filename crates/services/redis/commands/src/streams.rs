@@ -375,7 +375,7 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut record = BytesMut::new();
     put_count(&mut record, fields.len());
     fields.iter().for_each(|field| put_bytes(&mut record, field));
-    state.records.put(entry_name(state, &stream, id), record.freeze());
+    state.records.put_new(entry_name(state, &stream, id), record.freeze());
     stream.length += 1;
     (marks.last, marks.added) = (id, marks.added + 1);
     let mut cut = 0;

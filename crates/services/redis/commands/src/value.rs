@@ -105,6 +105,29 @@ pub(crate) struct DatabaseRecord {
     pub(crate) keys: u64,
     /// Keys with deadlines. Members of older versions do not count them.
     pub(crate) expiring: u64,
+    /// Of the records that are counted (`budgets::sizes`).
+    pub(crate) bytes: u64,
+    pub(crate) counting: Counting,
+}
+
+/// How far the bytes of a database are counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Counting {
+    #[default]
+    NotBegun = 0,
+    UnderWay = 1,
+    Done = 2,
+}
+
+impl Counting {
+    /// Reads the progress of a count that has begun, and its bytes.
+    pub(crate) fn decode(input: &mut Bytes) -> Result<(Counting, u64), DecodeError> {
+        match get_u8(input)? {
+            1 => Ok((Counting::UnderWay, get_u64(input)?)),
+            2 => Ok((Counting::Done, get_u64(input)?)),
+            _ => Err(DecodeError("the progress of a count is unknown")),
+        }
+    }
 }
 
 impl DatabaseRecord {
@@ -116,12 +139,22 @@ impl DatabaseRecord {
         [Space::Counters as u8, index]
     }
 
-    pub(crate) fn encode(self) -> [u8; 20] {
-        let mut out = [0; 20];
+    pub(crate) fn empty(number: u32) -> DatabaseRecord {
+        DatabaseRecord { number, keys: 0, expiring: 0, bytes: 0, counting: Counting::NotBegun }
+    }
+
+    pub(crate) fn needs_backfill(&self) -> bool {
+        self.counting == Counting::UnderWay
+            || (self.counting == Counting::NotBegun && self.keys > 0)
+    }
+
+    pub(crate) fn encode_by(self, copy: impl FnOnce(&[u8]) -> Bytes) -> Bytes {
+        let mut out = [self.counting as u8; 29];
         out[..4].copy_from_slice(&self.number.to_be_bytes());
         out[4..12].copy_from_slice(&self.keys.to_be_bytes());
-        out[12..].copy_from_slice(&self.expiring.to_be_bytes());
-        out
+        out[12..20].copy_from_slice(&self.expiring.to_be_bytes());
+        out[21..].copy_from_slice(&self.bytes.to_be_bytes());
+        copy(if self.counting == Counting::NotBegun { &out[..20] } else { &out })
     }
 
     /// A key has another deadline now.
@@ -136,11 +169,13 @@ impl DatabaseRecord {
     /// A database without a record was never used.
     pub(crate) fn decode(index: u8, record: Option<Bytes>) -> Result<DatabaseRecord, DecodeError> {
         let Some(mut record) = record else {
-            return Ok(DatabaseRecord { number: u32::from(index), keys: 0, expiring: 0 });
+            return Ok(DatabaseRecord::empty(index.into()));
         };
         let (number, keys) = (get_u32(&mut record)?, get_u64(&mut record)?);
         let expiring = get_u64(&mut record).unwrap_or(0);
-        Ok(DatabaseRecord { number, keys, expiring })
+        let count = (!record.is_empty()).then(|| Counting::decode(&mut record)).transpose()?;
+        let (counting, bytes) = count.unwrap_or_default();
+        Ok(DatabaseRecord { number, keys, expiring, bytes, counting })
     }
 }
 
@@ -160,6 +195,8 @@ pub(crate) const SETTINGS: &[u8] = &[Space::Counters as u8, u8::MAX - 5];
 pub(crate) const TRACKED: &[u8] = &[Space::Counters as u8, u8::MAX - 6];
 /// The record with the number of keys that have expired.
 pub(crate) const EXPIRED: &[u8] = &[Space::Counters as u8, u8::MAX - 7];
+/// Before the name of a budget: the record with what it has evicted and rejected.
+pub(crate) const BUDGET_TALLIES: &[u8] = &[Space::Counters as u8, 230];
 /// The first number that these give. Databases begin with the numbers below.
 pub(crate) const FIRST_NUMBER: u64 = DATABASES as u64;
 

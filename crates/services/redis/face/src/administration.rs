@@ -1,7 +1,9 @@
 //! Commands for those who look after a server: ACL, SLOWLOG, LATENCY, and others that have little
 //! to do here.
 
+pub(crate) mod maxmemory;
 pub(crate) mod replica_counts;
+pub(crate) mod upkeep;
 
 use crate::call_statistics::Called;
 use crate::command_info::{categories, in_category, unknown_subcommand};

@@ -442,6 +442,9 @@ impl Connection {
         self.note_reads(&run.calls, Together::No);
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
         let mut ending = trace.follow(pin!(self.run(run))).await;
+        if run.has(|command| command.name == "config") {
+            Box::pin(self.configure_budget(&run.calls, &mut ending)).await;
+        }
         trace.end(|| call_spans::of_run(&run.commands, run.calls[0].index(), &ending));
         // A client may be slow to take its answers.
         if run.only_reads {
@@ -469,6 +472,7 @@ impl Connection {
         for (call, command) in run.calls.drain(..).zip(&run.commands) {
             let alone = Run { calls: vec![call], commands: vec![command], only_reads };
             let mut ending = self.run(&alone).await;
+            Box::pin(self.configure_budget(&alone.calls, &mut ending)).await;
             if only_reads {
                 self.share = share_for(&self.node, &mut ending);
             }

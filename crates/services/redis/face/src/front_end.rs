@@ -1,6 +1,7 @@
 //! Serves the connections of Redis' clients. Not here: accepting connections (`node::ClientPort`),
 //! and what clients send (`connection`).
 
+use crate::administration::upkeep::keep_up;
 use crate::available::{Available, gossip};
 use crate::call_statistics::CallStatistics;
 use crate::clients::Clients;
@@ -140,7 +141,10 @@ impl Face for RedisFace {
 
     /// A member keeps its copy of the available databases without clients, too.
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
-        vec![Box::pin(gossip(Arc::clone(&self.shared.available), node))]
+        vec![
+            Box::pin(gossip(Arc::clone(&self.shared.available), node.clone())),
+            Box::pin(keep_up(node, Arc::clone(&self.shared))),
+        ]
     }
 
     fn report(

@@ -78,7 +78,7 @@ pub(crate) fn report(facts: &Facts<'_>, sections: &[Bytes]) -> String {
     let all: [(&str, Section); 13] = [
         ("server", |facts| named(server(facts))),
         ("clients", |facts| named(clients(facts))),
-        ("memory", |_| named(memory_used())),
+        ("memory", |facts| named(memory_used(facts))),
         ("persistence", |_| named(persistence())),
         ("stats", |facts| named(statistics(facts))),
         ("replication", replication),
@@ -158,19 +158,23 @@ fn human(bytes: u64) -> String {
     if power == 0 { format!("{bytes}B") } else { format!("{value:.2}{unit}") }
 }
 
-fn memory_used() -> Lines {
+fn memory_used(facts: &Facts<'_>) -> Lines {
+    let budget = facts.node.budget(facts.shared.budget_name());
+    // After a failover, a node answers for several masters.
+    let masters = if budget.is_per_group { facts.stored.groups.max(1) } else { 1 };
+    let limit = budget.limit.unwrap_or(0).saturating_mul(masters);
     let resident = gauge(&process_gauges(), "process_resident_memory_bytes") as u64;
     let system = memory::available_bytes() as u64;
     vec![
-        ("used_memory", resident.to_string()),
-        ("used_memory_human", human(resident)),
+        ("used_memory", facts.stored.bytes.to_string()),
+        ("used_memory_human", human(facts.stored.bytes)),
         ("used_memory_rss", resident.to_string()),
         ("used_memory_rss_human", human(resident)),
         ("total_system_memory", system.to_string()),
         ("total_system_memory_human", human(system)),
-        ("maxmemory", "0".to_owned()),
-        ("maxmemory_human", "0B".to_owned()),
-        ("maxmemory_policy", "noeviction".to_owned()),
+        ("maxmemory", limit.to_string()),
+        ("maxmemory_human", human(limit)),
+        ("maxmemory_policy", budget.policy.name().to_owned()),
         ("mem_fragmentation_ratio", "1.00".to_owned()),
     ]
 }
@@ -202,7 +206,7 @@ fn statistics(facts: &Facts<'_>) -> Lines {
         ("total_commands_processed", read(&statistics.commands)),
         ("instantaneous_ops_per_sec", statistics.commands_per_second().to_string()),
         ("expired_keys", facts.stored.expired.to_string()),
-        ("evicted_keys", "0".to_owned()),
+        ("evicted_keys", facts.stored.evicted.to_string()),
         ("keyspace_hits", read(&statistics.hits)),
         ("keyspace_misses", read(&statistics.misses)),
         ("total_error_replies", errors.to_string()),

@@ -206,6 +206,7 @@ impl Connection {
         self.note_reads(&queued.calls, Together::Yes);
         let begun = Instant::now();
         let mut ending = self.run_queued(&queued, &watched).await;
+        Box::pin(self.configure_budget(&queued.calls, &mut ending)).await;
         // Others have changed something, which their clients must hear.
         if queued.calls.iter().all(Call::only_reads) {
             self.share = structure_group::share_for(&self.node, &mut ending);
@@ -286,8 +287,10 @@ impl Connection {
                 .unless_left(group.read_transaction(&self.node, &self.thread, &queued.calls))
                 .await;
         }
-        let program = Program::encode(wall_ms(), watched, &queued.calls);
-        group.run(&self.node, queued.takes_space, program).await
+        let calls: Vec<Call> = queued.calls.iter().cloned().chain(queued.end_marker()).collect();
+        let program = Program::encode(wall_ms(), watched, &calls);
+        drop(calls);
+        queued.without_marker(group.run(&self.node, queued.takes_space, program).await?)
     }
 
     async fn watch(&mut self, keys: &[Bytes]) -> Answer {

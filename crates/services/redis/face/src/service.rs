@@ -1,5 +1,6 @@
 //! Declares Redis' keys to the node.
 
+use crate::administration::maxmemory::DATABASE_ACCOUNTING;
 use crate::available::AvailableDatabases;
 use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
@@ -41,6 +42,7 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
         leaderless: Some(Arc::clone(&available) as _),
         metrics: Some(Box::new(move |node, text| available.render(node, text))),
         console: CONSOLE,
+        accounting: Some(DATABASE_ACCOUNTING),
         ..Service::named("redis")
     }
 }

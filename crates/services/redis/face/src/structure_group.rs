@@ -1,5 +1,6 @@
 //! Structure Group: sends programs to the group that holds the keys, and reads from it.
 
+use crate::administration::upkeep::UpkeepState;
 use crate::available::Available;
 use crate::group_clock::GroupClock;
 use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, WATCHED_AT_ONCE};
@@ -7,7 +8,7 @@ use crate::thread_share::ThreadShare;
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::{
-    Access, Answer, BROKEN, Call, Ending, Keyspace, Program, Surroundings, Watched, named,
+    Access, Answer, BROKEN, Call, Ending, Keyspace, Layout, Program, Surroundings, Watched, named,
 };
 use memory::{Share, Shortage};
 use node::{DecidedGroup, NodeHandle, wall_now};
@@ -26,17 +27,37 @@ use tokio::time::timeout;
 pub(crate) struct StructureGroup {
     group: DecidedGroup,
     pub(crate) clock: Arc<GroupClock>,
+    pub(crate) upkeep: UpkeepState,
     /// Turns of reads that take long.
     long_reads: Arc<Semaphore>,
 }
 
 /// Figures of the keys.
+#[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) keyspaces: Vec<Keyspace>,
     /// Keys that have expired.
     pub(crate) expired: u64,
     /// The last entry that this node has applied.
     pub(crate) applied: u64,
+    /// Logical bytes, as budgets count them.
+    pub(crate) bytes: u64,
+    pub(crate) evicted: u64,
+    /// How many groups have added their figures.
+    pub(crate) groups: u64,
+}
+
+impl Stored {
+    /// Adds the figures of a group, but for its keyspaces.
+    pub(crate) fn add(&mut self, reader: &Reader, layout: Layout) -> Result<(), StoreFailure> {
+        let usage = commands::usage(reader, layout)?;
+        self.expired += commands::expired_keys(reader)?;
+        self.applied += reader.applied();
+        self.bytes += usage.bytes;
+        self.evicted += usage.evicted.values().sum::<u64>();
+        self.groups += 1;
+        Ok(())
+    }
 }
 
 /// Tells a read that its client has left.
@@ -103,7 +124,7 @@ impl Default for StructureGroup {
         let long_reads = Arc::new(Semaphore::new(LONG_READS));
         let since = Request::default().needs().feature_level;
         let group = DecidedGroup::new(structures::CODE, since);
-        StructureGroup { group, clock: Arc::default(), long_reads }
+        StructureGroup { group, clock: Arc::default(), upkeep: UpkeepState::default(), long_reads }
     }
 }
 
@@ -120,7 +141,7 @@ impl StructureGroup {
         takes_space: bool,
         program: Bytes,
     ) -> Result<Ending, Failed> {
-        let ending = self.group.run(node, takes_space, program).await;
+        let ending = self.group.run(node, self.upkeep.takes_space(takes_space), program).await;
         let ending = ending.map_err(|error| failed(&error))?;
         Ending::decode(ending).map_err(|error| format!("ERR {error}"))
     }
@@ -158,6 +179,7 @@ impl StructureGroup {
             true => thread.barriers.pass().await?,
             false => self.caught_up(node).await?,
         };
+        self.upkeep.note_reads(group, calls);
         let (mut is_quick, mut asks) = (true, false);
         for command in calls.iter().filter_map(|call| named(&call.arguments[0])) {
             is_quick &= command.is_quick();
@@ -213,8 +235,8 @@ impl StructureGroup {
             for (index, count) in available.keys(node)? {
                 found[usize::from(index)] = Keyspace { keys: count.keys, expiring: count.expiring };
             }
-            let expired = commands::expired_keys(&reader)?;
-            Ok(Stored { keyspaces: found, expired, applied: reader.applied() })
+            let mut stored = Stored { keyspaces: found, ..Stored::default() };
+            stored.add(&reader, Layout::Databases).map(|()| stored)
         };
         self.framed(node, is_long, read).await
     }

@@ -2,7 +2,7 @@
 
 use crate::limits::{ARGUMENT_BYTES, BUDGET_UNIT_BYTES, FREE_BYTES, QUEUED_BYTES_MAX, QUEUED_MAX};
 use bytes::Bytes;
-use commands::{Access, Call, Watched, find};
+use commands::{Access, Answer, Call, END_OF_TRANSACTION, Ending, Watched, find};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -29,6 +29,27 @@ pub(crate) struct Queued {
     memory: Option<OwnedSemaphorePermit>,
     /// A command was refused, so EXEC does nothing.
     is_void: bool,
+}
+
+impl Queued {
+    /// The call to send after these, so that a budget rejects all of them or none.
+    pub(crate) fn end_marker(&self) -> Option<Call> {
+        self.takes_space
+            .then(|| Call { database: 0, arguments: vec![END_OF_TRANSACTION.name.into()] })
+    }
+
+    /// Keeps the answers to the client's calls. A leader of an older version answers the marker
+    /// with an error of its own, which means nothing.
+    pub(crate) fn without_marker(&self, ending: Ending) -> Result<Ending, String> {
+        let Ending::Done(mut answers) = ending else { return Ok(ending) };
+        if let Some(Answer::Error(why)) = answers.get(self.calls.len())
+            && why.starts_with("OOM ")
+        {
+            return Err(why.clone());
+        }
+        answers.truncate(self.calls.len());
+        Ok(Ending::Done(answers))
+    }
 }
 
 impl Transaction {

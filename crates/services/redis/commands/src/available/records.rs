@@ -181,10 +181,9 @@ impl Source for AvailableRecords<'_> {
             [first, index] if *first == Space::Counters as u8 && *index < DATABASES => {
                 let count = self.keys.count(*index).map_err(broken)?;
                 let (keys, expiring) = (count.keys, count.expiring);
-                let number = u32::from(*index);
-                Ok(Some(Bytes::copy_from_slice(
-                    &DatabaseRecord { number, keys, expiring }.encode(),
-                )))
+                let record =
+                    DatabaseRecord { keys, expiring, ..DatabaseRecord::empty((*index).into()) };
+                Ok(Some(record.encode_by(Bytes::copy_from_slice)))
             }
             // Nothing else is set here.
             _ => Ok(None),

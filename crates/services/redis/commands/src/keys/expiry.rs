@@ -3,6 +3,7 @@
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, CONDITIONS, find_word, integer};
+use crate::budgets::sizes;
 use crate::command::Access::{Ask, Free, Read};
 use crate::command::Merging::{Reads, Touches};
 use crate::command::{Command, command};
@@ -288,7 +289,7 @@ pub(crate) fn delete_expired(
         events::tell_all(state, &events::Events::NONE, &[])?;
         Ok(from_ms)
     });
-    match deleted {
+    match sizes::settle(state).and(deleted) {
         Ok(from_ms) => Ok(from_ms),
         Err(Failure::Broken(failure)) => Err(failure),
         // What is deleted at once is far below what may be read.

@@ -67,6 +67,7 @@ pub(crate) struct Touched {
 fn class(event: &str) -> u8 {
     match event {
         "expired" => b'x',
+        "evicted" => b'e',
         "new" => b'n',
         "append" | "incrby" | "incrbyfloat" | "pfadd" | "set" | "setbit" | "setrange" => b'$',
         "linsert" | "lpop" | "lpush" | "lrem" | "lset" | "ltrim" | "rpop" | "rpush"

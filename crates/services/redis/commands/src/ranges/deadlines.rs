@@ -6,6 +6,7 @@
 use super::record::{RangeRecord, Wake};
 use super::scope::Reach;
 use super::serving::finish;
+use crate::budgets::sizes;
 use crate::failure::{Failure, Result};
 use crate::hashes::field_deadlines;
 use crate::keys::expiry::expire_due;
@@ -141,6 +142,7 @@ fn expire_in(state: &mut State<'_>, range: u8, allowance: &mut Allowance) -> Res
         expire_due(state, &rest, deadline_in(state, &name)?, is_of_field)?;
         state.records.delete(name);
     }
+    sizes::settle(state)?;
     let next = first(state, database, wake.deadline_ms)?;
     wake_at(state, range, &mut record, next);
     state.put_range(range, &record);

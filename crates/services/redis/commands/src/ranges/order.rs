@@ -27,6 +27,12 @@ pub struct SlotCall {
     pub call: Call,
 }
 
+impl AsRef<Call> for SlotCall {
+    fn as_ref(&self) -> &Call {
+        &self.call
+    }
+}
+
 impl SlotCall {
     #[must_use]
     pub fn new(slot: Option<u16>, arguments: Vec<Bytes>) -> SlotCall {

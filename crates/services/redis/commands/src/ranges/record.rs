@@ -4,7 +4,7 @@
 //! the next number for a structure. The first one stays when the range leaves, so that the group
 //! can refuse the steps of late movers.
 
-use crate::value::DatabaseRecord;
+use crate::value::{Counting, DatabaseRecord};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::BTreeMap;
@@ -22,6 +22,11 @@ pub(super) fn record_name(range: u8) -> [u8; 3] {
 
 pub(super) fn database_name(range: u8) -> [u8; 3] {
     [Space::Counters as u8, DATABASE, range]
+}
+
+/// The reverse of [`database_name`].
+pub(crate) fn range_of_database(name: &[u8]) -> Option<u8> {
+    name.last().copied().filter(|range| database_name(*range) == name)
 }
 
 pub(super) fn counter_name(range: u8) -> [u8; 3] {
@@ -104,6 +109,8 @@ pub struct Handover {
     pub(super) next_structure: u64,
     /// For how long members still want to hear of changed keys.
     pub(super) tracked_ms: u64,
+    pub(super) bytes: u64,
+    pub(super) counting: Counting,
 }
 
 /// When the group's leader looks for expired keys of a range.
@@ -273,23 +280,38 @@ impl Copied {
     }
 }
 
+/// Added to the keys of a handover that ends with a count of bytes.
+const HAS_BYTES: u64 = 1 << 63;
+
 impl Handover {
     pub(super) fn encode(self, out: &mut BytesMut) {
-        let Handover { clock_ms, stamp, keys, expiring, next_structure, tracked_ms } = self;
+        let Handover { clock_ms, stamp, keys, expiring, next_structure, tracked_ms, .. } = self;
+        let has_bytes = self.counting != Counting::NotBegun;
+        let keys = if has_bytes { keys | HAS_BYTES } else { keys };
         for field in [clock_ms, stamp, keys, expiring, next_structure, tracked_ms] {
             out.put_u64(field);
+        }
+        if has_bytes {
+            out.put_u8(self.counting as u8);
+            out.put_u64(self.bytes);
         }
     }
 
     pub(super) fn decode(input: &mut Bytes) -> Result<Handover, DecodeError> {
-        Ok(Handover {
+        let mut handover = Handover {
             clock_ms: get_u64(input)?,
             stamp: get_u64(input)?,
             keys: get_u64(input)?,
             expiring: get_u64(input)?,
             next_structure: get_u64(input)?,
             tracked_ms: get_u64(input)?,
-        })
+            ..Handover::default()
+        };
+        if handover.keys & HAS_BYTES != 0 {
+            handover.keys &= !HAS_BYTES;
+            (handover.counting, handover.bytes) = Counting::decode(input)?;
+        }
+        Ok(handover)
     }
 }
 
@@ -318,6 +340,8 @@ pub struct Counts {
     pub keys: u64,
     /// Those that have deadlines.
     pub expiring: u64,
+    /// As far as they are counted.
+    pub bytes: u64,
 }
 
 /// The ranges of which the group has a copy, whether it serves them or not.
@@ -326,9 +350,19 @@ pub struct Counts {
 /// If the state cannot be read.
 pub fn counts(reader: &Reader) -> Result<BTreeMap<u8, Counts>, StoreFailure> {
     of_each(reader, DATABASE, |record| {
-        let DatabaseRecord { number, keys, expiring } = DatabaseRecord::decode(0, Some(record))?;
-        Ok(Counts { database: number, keys, expiring })
+        let DatabaseRecord { number, keys, expiring, bytes, .. } =
+            DatabaseRecord::decode(0, Some(record))?;
+        Ok(Counts { database: number, keys, expiring, bytes })
     })
+}
+
+pub(crate) fn served_databases(
+    reader: &Reader,
+) -> Result<BTreeMap<u8, DatabaseRecord>, StoreFailure> {
+    let records = records(reader)?;
+    let mut all = of_each(reader, DATABASE, |record| DatabaseRecord::decode(0, Some(record)))?;
+    all.retain(|range, _| records.get(range).is_some_and(RangeRecord::is_served));
+    Ok(all)
 }
 
 fn of_each<T>(

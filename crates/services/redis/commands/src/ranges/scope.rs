@@ -69,14 +69,14 @@ impl Scope {
         match self.range() {
             _ if index > 0 => refuse(ONE_DATABASE),
             Some(range) => state.database_of(range),
-            None => Ok(DatabaseRecord { number: 0, keys: 0, expiring: 0 }),
+            None => Ok(DatabaseRecord::empty(0)),
         }
     }
 }
 
 impl State<'_> {
     /// Makes this the state of a group with ranges.
-    pub(super) fn begin_scope(&mut self) {
+    pub(crate) fn begin_scope(&mut self) {
         self.scope = Some(Box::new(Scope {
             group_ms: self.time_ms,
             estimated_ms: self.now_ms - self.time_ms,
@@ -105,6 +105,21 @@ impl State<'_> {
         Ok(())
     }
 
+    /// For the leader's own work on any key of a range that it serves.
+    pub(crate) fn enter_range(&mut self, range: u8) -> Result<()> {
+        self.enter(Reach::Range(range), &self.range(range)?)
+    }
+
+    pub(crate) fn served_databases(&self) -> Result<BTreeMap<u8, DatabaseRecord>> {
+        let mut served = BTreeMap::new();
+        for range in 0..=u8::MAX {
+            if self.range(range)?.is_served() {
+                served.insert(range, self.database_of(range)?);
+            }
+        }
+        Ok(served)
+    }
+
     pub(super) fn range(&self, range: u8) -> Result<RangeRecord> {
         let record = RangeRecord::decode(self.records.get(&record_name(range))?);
         record.map_err(|_| self.broken("a range"))
@@ -123,7 +138,7 @@ impl State<'_> {
 
     pub(super) fn put_database_of(&mut self, range: u8, database: DatabaseRecord) {
         let name = self.records.join(&database_name(range), &[]);
-        self.records.put(name, self.records.join(&database.encode(), &[]));
+        self.records.put(name, database.encode_by(|record| self.records.join(record, &[])));
     }
 
     /// Gives the database of the current range another record.

@@ -7,8 +7,10 @@ use super::record::{Phase, RangeRecord};
 use super::scope::Reach;
 use super::{deadlines, journal, range_of, slot, steps};
 use crate::answer::Answer;
+use crate::budgets::run_calls;
 use crate::decider::{call_in, objection, read_each, reading, run_each};
 use crate::failure::{Failure, Result};
+use crate::keys::watched_keys;
 use crate::limits::{RANGE_CHANGES_BYTES, TELLING_BYTES};
 use crate::program::{Call, Ending, Watched};
 use crate::records::key_reader::KeyReader;
@@ -16,7 +18,6 @@ use crate::scripts::store as script_store;
 use crate::state::State;
 use crate::streams::reads;
 use crate::surroundings::Surroundings;
-use crate::watched_keys;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use store::StoreFailure;
@@ -92,7 +93,7 @@ fn run(state: &mut State<'_>, program: &SlotProgram, deleted: &Deletions) -> Che
         }
     }
     let run = |state: &mut State<'_>, call: &SlotCall| call_at(state, call, Bug::WritePassesFence);
-    let ending = run_each(state, &program.calls, DECISION_BYTES, run)?;
+    let ending = run_calls(state, &program.calls, run)?;
     if state.records.changed_bytes() > RANGE_CHANGES_BYTES {
         return Ok(Ending::TooLarge);
     }
@@ -133,7 +134,7 @@ fn call_at(state: &mut State<'_>, SlotCall { slot, call }: &SlotCall, bug: Bug) 
 }
 
 /// Does what the changes of a program mean for its ranges as a whole.
-pub(super) fn finish(state: &mut State<'_>) -> Result<()> {
+pub(crate) fn finish(state: &mut State<'_>) -> Result<()> {
     frame::grant(TELLING_BYTES);
     if !state.records.has_changes() {
         return Ok(());

@@ -187,12 +187,15 @@ impl RangeCopy<'_, '_> {
         if let Some(changed) = &mut self.state.changed {
             changed.add_all(0);
         }
-        let DatabaseRecord { keys, expiring, .. } = self.state.database_of(self.range)?;
+        let DatabaseRecord { keys, expiring, bytes, counting, .. } =
+            self.state.database_of(self.range)?;
         Ok(Handover {
             clock_ms: self.record.clock_ms(group_ms),
             stamp: self.record.stamp(decision),
             keys,
             expiring,
+            bytes: if planted(Bug::MovedBytesForgotten) { 0 } else { bytes },
+            counting,
             next_structure: self.state.counter(&counter_name(self.range))?,
             tracked_ms: self.tracked_until_ms()?.saturating_sub(group_ms),
         })
@@ -200,7 +203,7 @@ impl RangeCopy<'_, '_> {
 
     /// Lets the clock and the stamps go on where they have stopped.
     fn serve(&mut self, handover: Handover) -> Result<()> {
-        let Handover { clock_ms, stamp, keys, expiring, next_structure, tracked_ms } = handover;
+        let Handover { clock_ms, stamp, keys, expiring, next_structure, tracked_ms, .. } = handover;
         let (group_ms, decision) = (self.state.scope().group_ms, self.state.scope().decision);
         let offset = |own: u64, of_group: u64, bug| match planted(bug) {
             true => 0,
@@ -210,7 +213,9 @@ impl RangeCopy<'_, '_> {
         self.record.stamp_offset = offset(stamp, decision, Bug::StampsRestart);
         (self.record.phase, self.record.is_new) = (Phase::Owned, false);
         let number = self.state.database_of(self.range)?.number;
-        self.state.put_database_of(self.range, DatabaseRecord { number, keys, expiring });
+        let Handover { bytes, counting, .. } = handover;
+        let database = DatabaseRecord { number, keys, expiring, bytes, counting };
+        self.state.put_database_of(self.range, database);
         self.state.put_counter(&counter_name(self.range), next_structure);
         let first = deadlines::first(self.state, number, 0)?;
         deadlines::wake_at(self.state, self.range, &mut self.record, first);
@@ -228,7 +233,7 @@ impl RangeCopy<'_, '_> {
 
     fn create(&mut self) -> Result<()> {
         let number = new_database(self.state)?;
-        self.state.put_database_of(self.range, DatabaseRecord { number, keys: 0, expiring: 0 });
+        self.state.put_database_of(self.range, DatabaseRecord::empty(number));
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use crate::REDIS_VERSION;
 use crate::answer::Answer;
 use crate::arguments::is_word;
+use crate::budgets::usage::memory_section;
 use crate::failure::Result;
 use crate::limits::DATABASES;
 use crate::state::State;
@@ -14,10 +15,10 @@ pub(super) fn report(state: &State<'_>, asked: &[Bytes]) -> Result<Answer> {
     let server = format!(
         "redis_version:{REDIS_VERSION}\r\nquorate_version:{version}\r\nredis_mode:standalone\r\n"
     );
-    let keyspace = keyspace(state)?;
+    let (keyspace, memory) = (keyspace(state)?, memory_section(state)?);
     let sections = [
         ("Server", &*server),
-        ("Memory", "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n"),
+        ("Memory", &*memory),
         ("Persistence", "loading:0\r\naof_enabled:1\r\n"),
         ("Replication", "role:master\r\nconnected_slaves:0\r\n"),
         ("Cluster", "cluster_enabled:0\r\n"),

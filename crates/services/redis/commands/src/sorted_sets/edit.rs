@@ -69,7 +69,7 @@ impl Edit {
 
     fn leave_order(&mut self, state: &mut State<'_>, member: &[u8], score: f64) {
         let name = order_name(state, &self.set, member, score);
-        state.records.delete(name.clone());
+        state.records.delete_found(name.clone(), &[]);
         self.steps.extend(has_counts(&self.set).then_some((name, -1)));
         (self.set.length, self.removed) = (self.set.length.saturating_sub(1), self.removed + 1);
     }

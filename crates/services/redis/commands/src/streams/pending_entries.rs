@@ -2,7 +2,7 @@
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, integer};
-use crate::command::Access::{Ask, Free, Write};
+use crate::command::Access::{Ask, Free};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
@@ -24,12 +24,12 @@ pub(crate) const COMMANDS: &[Command] = &[
         "5.0.0",
         "Marks entries as processed",
     ),
-    command("xautoclaim", -6, Write, Refused, claim_idle).docs(
+    command("xautoclaim", -6, Free, Refused, claim_idle).docs(
         "stream",
         "6.2.0",
         "Takes over entries that others have had for long",
     ),
-    command("xclaim", -6, Write, Refused, claim).docs("stream", "5.0.0", "Takes over entries"),
+    command("xclaim", -6, Free, Refused, claim).docs("stream", "5.0.0", "Takes over entries"),
     command("xpending", -3, Ask, Refused, list).docs(
         "stream",
         "5.0.0",

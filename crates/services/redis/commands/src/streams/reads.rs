@@ -2,7 +2,7 @@
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, is_word};
-use crate::command::Access::{Read, Write};
+use crate::command::Access::{Free, Read};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
@@ -23,7 +23,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "5.0.0",
         "Tells new entries, and may wait for them",
     ),
-    command("xreadgroup", -7, Write, Refused, read_group).keys(Keys::Streams).docs(
+    command("xreadgroup", -7, Free, Refused, read_group).keys(Keys::Streams).docs(
         "stream",
         "5.0.0",
         "Gives a consumer new entries, and may wait for them",

@@ -33,7 +33,7 @@ impl Member {
         let kind = structures::kind(commands::decider);
         let machine = StateMachine::open(Arc::clone(&engine), GROUP, kind, StoreLimits::default());
         let mut member = Member { engine, machine: machine.expect("it is empty"), sequence: 0 };
-        let rules = FrameCommand::RaiseRules { level: 5 };
+        let rules = FrameCommand::RaiseRules { level: 6 };
         for (session, command) in [(SessionId::LEADER, rules), (SESSION, FrameCommand::OpenSession)]
         {
             let command = command.encode();

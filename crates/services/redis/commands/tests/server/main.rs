@@ -2,6 +2,7 @@
 
 mod available;
 mod deleted_records;
+mod eviction;
 mod large_structures;
 mod near_the_ends;
 mod pieces;
@@ -11,6 +12,7 @@ mod ranks;
 mod scripting;
 mod scripts;
 mod sets;
+mod sizes;
 mod watched_keys;
 
 use bytes::Bytes;

@@ -1,12 +1,14 @@
 //! A range of slots in two groups, with the steps of its move taken one by one.
 
+use super::eviction::budget;
+use super::sizes::{count_some, random_line};
 use super::{GROUP, Server, call, text};
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::ranges::{
     self, Attempt, Copied, Order, Pass, Phase, RangeRecord, SlotCall, SlotProgram, Step, Stepped,
 };
-use commands::{Answer, Ending};
+use commands::{Answer, Ending, Layout, find_miscount, usage};
 use proptest::prelude::*;
 use std::time::Duration;
 use structures::{Outcome, Reader};
@@ -311,4 +313,39 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn bytes_move_with_a_range_that_is_being_counted_and_evicts() {
+    let mut evicted = 0;
+    for (seed, policy) in (0..).zip(store::EvictionPolicy::ALL) {
+        let mut rng = determinism::Seed(seed).stream("commands", 0);
+        let mut work = |group: &mut Group| {
+            for _ in 0..40 {
+                group.answer(&random_line(&mut rng));
+                group.pass(Duration::from_millis(10));
+                count_some(&mut group.0, 1 + 400 * (seed as u32 % 2));
+                assert_eq!(find_miscount(&group.reader(), Layout::Ranges), Ok(None), "{seed}");
+            }
+        };
+        let (mut source, mut target) = (Group::with_range(), Group::new());
+        (0..100).for_each(|key| drop(source.say(&format!("set {{t}}{key} old ex 999"))));
+        work(&mut source);
+        [&mut source, &mut target].into_iter().for_each(|group| group.0.raise_level(6));
+        source.0.limit(&[budget(commands::CLUSTER_PORT_BUDGET, 3000, policy)]);
+        let mut moving = Move::begin(2, &mut source, &mut target);
+        for _ in 0..2 {
+            moving.pass(&source, &mut target);
+            work(&mut source);
+        }
+        let of = |group: &Group| usage(&group.reader(), Layout::Ranges).expect("it is readable");
+        let (before, keys) = (of(&source), source.say("keys *"));
+        moving.end(&mut source, &mut target);
+        assert_eq!([of(&source).bytes, of(&target).bytes], [0, before.bytes]);
+        assert_eq!(target.say("keys *"), keys, "no evicted key comes back");
+        while count_some(&mut target.0, 500) {}
+        work(&mut target);
+        evicted += usize::from(before.evicted.values().any(|keys| *keys > 0));
+    }
+    assert_eq!(evicted, 7, "all policies but one");
 }

@@ -11,12 +11,13 @@ use std::time::Duration;
 /// A member that has not answered for so long counts as silent.
 const SILENT_AFTER: Duration = Duration::from_secs(3);
 
-/// Answers `redis.space`: the databases with keys. Their bytes are not counted.
+/// Answers `redis.space`: the databases with keys. The bytes of available ones are not counted.
 pub(super) fn space(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {
-    let mut counts = BTreeMap::new();
+    let (mut counts, mut bytes) = (BTreeMap::new(), BTreeMap::new());
     if let Some(group) = shared.group.known(node) {
         let reader = structures::Reader::open(node.engine(), group).map_err(unavailable)?;
         let strong = commands::keyspaces(&reader).map_err(unavailable)?;
+        bytes = commands::usage(&reader, commands::Layout::Databases).map_err(unavailable)?.named;
         counts.extend((0..).zip(strong.iter().map(|keyspace| keyspace.keys)));
     }
     let available = shared.available.keys(node).map_err(unavailable)?;
@@ -25,7 +26,7 @@ pub(super) fn space(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportE
         json!({
             "kind": "Redis database",
             "name": index.to_string(),
-            "bytes": null,
+            "bytes": bytes.get(&format!("database:{index}")),
             "count": keys,
             "needs": format!("database:{index}"),
         })

@@ -7,7 +7,7 @@ use crate::transaction::Queued;
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::ranges::{self, CROSS_SLOT, Order, Route, SlotCall, SlotProgram, Stamp};
-use commands::{Access, Answer, Call, Command, Ending, Keyspace, Watched, find, named};
+use commands::{Access, Answer, Call, Command, Ending, Keyspace, Layout, Watched, find, named};
 use slot_tasks::{Served, Unserved, decide, slot_groups};
 use store::StoreFailure;
 use structures::Reader;
@@ -76,6 +76,7 @@ impl Connection {
         calls: Vec<SlotCall>,
     ) -> Result<Ending, Unserved> {
         let takes_space = any(&calls, |command| command.access == Access::Write);
+        let takes_space = self.shared.group.upkeep.takes_space(takes_space);
         if may_share(&self.node)
             && !any(&calls, |command| !command.is_plain())
             && let Some(ending) = self.thread.slot_writes.run(group, takes_space, &calls).await
@@ -105,19 +106,18 @@ impl Connection {
                 .run(node, &calls, |group, calls| self.shared.read_in(node, group, calls, true))
                 .await
         } else {
+            calls.extend(queued.end_marker().as_ref().map(in_slot));
             let write = |group, calls| {
                 let (wall_ms, watched_since) = (wall_ms(), self.session.watched_since);
                 let program =
                     SlotProgram { wall_ms, watched: watched.to_vec(), watched_since, calls };
-                decide(node, group, queued.takes_space, Order::Run(program))
+                let takes_space = self.shared.group.upkeep.takes_space(queued.takes_space);
+                decide(node, group, takes_space, Order::Run(program))
             };
             router.run(node, &calls, write).await
         };
         match served.into_iter().collect::<Result<Vec<Answer>, Unserved>>() {
-            Ok(mut answers) => {
-                answers.truncate(queued.calls.len());
-                Ok(Ending::Done(answers))
-            }
+            Ok(answers) => queued.without_marker(Ending::Done(answers)),
             Err(Unserved::Changed) => Ok(Ending::Changed),
             Err(why) => Err(unserved(why)),
         }
@@ -149,7 +149,7 @@ impl Connection {
 
     /// What INFO tells: the keys of the groups that this node leads.
     pub(crate) fn stored_in_slots(&self) -> Result<Stored, StoreFailure> {
-        let (mut keyspace, mut expired, mut applied) = (Keyspace::default(), 0, 0);
+        let (mut keyspace, mut stored) = (Keyspace::default(), Stored::default());
         let led =
             slot_groups(&self.node)?.into_iter().filter(|id| self.node.led_term(*id).is_some());
         for group in led {
@@ -158,9 +158,8 @@ impl Connection {
                 keyspace.keys += counts.keys;
                 keyspace.expiring += counts.expiring;
             }
-            expired += commands::expired_keys(&reader)?;
-            applied += reader.applied();
+            stored.add(&reader, Layout::Ranges)?;
         }
-        Ok(Stored { keyspaces: vec![keyspace], expired, applied })
+        Ok(Stored { keyspaces: vec![keyspace], ..stored })
     }
 }

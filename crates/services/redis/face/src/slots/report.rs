@@ -82,12 +82,13 @@ pub(super) async fn groups(node: &NodeHandle) -> Result<Value, Unserved> {
     }))
 }
 
-/// Answers `slots.space`. The bytes of keys are not counted.
-pub(super) fn space(groups: &Value) -> Value {
+/// Answers `slots.space`.
+pub(super) fn space(node: &NodeHandle, groups: &Value) -> Value {
     let all = groups["groups"].as_array().into_iter().flatten();
     let keys: u64 = all.filter_map(|group| group["keys"].as_u64()).sum();
+    let bytes = node.used_bytes(commands::CLUSTER_PORT_BUDGET);
     let item = json!({
-        "kind": "Redis Cluster", "name": "slots", "bytes": null, "count": keys, "needs": NEEDS,
+        "kind": "Redis Cluster", "name": "slots", "bytes": bytes, "count": keys, "needs": NEEDS,
     });
     json!({ "items": Vec::from_iter((keys > 0).then_some(item)), "more": false })
 }

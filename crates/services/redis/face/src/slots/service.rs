@@ -2,6 +2,8 @@
 
 use super::backup_rules::SlotRules;
 use super::report;
+use crate::administration::maxmemory::SLOT_ACCOUNTING;
+use crate::administration::upkeep::keep_up;
 use crate::front_end::{Port, Shared, serve_port};
 use commands::{Clocks, ranges};
 use node::data_page::{read_apart, unavailable};
@@ -44,6 +46,7 @@ pub fn cluster_service() -> Service {
         backup: Some(Box::new(SlotRules)),
         metrics: Some(Box::new(report::render)),
         console: CONSOLE,
+        accounting: Some(SLOT_ACCOUNTING),
         ..Service::named(FACE)
     }
 }
@@ -72,6 +75,7 @@ impl Face for ClusterFace {
     /// A leader moves ranges also if it has no such port.
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         vec![
+            Box::pin(keep_up(node.clone(), Arc::clone(&self.shared))),
             Box::pin(slot_tasks::control(Arc::new(node.clone()))),
             Box::pin(slot_tasks::move_ranges(Arc::new(node), PartSizes::default())),
         ]
@@ -91,7 +95,7 @@ impl Face for ClusterFace {
                 return read_apart(move || report::findings(&node).map_err(unavailable)).await;
             }
             let groups = report::groups(&node).await.map_err(unavailable)?;
-            Ok(if name == "space" { report::space(&groups) } else { groups })
+            Ok(if name == "space" { report::space(&node, &groups) } else { groups })
         }))
     }
 }

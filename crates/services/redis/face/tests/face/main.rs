@@ -5,6 +5,7 @@ mod connections;
 mod information;
 mod logins;
 mod management;
+mod maxmemory;
 mod notices;
 mod reads;
 mod sharing;
