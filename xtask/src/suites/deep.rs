@@ -106,6 +106,7 @@ pub(super) const REDIS: &[Step] = &[
     ("build", build),
     ("kills", redis_clients::kills),
     ("frameworks", redis_clients::frameworks),
+    ("cache", redis_clients::cache),
     ("chaos", chaos_steps::structures),
 ];
 

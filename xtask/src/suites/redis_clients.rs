@@ -7,14 +7,14 @@ pub(super) mod slots;
 
 use super::Context;
 use super::client_cluster::ClientCluster;
-use super::client_suites::{python_program, suite, told};
+use super::client_suites::{python_program, python_program_within, suite, told};
 use super::shell::ensure_installed;
 use super::tally::Tally;
 
 /// How long clients draw numbers while a node dies.
 const KILLING_SECONDS: &str = "15";
 
-/// Each node of the frameworks' cluster takes ten ports, below those that the system hands out.
+/// Each node of a program's cluster takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5960";
 
 /// `redis-py`.
@@ -40,6 +40,19 @@ pub(super) fn frameworks(context: &Context, tally: &mut Tally) {
     };
     if let Err(why) = run() {
         tally.fail("redis: the frameworks run to their end", &why);
+    }
+}
+
+/// A cache of `CACHE_MIB` takes twenty times its size and a failover, beside a real Redis.
+pub(super) fn cache(context: &Context, tally: &mut Tally) {
+    let mut run = || {
+        ensure_installed("redis-server", "redis-server")?;
+        let mut checks = python_program_within(context, "redis", "cache.py", "1800")?;
+        checks.arg(context.binary()).arg(context.scratch("redis-cache")?).arg(FIRST_PORT);
+        told(tally, "redis", &mut checks)
+    };
+    if let Err(why) = run() {
+        tally.fail("redis: the cache runs to its end", &why);
     }
 }
 
