@@ -8,6 +8,9 @@
 //! - memory, as the allocator counts it (`memory`);
 //! - processor time, for work that burns too little fuel. It is looked at now and then.
 //!
+//! A search or a removal must work on any structure that writes could build. It runs as a
+//! [`traversal`], for which the limits of fuel and time grow with the structure.
+//!
 //! Invariant: once a limit is passed, every further step fails, and the run ends with [`Stopped`]
 //! whatever its work returns. The caller then keeps none of its changes.
 
@@ -15,6 +18,7 @@ use crate::command::is_repetition;
 use crate::limits::{
     DECISION_FUEL, DECISION_MEMORY_BYTES, DECISION_TIME, LOOK_FUEL, LOOK_STEPS, READ_FUEL,
     READ_MEMORY_BYTES, READ_TIME, RECORD_FUEL, REPETITION_MEMORY_BYTES, REPETITION_TIME,
+    TRAVERSALS_MAX,
 };
 use clocks::Monotonic;
 use memory::{Account, Pool, Shortage};
@@ -76,6 +80,8 @@ pub struct Budget {
     clock: Option<Clock>,
     has_left: Option<Arc<AtomicBool>>,
     is_repetition: bool,
+    /// Traversals burn fuel like other work.
+    is_first_attempt: bool,
 }
 
 impl Budget {
@@ -91,6 +97,7 @@ impl Budget {
             clock,
             has_left: None,
             is_repetition: false,
+            is_first_attempt: false,
         }
     }
 
@@ -116,7 +123,7 @@ impl Budget {
     /// For a first attempt on a thread that others wait for.
     #[must_use]
     pub fn with_fuel(self, fuel: usize) -> Budget {
-        Budget { fuel, ..self }
+        Budget { fuel, is_first_attempt: true, ..self }
     }
 
     /// The work ends soon after this is set.
@@ -139,7 +146,7 @@ impl Budget {
         let result = catch_unwind(AssertUnwindSafe(work));
         let mut frame = FRAME.take().expect("only this function ends a frame");
         frame.end();
-        (self.fuel, self.time) = (frame.budget.fuel, frame.budget.time);
+        (self.fuel, self.time) = (frame.budget.fuel, self.time.saturating_sub(frame.taken));
         let result = result.map_err(|_| Stopped::Panicked)?;
         frame.stopped.map_or(Ok(result), Err)
     }
@@ -158,7 +165,34 @@ pub fn burn(fuel: usize) -> Result<(), Stopped> {
 /// # Errors
 /// The request has to end.
 pub fn burn_record(bytes: usize) -> Result<(), Stopped> {
-    burn(RECORD_FUEL + bytes)
+    in_frame(|frame| match frame.traversal {
+        Some(_) => frame.step(bytes),
+        None => frame.burn(RECORD_FUEL + bytes),
+    })
+}
+
+/// Runs work that passes over stored records about once, and keeps few of them. These records burn
+/// no fuel, and the request gets [`traversal_time`]. Memory counts as always.
+pub fn traversal<T>(work: impl FnOnce() -> T) -> T {
+    let has_begun = FRAME.with_borrow_mut(|frame| match frame {
+        Some(frame) if frame.traversal.is_none() && !frame.budget.is_first_attempt => {
+            frame.traversal = Some(Traversal::default());
+            true
+        }
+        _ => false,
+    });
+    let result = work();
+    if has_begun {
+        FRAME.with_borrow_mut(|frame| frame.as_mut().and_then(|frame| frame.traversal.take()));
+    }
+    result
+}
+
+/// The processor time that the request may take even beyond its limit: a multiple of its longest
+/// traversal. So a few traversals of any length succeed, and a loop of them ends.
+#[must_use]
+pub fn traversal_time() -> Duration {
+    FRAME.with_borrow(|frame| frame.as_ref().map_or(Duration::ZERO, |frame| frame.traversal_time))
 }
 
 /// Must come before work that takes much memory at once.
@@ -214,7 +248,17 @@ struct Frame {
     steps: u32,
     /// The clock at that look. Small requests never read it.
     looked: Option<Monotonic>,
+    /// Processor time between the first look and the last one.
+    taken: Duration,
+    traversal: Option<Traversal>,
+    traversal_time: Duration,
     stopped: Option<Stopped>,
+}
+
+#[derive(Default)]
+struct Traversal {
+    /// The clock at the first look within it. Earlier time may belong to other work.
+    begun: Option<Monotonic>,
 }
 
 impl Frame {
@@ -222,7 +266,16 @@ impl Frame {
         let pool = budget.pool.clone().unwrap_or_else(|| Arc::new(Pool::new(usize::MAX)));
         let mut account = Account::new(pool, budget.memory_bytes);
         account.begin_turn();
-        Frame { budget, account, steps: 0, looked: None, stopped: None }
+        Frame {
+            budget,
+            account,
+            steps: 0,
+            looked: None,
+            taken: Duration::ZERO,
+            traversal: None,
+            traversal_time: Duration::ZERO,
+            stopped: None,
+        }
     }
 
     fn end(&mut self) {
@@ -231,6 +284,10 @@ impl Frame {
 
     fn burn(&mut self, fuel: usize) -> Result<(), Stopped> {
         self.budget.fuel = self.budget.fuel.checked_sub(fuel).ok_or(Stopped::Fuel)?;
+        self.step(fuel)
+    }
+
+    fn step(&mut self, fuel: usize) -> Result<(), Stopped> {
         if self.budget.has_left.as_ref().is_some_and(|has_left| has_left.load(Ordering::Relaxed)) {
             return Err(Stopped::Left);
         }
@@ -243,11 +300,14 @@ impl Frame {
 
     fn look(&mut self, more_bytes: usize) -> Result<(), Stopped> {
         self.steps = 0;
-        let budget = &mut self.budget;
+        let budget = &self.budget;
         self.account.check(more_bytes).map_err(Stopped::Memory)?;
         let Some(now) = budget.clock.map(|clock| clock()) else { return Ok(()) };
-        let taken = self.looked.replace(now).map_or(Duration::ZERO, |looked| now.since(looked));
-        budget.time = budget.time.saturating_sub(taken);
-        if budget.time.is_zero() { Err(Stopped::Time) } else { Ok(()) }
+        self.taken += self.looked.replace(now).map_or(Duration::ZERO, |looked| now.since(looked));
+        if let Some(traversal) = self.traversal.as_mut().filter(|_| !budget.is_repetition) {
+            let time = now.since(*traversal.begun.get_or_insert(now));
+            self.traversal_time = self.traversal_time.max(time * TRAVERSALS_MAX);
+        }
+        if self.taken < budget.time.max(self.traversal_time) { Ok(()) } else { Err(Stopped::Time) }
     }
 }

@@ -38,6 +38,8 @@ pub const READ_MEMORY_BYTES: usize = 768 << 20;
 /// Processor time of a decision and of a read. Fuel ends most long requests before that.
 pub const DECISION_TIME: Duration = Duration::from_millis(1500);
 pub const READ_TIME: Duration = Duration::from_secs(10);
+/// Beyond these, a request may take so many times as long as its longest traversal.
+pub const TRAVERSALS_MAX: u32 = 5;
 /// What a request may take at the next leader, if the last one ended or hung while it had it.
 pub const REPETITION_MEMORY_BYTES: usize = 64 << 20;
 pub const REPETITION_TIME: Duration = Duration::from_millis(250);

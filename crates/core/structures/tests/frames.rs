@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use store::{Engine, MemEngine, Proposable};
 use structures::frame::{self, Budget, Stopped};
-use structures::limits::{DECISION_FUEL, DECISION_MEMORY_BYTES, RECORD_FUEL};
+use structures::limits::{DECISION_FUEL, DECISION_MEMORY_BYTES, RECORD_FUEL, TRAVERSALS_MAX};
 use structures::{Command, Draft, Pending, Reader, Request};
 
 #[global_allocator]
@@ -99,4 +99,17 @@ fn a_panic_and_a_client_that_has_left_end_only_their_own_request() {
     let inner = || Budget::of_read(None, None).run(|| reads(&reader));
     assert_eq!(left.run(|| assert_eq!(inner(), Err(Stopped::Left))), Err(Stopped::Left));
     assert_eq!(Budget::of_write(None).run(|| 7), Ok(7));
+}
+
+#[test]
+fn a_few_traversals_of_any_length_succeed_and_a_loop_of_them_ends() {
+    // It takes far more than the fuel and the time of a decision.
+    let traverse = || frame::traversal(|| (0..1000).all(|_| frame::burn_record(1 << 20).is_ok()));
+    let (write, mut count) = (|| Budget::of_write(Some(slow_clock)), 0);
+    assert_eq!(write().run(traverse), Ok(true));
+    let ended = write().run(|| count = (0..100).take_while(|_| traverse()).count());
+    assert_eq!((ended, count), (Err(Stopped::Time), TRAVERSALS_MAX as usize - 1));
+    let later = write().run(|| traverse() && frame::burn_record(DECISION_FUEL).is_ok());
+    assert_eq!(later, Err(Stopped::Fuel));
+    assert_eq!(write().with_fuel(2 << 20).run(traverse), Err(Stopped::Fuel));
 }
