@@ -42,9 +42,9 @@ pub fn decider() -> Box<dyn Decider> {
 /// The host's clocks, which end programs that run for long.
 #[derive(Clone, Copy, Debug)]
 pub struct Clocks {
-    /// For scripts.
+    /// Tells scripts when to read the other one.
     pub monotonic: Clock,
-    /// For the frame of each program.
+    /// For scripts, and for the frame of each program.
     pub processor: frame::Clock,
 }
 
@@ -188,7 +188,7 @@ impl Sequencer {
     fn new(layout: Layout, clocks: Option<Clocks>) -> Sequencer {
         let processor = clocks.map(|clocks| clocks.processor);
         let mut sequencer = Sequencer { layout, processor, ..Sequencer::default() };
-        sequencer.scripts.clock = clocks.map(|clocks| clocks.monotonic);
+        sequencer.scripts.clocks = clocks;
         sequencer
     }
 
@@ -269,7 +269,7 @@ impl Decider for Sequencer {
             tell_of_changes(&mut state).map(|()| ending)
         });
         let scripts = std::mem::take(&mut state.scripts);
-        self.scripts.clock = scripts.clock;
+        self.scripts.clocks = scripts.clocks;
         let mut knows_sizes = false;
         let (ending, changes) = match ran {
             Ok(ending) => {

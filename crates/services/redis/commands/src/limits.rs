@@ -174,7 +174,7 @@ pub(crate) const SCRIPT_MEMORY_BYTES: usize = 64 << 20;
 pub(crate) const SCRIPT_KEPT_BYTES: usize = 16 << 20;
 /// Instructions of the scripts of a program. All other writes wait for them.
 pub(crate) const SCRIPT_INSTRUCTIONS: u64 = 100_000_000;
-/// How long the scripts of a program may run.
+/// CPU time of the scripts of a program.
 pub(crate) const SCRIPT_TIME: Duration = Duration::from_secs(1);
 /// Instructions between two looks at the time. One of them can copy all memory of the interpreter.
 pub(crate) const SCRIPT_STEP: u32 = 100;

@@ -25,6 +25,7 @@ use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::command_help::unknown_subcommand;
 use crate::command_table::find;
+use crate::decider::Clocks;
 use crate::failure::{Failure, Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::SCRIPT_BYTES_MAX;
@@ -86,8 +87,8 @@ pub(crate) const COMMANDS: &[Command] = &[
 #[derive(Default)]
 pub(crate) struct ScriptRunner {
     kept: Option<Interpreter>,
-    /// Without a clock, only instructions are counted.
-    pub(crate) clock: Option<Clock>,
+    /// Without clocks, only instructions are counted.
+    pub(crate) clocks: Option<Clocks>,
     /// What the scripts of this program may still do, once the first one has begun.
     allowance: Option<Allowance>,
 }
@@ -196,8 +197,8 @@ impl ScriptRunner {
 fn budget(state: &mut State<'_>) -> Result<Budget> {
     let (chance, runner) = (state.random(u64::MAX), &mut state.scripts);
     let is_first = runner.allowance.is_none();
-    let clock = runner.clock;
-    let allowance = runner.allowance.get_or_insert_with(|| Allowance::new(clock)).clone();
+    let clocks = runner.clocks;
+    let mut allowance = runner.allowance.get_or_insert_with(|| Allowance::new(clocks)).clone();
     if !is_first && allowance.is_used_up() {
         return Err(Failure::TooLarge);
     }

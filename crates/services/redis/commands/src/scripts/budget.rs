@@ -1,5 +1,6 @@
 //! Budget: what a script may still do. Its interpreter asks now and then.
 
+use crate::decider::Clocks;
 use crate::limits::{
     COPIED_PER_BYTE, COPIED_TABLE_BYTES, COPIED_VALUE_FUEL, SCRIPT_INSTRUCTIONS, SCRIPT_STEP,
     SCRIPT_TIME,
@@ -17,19 +18,46 @@ pub type Clock = fn() -> Monotonic;
 #[derive(Clone)]
 pub(crate) struct Allowance {
     instructions: Arc<AtomicU64>,
-    clock: Option<(Clock, Monotonic)>,
+    timer: Option<Timer>,
 }
 
 impl Allowance {
     /// The time runs from now on.
-    pub(crate) fn new(clock: Option<Clock>) -> Allowance {
-        let clock = clock.map(|clock| (clock, clock().after(SCRIPT_TIME)));
-        Allowance { instructions: Arc::new(AtomicU64::new(SCRIPT_INSTRUCTIONS)), clock }
+    pub(crate) fn new(clocks: Option<Clocks>) -> Allowance {
+        let timer = clocks.map(|clocks| Timer {
+            clocks,
+            begun: (clocks.processor)(),
+            next_look: (clocks.monotonic)().after(SCRIPT_TIME),
+        });
+        Allowance { instructions: Arc::new(AtomicU64::new(SCRIPT_INSTRUCTIONS)), timer }
     }
 
-    pub(crate) fn is_used_up(&self) -> bool {
+    pub(crate) fn is_used_up(&mut self) -> bool {
         self.instructions.load(Ordering::Relaxed) == 0
-            || self.clock.is_some_and(|(clock, end)| clock() > end)
+            || self.timer.as_mut().is_some_and(Timer::has_expired)
+    }
+}
+
+/// Limits CPU time. Reading that takes a system call, but it never passes faster than wall time.
+/// So the cheap monotonic clock says when to read it.
+#[derive(Clone)]
+struct Timer {
+    clocks: Clocks,
+    /// In CPU time.
+    begun: Monotonic,
+    next_look: Monotonic,
+}
+
+impl Timer {
+    fn has_expired(&mut self) -> bool {
+        let now = (self.clocks.monotonic)();
+        if now < self.next_look {
+            return false;
+        }
+        let taken = (self.clocks.processor)().since(self.begun);
+        let left = SCRIPT_TIME.max(frame::traversal_time()).saturating_sub(taken);
+        self.next_look = now.after(left);
+        left.is_zero()
     }
 }
 

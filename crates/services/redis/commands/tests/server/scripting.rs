@@ -16,14 +16,25 @@ fn answer(server: &mut Server, call: Call) -> Answer {
 
 /// A clock that goes fast: each look takes a tenth of a millisecond.
 fn fast() -> Monotonic {
-    static NOW: AtomicU64 = AtomicU64::new(0);
-    Monotonic(NOW.fetch_add(100_000, Ordering::Relaxed))
+    thread_local!(static NOW: AtomicU64 = const { AtomicU64::new(0) });
+    Monotonic(NOW.with(|now| now.fetch_add(100_000, Ordering::Relaxed)))
+}
+
+#[test]
+fn a_script_is_limited_by_cpu_time_and_survives_a_pause() {
+    const PAUSED: Clocks = Clocks { monotonic: fast, processor: || Monotonic(0) };
+    const BUSY: Clocks = Clocks { monotonic: fast, processor: fast };
+    let script = eval("for i = 1, 1.2e6 do end return 7");
+    let mut paused = Server::with(|| commands::decider_with_clocks(PAUSED));
+    assert_eq!(answer(&mut paused, script.clone()), Answer::Integer(7));
+    let mut busy = Server::with(|| commands::decider_with_clocks(BUSY));
+    assert!(matches!(answer(&mut busy, script), Answer::Error(why) if why.contains("too long")));
 }
 
 /// Each of them would stop all writes for long, or take the memory of the node.
 #[test]
 fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
-    const CLOCKS: Clocks = Clocks { monotonic: fast, processor: || Monotonic(0) };
+    const CLOCKS: Clocks = Clocks { monotonic: fast, processor: fast };
     let mut server = Server::with(|| commands::decider_with_clocks(CLOCKS));
     for endless in [
         "while true do end",
