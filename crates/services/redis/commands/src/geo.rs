@@ -12,11 +12,13 @@ use crate::geo::geography::{Place, Shape};
 use crate::key_places::Keys;
 use crate::keys::sort::store_option;
 use crate::numbers;
+use crate::records::tombstones;
 use crate::sorted_sets::scores::order_of;
 use crate::sorted_sets::{add as add_scores, place as order_place, score_in, scored, sorted_set};
 use crate::sorted_sets::{algebra::put_all, condition_before_scores};
 use crate::state::State;
 use bytes::Bytes;
+use structures::frame;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("geoadd", -5, Write, Writes, add)
@@ -301,18 +303,27 @@ impl<'a> Search<'a> {
     }
 
     fn find(&self, state: &State<'_>, key: &[u8]) -> Result<Vec<Found>> {
+        let found = frame::traversal(|| self.search_cells(state, key))?;
+        found.iter().try_for_each(|(member, ..)| frame::burn_record(member.len()))?;
+        Ok(found)
+    }
+
+    fn search_cells(&self, state: &State<'_>, key: &[u8]) -> Result<Vec<Found>> {
         let (Some(centre), Some(shape)) = (self.centre, self.shape) else { return refuse(SYNTAX) };
         let Some(set) = sorted_set(state, key)? else { return Ok(Vec::new()) };
         let mut found = Vec::new();
         for (from, to) in shape.cells(centre).into_iter().map(|cell| cell.scores()) {
             let from = order_place(state, &set, order_of(from));
             let to = order_place(state, &set, order_of(to));
-            for pair in state.records.scan(&from, &to) {
+            for pair in tombstones::scan(state, &set, &from, &to) {
                 let (member, score) = scored(state, &pair?.0)?;
                 if let Some(distance) = shape.distance(centre, Place::of_score(score)) {
                     found.push((member, score, distance / self.metres));
                     if self.takes_any && found.len() >= self.count {
                         break;
+                    }
+                    if self.count > 0 && found.len() / 2 > self.count {
+                        self.keep_best(&mut found);
                     }
                 }
             }
@@ -320,6 +331,11 @@ impl<'a> Search<'a> {
                 break;
             }
         }
+        self.keep_best(&mut found);
+        Ok(found)
+    }
+
+    fn keep_best(&self, found: &mut Vec<Found>) {
         match self.order {
             Order::None => {}
             Order::Nearest => found.sort_by(|one, other| one.2.total_cmp(&other.2)),
@@ -328,7 +344,6 @@ impl<'a> Search<'a> {
         if self.count > 0 {
             found.truncate(self.count);
         }
-        Ok(found)
     }
 
     fn show(&self, (member, score, distance): Found) -> Answer {

@@ -8,14 +8,16 @@ use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes, WritesIf};
 use crate::command::{Command, command};
 use crate::failure::{Result, refuse};
+use crate::limits::RECORD_BYTES;
 use crate::numbers;
 use crate::scan;
+use crate::sorted_sets::{Scored, in_order};
 use crate::state::State;
 use crate::strings::add_float;
 use crate::value::{Kind, Structure};
 use bytes::Bytes;
 use store::after_prefix;
-use structures::Space;
+use structures::{Space, frame};
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("hdel", -3, Free, Writes, delete)
@@ -102,12 +104,17 @@ pub(crate) fn value(
     }
 }
 
-/// The names and values of all elements, for hashes and sets.
+/// The names and values of all elements, for hashes, sets and sorted sets.
 pub(crate) fn elements(
     state: &State<'_>,
     structure: Option<&Structure>,
 ) -> Result<Vec<(Bytes, Bytes)>> {
     let Some(structure) = structure else { return Ok(Vec::new()) };
+    if structure.flags.has_tombstones {
+        // Only the order of a sorted set skips removed members cheaply.
+        let record = |(member, score): Scored| (member, score.to_be_bytes().to_vec().into());
+        return Ok(in_order(state, structure)?.into_iter().map(record).collect());
+    }
     let prefix = state.within(Space::Elements, structure);
     let end = after_prefix(&prefix);
     let pairs = state.records.scan(&prefix, &end).map(|pair| {
@@ -136,8 +143,16 @@ fn get_all(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn fields(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    let all = elements(state, hash(state, &call[1])?.as_ref())?;
-    Ok(Answer::texts(all.into_iter().map(|(field, _)| field)))
+    let Some(hash) = hash(state, &call[1])? else { return Ok(Answer::List(Vec::new())) };
+    let prefix = state.within(Space::Elements, &hash);
+    let end = after_prefix(&prefix);
+    // Only the fields burn fuel, however large their values are.
+    let fields = state.records.scan(&prefix, &end).map(|pair| {
+        let name = pair?.0;
+        frame::burn(RECORD_BYTES + name.len())?;
+        Ok(Answer::Text(name.slice(prefix.len() + HASH..)))
+    });
+    frame::traversal(|| fields.collect::<Result<_>>()).map(Answer::List)
 }
 
 pub(crate) fn values(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
@@ -220,7 +235,7 @@ pub(crate) fn remove_elements(
     let before = structure.length;
     for element in elements {
         let name = state.element(&structure, element);
-        if state.records.get(&name)?.is_some() {
+        if frame::traversal(|| state.records.get(&name))?.is_some() {
             state.records.delete(name);
             structure.length -= 1;
             field_deadlines::clear(state, &mut structure, element)?;

@@ -15,7 +15,8 @@ use crate::command::{Command, command};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
 use crate::hashes::field_deadlines;
 use crate::key_places::Keys;
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, RECORD_BYTES};
+use crate::records::sweep;
 use crate::scan::{self, Options};
 use crate::state::State;
 use crate::streams::groups::{Group, groups, put_group};
@@ -26,7 +27,7 @@ use crate::value::{
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use store::after_prefix;
-use structures::Space;
+use structures::{Space, frame};
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("copy", -3, Write, Refused, copy)
@@ -117,7 +118,7 @@ pub(crate) const COMMANDS: &[Command] = &[
 fn delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut deleted = 0;
     for key in &call[1..] {
-        deleted += i64::from(state.remove(key)?);
+        deleted += i64::from(frame::traversal(|| state.remove(key))?);
     }
     Ok(Answer::Integer(deleted))
 }
@@ -126,7 +127,7 @@ fn delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 fn exist(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut found = 0;
     for key in &call[1..] {
-        found += i64::from(state.find(key)?.is_some());
+        found += i64::from(frame::traversal(|| state.find(key))?.is_some());
     }
     Ok(Answer::Integer(found))
 }
@@ -234,11 +235,16 @@ fn swap_databases(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn fitting(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
+    frame::traversal(|| keys_matching(state, &call[1]))
+}
+
+fn keys_matching(state: &State<'_>, pattern: &[u8]) -> Result<Answer> {
     let from = key_place(state.database.number, 0);
     let mut found = Vec::new();
     for pair in state.records.scan(&from, &after_prefix(&from[..5])) {
         let (_, key, record) = key_and_record(state, pair?)?;
-        if !state.is_over(&record) && state.records.fits(&call[1], &key)? {
+        if !state.is_over(&record) && state.records.fits(pattern, &key)? {
+            frame::burn(RECORD_BYTES + key.len())?;
             found.push(key);
         }
     }
@@ -257,13 +263,15 @@ pub(crate) fn key_and_record(
 fn scan(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let options = Options::read(&mut Arguments::of(call))?;
     let from = key_place(state.database.number, options.cursor);
-    let (mut looked, mut last, mut found) = (0, 0, Vec::new());
+    let (mut looked, mut bytes, mut last, mut found) = (0, 0, 0, Vec::new());
     for pair in state.records.scan(&from, &after_prefix(&from[..5])) {
-        let (place, key, record) = key_and_record(state, pair?)?;
-        if looked >= options.count && place != last {
+        let pair = pair?;
+        let size = pair.0.len() + pair.1.len();
+        let (place, key, record) = key_and_record(state, pair)?;
+        if options.is_enough(looked, bytes) && place != last {
             return Ok(scan::answer(Some(place), found));
         }
-        (looked, last) = (looked + 1, place);
+        (looked, bytes, last) = (looked + 1, bytes + size, place);
         let is_kind = options.kind.as_ref().is_none_or(|kind| kind == name_of(&record));
         if is_kind && !state.is_over(&record) && options.take(&state.records, &key)? {
             found.push(Answer::Text(key));
@@ -299,6 +307,7 @@ fn rename_to(state: &mut State<'_>, from: &Bytes, to: &Bytes) -> Result<()> {
     let record = state.take(from, true)?.ok_or_else(no_such_key)?;
     if let Value::Structure(structure) = &record.value {
         field_deadlines::give_to(state, structure, to);
+        sweep::schedule(state, to, structure);
     }
     if planted(Bug::OverwrittenKeyCounts) {
         let bytes = state.database.bytes;
@@ -367,6 +376,7 @@ fn copy(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             let copied = Structure { number, ..structure };
             put_records(state, &copied, elements);
             field_deadlines::copy_to(state, &copied, to)?;
+            sweep::schedule(state, to, &copied);
             for (mut group, records) in groups {
                 group.records.number = state.new_number(NEXT_STRUCTURE)?;
                 put_records(state, &group.records, records);

@@ -67,12 +67,32 @@ pub(crate) const CUT_AT_ONCE: u64 = 10_000;
 pub(crate) const MOVED_BYTES_MAX: usize = 8 << 20;
 /// So many elements of a list are rather deleted than a third as many moved.
 pub(crate) const DELETED_AT_ONCE: u64 = 100_000;
+/// From this feature level on, all members know range tombstones and lists with gaps.
+pub(crate) const TOMBSTONES_FEATURE_LEVEL: u32 = 6;
+/// Removals get range tombstones once a program's changes would exceed this …
+pub(crate) const DELETED_BYTES_MAX: usize = 2 << 20;
+/// … unless they delete names of so few bytes.
+pub(crate) const DELETED_BYTES_MIN: usize = 1 << 10;
+/// Records that a step of a sweep visits, and the changed bytes at which all steps end.
+pub(crate) const SWEPT_RECORDS: usize = 4096;
+pub(crate) const SWEPT_BYTES: usize = 512 << 10;
+/// Bytes that a scan between range tombstones reads ahead, about.
+pub(crate) const READ_AHEAD_BYTES: usize = 64 << 10;
+/// A change in the middle of a list shifts so many elements and bytes. With more, it leaves a gap.
+pub(crate) const SHIFTED_MAX: usize = 128;
+pub(crate) const SHIFTED_BYTES_MAX: usize = 64 << 10;
+/// Spans that the counts of a list begin with at most.
+pub(crate) const FIRST_SPANS_MAX: u64 = 16_384;
+/// Pending entries that XPENDING reads at a time.
+pub(crate) const PENDING_READ_MAX: usize = 1024;
 /// Entries of a stream are cut off as long as so much may still be read: one of them, and more.
 pub(crate) const CUT_RESERVE_BYTES: usize = 40 << 20;
 /// Bytes of the entries that a consumer gets at once, unless the first one is larger.
 pub(crate) const DELIVERED_BYTES: usize = 8 << 20;
 /// Keys that a step of SCAN looks at, at most.
 pub(crate) const SCAN_STEP_MAX: usize = 10_000;
+/// A step also ends after so many bytes of keys and values.
+pub(crate) const SCAN_STEP_BYTES: usize = 8 << 20;
 /// Members that SRANDMEMBER draws at most if it may draw one twice.
 pub(crate) const DRAWN_MAX: u64 = 1 << 20;
 /// From this feature level on, all members can read streams.

@@ -2,8 +2,11 @@
 //! and its own changes. Each record that it reads burns fuel of its frame.
 
 mod arena;
+pub(crate) mod counts;
 mod heads;
 pub(crate) mod key_reader;
+pub(crate) mod sweep;
+pub(crate) mod tombstones;
 
 use crate::budgets::sizes::Owner;
 use crate::failure::{Failure, Result};

@@ -6,9 +6,10 @@
 use crate::answer::Answer;
 use crate::arguments::Arguments;
 use crate::failure::{Result, SYNTAX, refuse};
-use crate::limits::SCAN_STEP_MAX;
+use crate::limits::{SCAN_STEP_BYTES, SCAN_STEP_MAX};
 use crate::numbers;
 use crate::records::Records;
+use crate::sorted_sets::is_hidden;
 use crate::state::State;
 use crate::value::Structure;
 use bytes::{BufMut, Bytes};
@@ -50,6 +51,11 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
+    /// Whether a step ends after it has looked at so many records, with so many bytes.
+    pub(crate) fn is_enough(&self, records: usize, bytes: usize) -> bool {
+        records >= self.count || bytes >= SCAN_STEP_BYTES
+    }
+
     pub(crate) fn take(&self, records: &Records<'_>, name: &[u8]) -> Result<bool> {
         self.pattern.map_or(Ok(true), |pattern| records.fits(pattern, name))
     }
@@ -76,19 +82,21 @@ fn step(
     let hash_at = prefix.len();
     let mut from = prefix.clone();
     from.put_u32(cursor);
-    let (mut looked, mut last, mut found) = (0, 0, Vec::new());
+    let (mut looked, mut bytes, mut last, mut found) = (0, 0, 0, Vec::new());
     for pair in state.records.scan(&from, &after_prefix(&prefix)) {
         let (name, value) = pair?;
         let Some((hash, _)) = name[hash_at..].split_first_chunk() else {
             return Err(state.broken("an element"));
         };
         let hash = u64::from(u32::from_be_bytes(*hash));
-        if looked >= options.count && hash != last {
+        if options.is_enough(looked, bytes) && hash != last {
             return Ok((Some(hash), found));
         }
-        (looked, last) = (looked + 1, hash);
+        (looked, bytes, last) = (looked + 1, bytes + name.len() + value.len(), hash);
         let element = name.slice(hash_at + 4..);
-        if options.take(&state.records, &element)? {
+        if options.take(&state.records, &element)?
+            && !is_hidden(state, structure, &element, &value)?
+        {
             found.push((element, value));
         }
     }

@@ -11,12 +11,13 @@ use crate::key_places::Keys;
 use crate::limits::{CUT_AT_ONCE, DRAWN_MAX, LOOKUP_RECORDS};
 use crate::records::movable;
 use crate::scan;
+use crate::sorted_sets::member_at;
 use crate::state::State;
 use crate::value::{Kind, NEXT_STRUCTURE, Structure};
 use bytes::{BufMut, Bytes};
 use std::collections::BTreeSet;
 use store::after_prefix;
-use structures::Space;
+use structures::{Space, frame};
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("sadd", -3, Write, Writes, add).plain().tells_nothing().event("sadd").docs(
@@ -447,6 +448,11 @@ fn count_intersection(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 
 /// Draws a member.
 pub(crate) fn draw(state: &mut State<'_>, set: &Structure) -> Result<Bytes> {
+    if set.flags.has_tombstones {
+        // Only the order of a sorted set skips removed members cheaply.
+        let rank = state.random(set.length);
+        return member_at(state, set, rank);
+    }
     let prefix = state.within(Space::Elements, set);
     let end = after_prefix(&prefix);
     let (skipped, hash) = match set.length {
@@ -456,7 +462,7 @@ pub(crate) fn draw(state: &mut State<'_>, set: &Structure) -> Result<Bytes> {
     for hash in [hash, 0] {
         let mut from = prefix.clone();
         from.put_u32(u32::try_from(hash).expect("it is below 2^32"));
-        let found = state.records.scan(&from, &end).nth(skipped as usize);
+        let found = frame::traversal(|| state.records.scan(&from, &end).nth(skipped as usize));
         if let Some((name, _)) = found.transpose()? {
             return Ok(name.slice(from.len()..));
         }

@@ -1,7 +1,6 @@
 //! Commands on sorted sets. A member has two records: its score, and its place in the order.
 
 pub(crate) mod algebra;
-mod counts;
 mod edit;
 pub(crate) mod ranges;
 mod ranks;
@@ -13,15 +12,18 @@ use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
+use crate::limits::RECORD_BYTES;
 use crate::notifications::events::End;
 use crate::numbers;
+use crate::records::tombstones;
 use crate::scan;
 use crate::sorted_sets::edit::Edit;
-use crate::sorted_sets::ranks::{before, whole_order};
+use crate::sorted_sets::ranks::{before, name_at, whole_order};
 use crate::sorted_sets::scores::{order_of, score_of};
 use crate::state::State;
 use crate::value::{Kind, Structure};
 use bytes::{BufMut, Bytes, BytesMut};
+use std::ops::Range;
 use structures::Space;
 
 pub(crate) const COMMANDS: &[Command] = &[
@@ -106,6 +108,42 @@ pub(crate) fn scored(state: &State<'_>, name: &Bytes) -> Result<Scored> {
 }
 
 pub(crate) fn score_in(state: &State<'_>, set: &Structure, member: &[u8]) -> Result<Option<f64>> {
+    let Some(score) = stored_score(state, set, member)? else { return Ok(None) };
+    Ok((!is_hidden(state, set, member, &score.to_be_bytes())?).then_some(score))
+}
+
+/// Whether the record of a score belongs to a member that a tombstone has removed from the order.
+pub(crate) fn is_hidden(
+    state: &State<'_>,
+    set: &Structure,
+    member: &[u8],
+    score: &[u8],
+) -> Result<bool> {
+    match score.first_chunk().filter(|_| set.flags.has_tombstones) {
+        Some(score) => {
+            let name = order_name(state, set, member, f64::from_be_bytes(*score));
+            tombstones::covers(state, set, &name)
+        }
+        None => Ok(false),
+    }
+}
+
+/// Deletes the score that goes with a hidden name of the order, unless the member has a new one.
+pub(crate) fn delete_score_of(state: &mut State<'_>, set: &Structure, name: &Bytes) -> Result<()> {
+    let (member, score) = scored(state, name)?;
+    if stored_score(state, set, &member)? == Some(score) {
+        state.records.delete(state.element(set, &member));
+    }
+    Ok(())
+}
+
+/// The member with a rank that the set has.
+pub(crate) fn member_at(state: &State<'_>, set: &Structure, rank: u64) -> Result<Bytes> {
+    let name = name_at(state, set, rank)?.ok_or_else(|| state.broken("the length of a set"))?;
+    Ok(scored(state, &name)?.0)
+}
+
+fn stored_score(state: &State<'_>, set: &Structure, member: &[u8]) -> Result<Option<f64>> {
     let Some(score) = state.records.get(&state.element(set, member))? else { return Ok(None) };
     match score.first_chunk() {
         Some(score) => Ok(Some(f64::from_be_bytes(*score))),
@@ -141,6 +179,31 @@ fn remove_scored(state: &mut State<'_>, key: &[u8], found: &[Scored]) -> Result<
     let mut edit = Edit::of(set);
     edit.remove_run(state, found)?;
     edit.finish(state, key)
+}
+
+/// Removes the members with these names of the order, and returns how many they were.
+fn remove_range(
+    state: &mut State<'_>,
+    key: &[u8],
+    set: Structure,
+    names: Range<Bytes>,
+) -> Result<usize> {
+    let (mut found, mut bytes, mut is_large) = (Vec::new(), 0, false);
+    for pair in tombstones::scan(state, &set, &names.start, &names.end) {
+        let name = pair?.0;
+        found.push(scored(state, &name)?);
+        bytes += 2 * name.len();
+        is_large = tombstones::is_needed(state, found.len(), bytes);
+        if is_large {
+            break;
+        }
+    }
+    if !is_large {
+        return remove_scored(state, key, &found).map(|()| found.len());
+    }
+    let mut edit = Edit::of(set);
+    let count = edit.cut(state, key, names)?;
+    edit.finish(state, key).map(|()| count as usize)
 }
 
 #[derive(Default)]
@@ -322,7 +385,7 @@ fn pop(state: &mut State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer> {
 /// All members in the order of their scores.
 pub(crate) fn in_order(state: &State<'_>, set: &Structure) -> Result<Vec<Scored>> {
     let (from, to) = whole_order(state, set);
-    state.records.scan(&from, &to).map(|pair| scored(state, &pair?.0)).collect()
+    tombstones::scan(state, set, &from, &to).map(|pair| scored(state, &pair?.0)).collect()
 }
 
 /// Takes the members with the least or the greatest scores.
@@ -336,14 +399,23 @@ pub(crate) fn take_ends(
     let (from, to) = whole_order(state, &set);
     let take = |pair: std::result::Result<(Bytes, Bytes), _>| scored(state, &pair?.0);
     let found: Result<Vec<Scored>> = match is_back {
-        true => state.records.scan_back(&from, &to).take(wanted).map(take).collect(),
-        false => state.records.scan(&from, &to).take(wanted).map(take).collect(),
+        true => tombstones::scan_back(state, &set, &from, &to).take(wanted).map(take).collect(),
+        false => tombstones::scan(state, &set, &from, &to).take(wanted).map(take).collect(),
     };
     let mut found = found?;
     if is_back {
         found.reverse();
     }
-    remove_scored(state, key, &found)?;
+    let bytes = found.iter().map(|(member, _)| RECORD_BYTES + 2 * member.len()).sum();
+    match &found[..] {
+        [first, .., last] if tombstones::is_needed(state, found.len(), bytes) => {
+            let name = |(member, score): &Scored| order_name(state, &set, member, *score);
+            let (names, mut edit) = (name(first)..tombstones::behind(&name(last)), Edit::of(set));
+            edit.cut(state, key, names)?;
+            edit.finish(state, key)?;
+        }
+        _ => remove_scored(state, key, &found)?,
+    }
     if is_back {
         found.reverse();
     }

@@ -238,7 +238,7 @@ impl<'a> State<'a> {
         if let Some(structure) = self.structure(key, kind)? {
             return Ok(structure);
         }
-        Ok(Structure { kind, number: self.new_number(NEXT_STRUCTURE)?, length: 0, first: 0 })
+        Ok(Structure::new(kind, self.new_number(NEXT_STRUCTURE)?))
     }
 
     /// Gives a key this value. The deadline stays.

@@ -16,7 +16,8 @@ use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::limits::{CUT_AT_ONCE, CUT_RESERVE_BYTES, STREAMS_FEATURE_LEVEL};
-use crate::records::movable;
+use crate::records::counts::Span;
+use crate::records::tombstones::{self, Tombstone};
 use crate::state::State;
 use crate::streams::groups::move_groups;
 use crate::value::{Kind, NEXT_STRUCTURE, Structure, Value};
@@ -24,7 +25,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::RangeInclusive;
 use store::after_prefix;
 use store::codec::{get_bytes, get_u32, get_u64, put_bytes, put_count};
-use structures::Space;
+use structures::{Space, frame};
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("xadd", -5, Write, Refused, add).event("xadd").docs("stream", "5.0.0", "Adds an entry"),
@@ -143,7 +144,7 @@ pub(crate) fn create(state: &mut State<'_>) -> Result<Structure> {
         return refuse("ERR streams can be used once all members have been upgraded");
     }
     let number = state.new_number(NEXT_STRUCTURE)?;
-    Ok(Structure { kind: Kind::Stream, number, length: 0, first: 0 })
+    Ok(Structure::new(Kind::Stream, number))
 }
 
 fn entry_name(state: &State<'_>, stream: &Structure, id: Id) -> Bytes {
@@ -190,8 +191,8 @@ pub(crate) fn entries(
         read_entry(state, &name, record)
     };
     match is_back {
-        true => state.records.scan_back(&from, &to).take(count).map(read).collect(),
-        false => state.records.scan(&from, &to).take(count).map(read).collect(),
+        true => tombstones::scan_back(state, stream, &from, &to).take(count).map(read).collect(),
+        false => tombstones::scan(state, stream, &from, &to).take(count).map(read).collect(),
     }
 }
 
@@ -246,7 +247,7 @@ impl Trim {
     }
 
     /// Deletes the first entries, and returns how many.
-    fn cut(&self, state: &mut State<'_>, stream: &mut Structure) -> Result<u64> {
+    fn cut(&self, state: &mut State<'_>, key: &[u8], stream: &mut Structure) -> Result<u64> {
         let (end, most) = match &self.kept {
             Kept::Length(length) => (Id::LAST, stream.length.saturating_sub(*length)),
             Kept::From(id) => match id.previous() {
@@ -258,12 +259,15 @@ impl Trim {
         if most == 0 {
             return Ok(0);
         }
-        let (before, step) = (stream.length, most.min(CUT_AT_ONCE as usize));
+        let (before, step) = (stream.length, most.min(tombstones::deleted_max()));
         let (mut ids, mut has_more) =
             first_ids(state, stream, Id::default()..=end, step, CUT_RESERVE_BYTES)?;
         has_more &= ids.len() < most;
         if has_more && self.limit == u64::MAX && self.keep_few(state, stream)? {
             return Ok(before - stream.length);
+        }
+        if has_more && self.limit > CUT_AT_ONCE && tombstones::are_supported(state) {
+            return frame::traversal(|| hide_first(state, key, stream, end, most as u64));
         }
         if let Some(next) = ids.last().and_then(|last| last.next()).filter(|_| has_more) {
             let reserve = if self.may_leave_some { CUT_RESERVE_BYTES } else { 0 };
@@ -286,7 +290,11 @@ impl Trim {
             Kept::From(id) => (*id, usize::MAX),
         };
         let (from, to) = around(state, stream, &(first..=Id::LAST));
-        let Some(kept) = movable(state.records.scan_back(&from, &to).take(count))? else {
+        let Some(kept) = tombstones::few_left(
+            state,
+            tombstones::scan_back(state, stream, &from, &to).take(count),
+        )?
+        else {
             return Ok(false);
         };
         let (old, marks) = (*stream, marks(state, stream)?);
@@ -302,6 +310,29 @@ impl Trim {
     }
 }
 
+/// Removes up to `most` entries, none behind `end`, with a tombstone. Returns how many.
+fn hide_first(
+    state: &mut State<'_>,
+    key: &[u8],
+    stream: &mut Structure,
+    end: Id,
+    most: u64,
+) -> Result<u64> {
+    let (from, to) = around(state, stream, &(Id::default()..=end));
+    let (count, last) = if end == Id::LAST {
+        let all = Span { from: from.clone(), to, count: stream.length };
+        (most, all.record_at(state, stream, most - 1)?.0)
+    } else {
+        let mut first = tombstones::scan(state, stream, &from, &to).take(most as usize);
+        first
+            .try_fold((0, Bytes::new()), |(count, _), pair| pair.map(|pair| (count + 1, pair.0)))?
+    };
+    tombstones::add(state, key, stream, &Tombstone::of(from..tombstones::behind(&last)))?;
+    stream.first = Id::at_end_of(&last).0.cast_signed();
+    stream.length -= count;
+    Ok(count)
+}
+
 /// Ids of the first entries in a range, as long as so much may still be read. Tells whether there
 /// may be more.
 fn first_ids(
@@ -313,7 +344,7 @@ fn first_ids(
 ) -> Result<(Vec<Id>, bool)> {
     let (from, to) = around(state, stream, &range);
     let mut ids = Vec::new();
-    for pair in state.records.scan(&from, &to) {
+    for pair in tombstones::scan(state, stream, &from, &to) {
         ids.push(Id::at_end_of(&pair?.0));
         if ids.len() >= count || !state.records.may_read(reserve) {
             return Ok((ids, true));
@@ -375,13 +406,18 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut record = BytesMut::new();
     put_count(&mut record, fields.len());
     fields.iter().for_each(|field| put_bytes(&mut record, field));
-    state.records.put_new(entry_name(state, &stream, id), record.freeze());
+    let name = entry_name(state, &stream, id);
+    match stream.flags.has_tombstones {
+        // After XSETID, a hidden entry can have this id.
+        true => tombstones::put(state, &stream, name, record.freeze())?,
+        false => state.records.put_new(name, record.freeze()),
+    }
     stream.length += 1;
     (marks.last, marks.added) = (id, marks.added + 1);
     let mut cut = 0;
     if let Some(trim) = trim {
         // The next entries cut off what this one leaves.
-        cut = Trim { may_leave_some: true, ..trim }.cut(state, &mut stream)?;
+        cut = Trim { may_leave_some: true, ..trim }.cut(state, key, &mut stream)?;
     }
     put_marks(state, &stream, marks);
     state.put_value(key, Value::Structure(stream))?;
@@ -401,7 +437,7 @@ fn trim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let trim = Trim::read(&mut arguments, is_length)?;
     arguments.end()?;
     let Some(mut stream) = stream(state, key)? else { return Ok(Answer::Integer(0)) };
-    let count = trim.cut(state, &mut stream)?;
+    let count = trim.cut(state, key, &mut stream)?;
     if count > 0 {
         state.put_value(key, Value::Structure(stream))?;
     }
@@ -414,7 +450,8 @@ fn delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let (mut marks, before) = (marks(state, &stream)?, stream.length);
     for id in ids {
         let name = entry_name(state, &stream, id);
-        if state.records.get(&name)?.is_some() {
+        let is_stored = frame::traversal(|| state.records.get(&name))?.is_some();
+        if is_stored && !tombstones::covers(state, &stream, &name)? {
             state.records.delete(name);
             stream.length -= 1;
             marks.deleted = marks.deleted.max(id);

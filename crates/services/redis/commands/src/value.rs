@@ -34,7 +34,27 @@ pub(crate) struct Structure {
     /// of a hash have deadlines, or about how many members were removed from a set. Sorted sets
     /// use it as `sorted_sets::edit` says.
     pub(crate) first: i64,
+    pub(crate) flags: Flags,
 }
+
+impl Structure {
+    /// A structure without elements.
+    pub(crate) fn new(kind: Kind, number: u64) -> Structure {
+        Structure { kind, number, length: 0, first: 0, flags: Flags::default() }
+    }
+}
+
+/// From a feature level on. They are stored in the byte of the kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Flags {
+    /// Some records may be removed but not yet deleted (`records::tombstones`).
+    pub(crate) has_tombstones: bool,
+    /// The places of a list's elements are not consecutive (`lists::list`).
+    pub(crate) has_gaps: bool,
+}
+
+const HAS_TOMBSTONES: u8 = 0x40;
+const HAS_GAPS: u8 = 0x20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
@@ -65,8 +85,10 @@ impl KeyRecord {
         head[9..].copy_from_slice(&self.stamp.to_be_bytes());
         match &self.value {
             Value::String(text) => join(&head, text),
-            Value::Structure(Structure { kind, number, length, first }) => {
-                head[0] = *kind as u8;
+            Value::Structure(Structure { kind, number, length, first, flags }) => {
+                head[0] = *kind as u8
+                    | (u8::from(flags.has_tombstones) * HAS_TOMBSTONES)
+                    | (u8::from(flags.has_gaps) * HAS_GAPS);
                 let fields = [number.to_be_bytes(), length.to_be_bytes(), first.to_be_bytes()];
                 join(&head, fields.as_flattened())
             }
@@ -77,8 +99,10 @@ impl KeyRecord {
         let input = &mut record;
         let (kind, deadline_ms, stamp) = (get_u8(input)?, get_u64(input)?, get_u64(input)?);
         let deadline_ms = Some(deadline_ms).filter(|deadline| *deadline > 0);
-        let kind = match kind {
-            STRING => {
+        let flags =
+            Flags { has_tombstones: kind & HAS_TOMBSTONES != 0, has_gaps: kind & HAS_GAPS != 0 };
+        let kind = match kind & !(HAS_TOMBSTONES | HAS_GAPS) {
+            STRING if kind == STRING => {
                 return Ok(KeyRecord { deadline_ms, stamp, value: Value::String(record) });
             }
             2 => Kind::List,
@@ -93,7 +117,7 @@ impl KeyRecord {
         if kind == Kind::Pieces && length > STRING_BYTES_MAX as u64 {
             return Err(DecodeError("a string is too long"));
         }
-        let value = Value::Structure(Structure { kind, number, length, first });
+        let value = Value::Structure(Structure { kind, number, length, first, flags });
         Ok(KeyRecord { deadline_ms, stamp, value })
     }
 }
@@ -299,7 +323,8 @@ mod tests {
 
     #[test]
     fn records_are_read_as_written() {
-        let structure = Structure { kind: Kind::List, number: 8, length: 2, first: -5 };
+        let flags = Flags { has_tombstones: true, has_gaps: false };
+        let structure = Structure { kind: Kind::List, number: 8, length: 2, first: -5, flags };
         for value in [Value::String("text".into()), Value::Structure(structure)] {
             let record = KeyRecord { deadline_ms: Some(9), stamp: 3, value };
             assert_eq!(KeyRecord::decode(record.encode()), Ok(record));

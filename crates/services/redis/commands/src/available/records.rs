@@ -102,7 +102,7 @@ impl<'a> AvailableRecords<'a> {
             Kind::Text | Kind::Field | Kind::Deadline => Of::Hash,
         };
         let number = key.map_or(0, |key| self.number_of(key, shown.kind));
-        Structure { kind, number, length: shown.length, first: 0 }
+        Structure { length: shown.length, ..Structure::new(kind, number) }
     }
 
     fn key(&self, key: &Bytes) -> Found<Option<Bytes>> {

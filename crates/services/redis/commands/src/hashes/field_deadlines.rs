@@ -196,7 +196,7 @@ pub(crate) fn copy_to(state: &mut State<'_>, copied: &Structure, key: &[u8]) -> 
 pub(crate) fn expire(state: &mut State<'_>, rest: &Bytes) -> Result<()> {
     let mut field = rest.clone();
     let Ok(number) = get_u64(&mut field) else { return Err(state.broken("a deadline")) };
-    let structure = Structure { kind: Kind::Hash, number, length: 0, first: 0 };
+    let structure = Structure::new(Kind::Hash, number);
     let Some(key) = state.records.get(&owner_name(state, &structure))? else { return Ok(()) };
     // The key may be gone, or have another value.
     let found = hash(state, &key).ok().flatten().filter(|hash| hash.number == number);

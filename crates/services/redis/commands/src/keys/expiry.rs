@@ -14,6 +14,7 @@ use crate::limits::{
     TELLING_BYTES,
 };
 use crate::notifications::events;
+use crate::records::sweep;
 use crate::state::{State, deadline_name};
 use crate::strings::pieces::for_new_deadline;
 use crate::value::EXPIRED;
@@ -318,16 +319,17 @@ fn count_in(record: Option<Bytes>) -> u64 {
     record.and_then(|mut record| get_u64(&mut record).ok()).unwrap_or(0)
 }
 
-/// Deletes the key or the field that the rest of a deadline's name stands for.
+/// Deletes what the rest of a deadline's name stands for: a key, a field or hidden records.
 pub(crate) fn expire_due(
     state: &mut State<'_>,
     rest: &Bytes,
     deadline_ms: u64,
-    is_of_field: bool,
+    record: &[u8],
 ) -> Result<()> {
-    match is_of_field {
-        true => field_deadlines::expire(state, rest),
-        false => state.expire(rest, deadline_ms),
+    match record {
+        sweep::DUE => sweep::step(state, rest),
+        _ if field_deadlines::is_of_field(record) => field_deadlines::expire(state, rest),
+        _ => state.expire(rest, deadline_ms),
     }
 }
 
@@ -341,14 +343,14 @@ fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {
         }
         let (name, value) = pair?;
         bytes += name.len();
-        due.push((name, field_deadlines::is_of_field(&value)));
+        due.push((name, value));
     }
     let mut databases = Vec::new();
     for index in 0..DATABASES {
         databases.push((state.database_at(index)?.number, index));
     }
     let mut reached = from_ms;
-    for (name, is_of_field) in due {
+    for (name, record) in due {
         if !state.records.may_read(EXPIRY_RESERVE_BYTES) {
             is_all = false;
             break;
@@ -361,7 +363,7 @@ fn delete_due(state: &mut State<'_>, from_ms: u64) -> Result<u64> {
         let index = databases.iter().find(|(known, _)| *known == number);
         if let Some((_, index)) = index {
             state.select(*index)?;
-            expire_due(state, &rest, deadline, is_of_field)?;
+            expire_due(state, &rest, deadline, &record)?;
         }
         state.records.delete(name);
         reached = deadline;

@@ -88,7 +88,9 @@ fn of_structure(state: &State<'_>, structure: &Structure) -> Result<&'static str
     // Names begin with a hash or a place.
     let from = prefix.len() + if structure.kind == Kind::List { 8 } else { 4 };
     let (mut whole, mut is_small, mut is_numbers) = (0, true, structure.kind == Kind::Set);
-    if structure.length > most.max(if is_numbers { 512 } else { 0 }) {
+    if structure.flags.has_tombstones
+        || structure.length > most.max(if is_numbers { 512 } else { 0 })
+    {
         return Ok(large);
     }
     for pair in state.records.scan(&prefix, &after_prefix(&prefix)) {

@@ -8,7 +8,6 @@ use super::scope::Reach;
 use super::serving::finish;
 use crate::budgets::sizes;
 use crate::failure::{Failure, Result};
-use crate::hashes::field_deadlines;
 use crate::keys::expiry::expire_due;
 use crate::limits::{EXPIRED_AT_ONCE, EXPIRED_BYTES, EXPIRY_RESERVE_BYTES};
 use crate::notifications::events;
@@ -129,17 +128,17 @@ fn expire_in(state: &mut State<'_>, range: u8, allowance: &mut Allowance) -> Res
         let (name, value) = pair?;
         allowance.keys -= 1;
         allowance.bytes = allowance.bytes.saturating_sub(name.len());
-        due.push((name, field_deadlines::is_of_field(&value)));
+        due.push((name, value));
         if !allowance.is_left(state) {
             break;
         }
     }
-    for (name, is_of_field) in due {
+    for (name, value) in due {
         if !state.records.may_read(EXPIRY_RESERVE_BYTES) {
             break;
         }
         let rest = name.slice(RANGE_DEADLINES_PREFIX + size_of::<u64>()..);
-        expire_due(state, &rest, deadline_in(state, &name)?, is_of_field)?;
+        expire_due(state, &rest, deadline_in(state, &name)?, &value)?;
         state.records.delete(name);
     }
     sizes::settle(state)?;

@@ -228,7 +228,10 @@ fn retain(
         let found = match &all {
             Some(all) => all.get(&member).copied(),
             None => {
-                let record = state.records.get(&state.element(&other, &member))?;
+                let record = match state.records.get(&state.element(&other, &member))? {
+                    Some(score) if super::is_hidden(state, &other, &member, &score)? => None,
+                    record => record,
+                };
                 record.map(|found| weigh(&found, weight))
             }
         };

@@ -9,13 +9,14 @@ use crate::limits::{
     COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, RENEWED_BYTES_MAX,
     UPKEEP_RESERVE_BYTES,
 };
-use crate::records::movable;
-use crate::sorted_sets::counts::{Counts, Step};
-use crate::sorted_sets::ranks::whole_order;
+use crate::records::counts::{Counts, Step};
+use crate::records::tombstones::{self, Tombstone, behind};
+use crate::sorted_sets::ranks::{before, whole_order};
 use crate::sorted_sets::{Scored, order_name, scored};
 use crate::state::State;
 use crate::value::{NEXT_STRUCTURE, Structure};
 use bytes::Bytes;
+use std::ops::Range;
 
 /// A set moves only after it has left so many deleted records …
 const LEFT_MIN: u64 = 500;
@@ -55,7 +56,7 @@ impl Edit {
         let name = order_name(state, &self.set, member, score);
         let element = state.element(&self.set, member);
         state.records.put(element, Bytes::copy_from_slice(&score.to_be_bytes()));
-        state.records.put(name.clone(), Bytes::new());
+        tombstones::put(state, &self.set, name.clone(), Bytes::new())?;
         self.steps.extend(has_counts(&self.set).then_some((name, 1)));
         (self.set.length, self.added) = (self.set.length + 1, self.added + 1);
         Ok(())
@@ -88,6 +89,36 @@ impl Edit {
         Ok(())
     }
 
+    /// Removes the members with these names of the order without reading them. It must be the
+    /// first change of this edit. Returns how many they were.
+    pub(super) fn cut(
+        &mut self,
+        state: &mut State<'_>,
+        key: &[u8],
+        names: Range<Bytes>,
+    ) -> Result<u64> {
+        let ranks = before(state, &self.set, &names.start)?..before(state, &self.set, &names.end)?;
+        let count = ranks.end - ranks.start;
+        let left = self.set.length - count;
+        if left <= CUT_AT_ONCE
+            && let Some(others) = self.few_around(state, &names, left)?
+        {
+            self.begin_anew(state, &others)?;
+            return Ok(count);
+        }
+        let counts = Counts::of(state, &self.set);
+        // Only with counts does the order end before the tombstones.
+        if !has_counts(&self.set) {
+            counts.begin(state, self.set.length, 0)?;
+            self.set.first |= 1;
+        }
+        let tombstone = Tombstone::of(names.start..names.end.min(counts.end()));
+        tombstones::add(state, key, &mut self.set, &tombstone)?;
+        self.set.length = left;
+        Counts::of(state, &self.set).follow_cut(state, ranks)?;
+        Ok(count)
+    }
+
     /// The members around many that follow one another, if they are few.
     fn few_others(
         &self,
@@ -100,10 +131,21 @@ impl Edit {
             return Ok(None);
         }
         let name = |(member, score): &Scored| order_name(state, &self.set, member, *score);
-        let (first, behind) = (name(first), [&name(last)[..], &[0]].concat());
+        self.few_around(state, &(name(first)..behind(&name(last))), left)
+    }
+
+    /// The `left` members outside of these names, if they are few.
+    fn few_around(
+        &self,
+        state: &State<'_>,
+        names: &Range<Bytes>,
+        left: u64,
+    ) -> Result<Option<Vec<Scored>>> {
         let (from, to) = whole_order(state, &self.set);
-        let others = state.records.scan(&from, &first).chain(state.records.scan(&behind, &to));
-        let others = movable(others)?.filter(|others| others.len() as u64 == left);
+        let others = tombstones::scan(state, &self.set, &from, &names.start)
+            .chain(tombstones::scan(state, &self.set, &names.end, &to));
+        let others =
+            tombstones::few_left(state, others)?.filter(|others| others.len() as u64 == left);
         let scored = |others: Vec<_>| others.iter().map(|(name, _)| scored(state, name)).collect();
         others.map(scored).transpose()
     }
@@ -111,7 +153,7 @@ impl Edit {
     /// Goes on in a new structure with these members.
     fn begin_anew(&mut self, state: &mut State<'_>, members: &[Scored]) -> Result<()> {
         let number = state.new_number(NEXT_STRUCTURE)?;
-        *self = Edit::of(Structure { number, length: 0, first: 0, ..self.set });
+        *self = Edit::of(Structure::new(self.set.kind, number));
         members.iter().try_for_each(|(member, score)| self.replace(state, member, None, *score))
     }
 
@@ -146,7 +188,7 @@ impl Edit {
         self.set.first &= 1;
         let (from, to) = whole_order(state, &self.set);
         let (mut members, mut bytes) = (Vec::new(), 0);
-        for pair in state.records.scan(&from, &to) {
+        for pair in tombstones::scan(state, &self.set, &from, &to) {
             let name = pair?.0;
             bytes += name.len();
             if bytes > RENEWED_BYTES_MAX {

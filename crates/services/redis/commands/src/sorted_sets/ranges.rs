@@ -8,15 +8,19 @@ use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::SPAN_MEMBERS_MAX;
+use crate::records::tombstones;
 use crate::sorted_sets::algebra::put_all;
 use crate::sorted_sets::edit::has_counts;
 use crate::sorted_sets::ranks::{before, count_between, name_at, whole_order};
 use crate::sorted_sets::scores::{NameBound, name_bound, order_of, score_bound};
-use crate::sorted_sets::{Scored, place, remove_scored, scored, sorted_set, with_scores};
+use crate::sorted_sets::{
+    Scored, place, remove_range, remove_scored, scored, sorted_set, with_scores,
+};
 use crate::state::State;
 use crate::value::Structure;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Bound;
+use structures::frame;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("zcount", 4, Read, Reads, count).docs(
@@ -171,7 +175,7 @@ fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Byt
             (from, to)
         }
         Range::Name(least, greatest) => {
-            let Some(first) = state.records.scan(&whole, &end).next().transpose()? else {
+            let Some(first) = tombstones::scan(state, set, &whole, &end).next().transpose()? else {
                 return Ok((end.clone(), end));
             };
             // All members are expected to have the score of the first one.
@@ -199,10 +203,28 @@ fn span(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Byt
     })
 }
 
+/// As [`span`], which it narrows for ranks.
+fn span_of_removal(state: &State<'_>, set: &Structure, range: &Range) -> Result<(Bytes, Bytes)> {
+    let (from, to) = span(state, set, range)?;
+    let Range::Rank(start, end) = *range else { return Ok((from, to)) };
+    let Some((start, end)) = slice(start, end, set.length) else { return Ok((to.clone(), to)) };
+    Ok((name_at(state, set, start)?.unwrap_or(from), name_at(state, set, end + 1)?.unwrap_or(to)))
+}
+
+/// Whether the members of a range follow one another in the order.
+fn is_contiguous(state: &State<'_>, set: &Structure, range: &Range) -> Result<bool> {
+    match range {
+        Range::Rank(..) | Range::Score(..) | Range::Name(NameBound::First, NameBound::Last) => {
+            Ok(true)
+        }
+        Range::Name(..) => has_one_score(state, set),
+    }
+}
+
 fn has_one_score(state: &State<'_>, set: &Structure) -> Result<bool> {
     let (whole, end) = whole_order(state, set);
-    let first = state.records.scan(&whole, &end).next().transpose()?;
-    let last = state.records.scan_back(&whole, &end).next().transpose()?;
+    let first = tombstones::scan(state, set, &whole, &end).next().transpose()?;
+    let last = tombstones::scan_back(state, set, &whole, &end).next().transpose()?;
     let Some((first, last)) = first.zip(last) else { return Ok(true) };
     Ok(order_of(scored(state, &first.0)?.1) == order_of(scored(state, &last.0)?.1))
 }
@@ -229,7 +251,7 @@ fn find_by_name(
     };
     let (whole, end) = whole_order(state, set);
     let mut found = Vec::new();
-    for pair in state.records.scan(&whole, &end) {
+    for pair in tombstones::scan(state, set, &whole, &end) {
         let (member, score) = scored(state, &pair?.0)?;
         if is_above(&member) && is_below(&member) {
             found.push((member, score));
@@ -269,9 +291,9 @@ fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
         (skipped, count) = (start.min(behind) as usize, (end - start + 1) as usize);
     }
     if let Range::Name(least, greatest) = &query.range
-        && !has_one_score(state, &set)?
+        && !is_contiguous(state, &set, &query.range)?
     {
-        return find_by_name(state, &set, query, least, greatest);
+        return frame::traversal(|| find_by_name(state, &set, query, least, greatest));
     }
     let (mut from, mut to) = span(state, &set, &query.range)?;
     let is_back = query.is_back != is_turned;
@@ -282,8 +304,14 @@ fn find(state: &State<'_>, key: &[u8], query: &Query) -> Result<Vec<Scored>> {
     }
     let take = |pair: std::result::Result<(Bytes, Bytes), _>| scored(state, &pair?.0);
     let found: Result<Vec<Scored>> = match is_back {
-        true => state.records.scan_back(&from, &to).skip(skipped).take(count).map(take).collect(),
-        false => state.records.scan(&from, &to).skip(skipped).take(count).map(take).collect(),
+        true => tombstones::scan_back(state, &set, &from, &to)
+            .skip(skipped)
+            .take(count)
+            .map(take)
+            .collect(),
+        false => {
+            tombstones::scan(state, &set, &from, &to).skip(skipped).take(count).map(take).collect()
+        }
     };
     let mut found = found?;
     if is_turned {
@@ -335,7 +363,7 @@ fn between(state: &State<'_>, call: &[Bytes], by: By) -> Result<Vec<Scored>> {
 fn count_by(state: &State<'_>, call: &[Bytes], by: By) -> Result<Answer> {
     let range = range_of(by, &call[2], &call[3])?;
     let Some(set) = sorted_set(state, &call[1])? else { return Ok(Answer::Integer(0)) };
-    if by == By::Name && !has_one_score(state, &set)? {
+    if !is_contiguous(state, &set, &range)? {
         return Ok(Answer::count(between(state, call, by)?.len()));
     }
     let (from, to) = span(state, &set, &range)?;
@@ -351,7 +379,14 @@ fn count_by_name(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn remove(state: &mut State<'_>, call: &[Bytes], by: By) -> Result<Answer> {
-    let found = between(state, call, by)?;
+    let range = range_of(by, &call[2], &call[3])?;
+    let Some(set) = sorted_set(state, &call[1])? else { return Ok(Answer::Integer(0)) };
+    if tombstones::are_supported(state) && is_contiguous(state, &set, &range)? {
+        let (from, to) = span_of_removal(state, &set, &range)?;
+        return frame::traversal(|| remove_range(state, &call[1], set, from..to))
+            .map(Answer::count);
+    }
+    let found = find(state, &call[1], &Query::of(range))?;
     remove_scored(state, &call[1], &found)?;
     Ok(Answer::count(found.len()))
 }

@@ -2,13 +2,14 @@
 //! nearer end of what is left.
 
 use crate::failure::Result;
-use crate::sorted_sets::counts::{Counts, Span};
+use crate::records::counts::{Counts, Span};
+use crate::records::tombstones;
 use crate::sorted_sets::edit::has_counts;
 use crate::state::State;
 use crate::value::Structure;
 use bytes::Bytes;
 use store::after_prefix;
-use structures::Space;
+use structures::{Space, frame};
 
 /// The names of the order, from where it begins up to where it has ended.
 pub(super) fn whole_order(state: &State<'_>, set: &Structure) -> (Bytes, Bytes) {
@@ -31,7 +32,8 @@ pub(super) fn count_between(
         return Ok(before(state, set, to)?.saturating_sub(before(state, set, from)?));
     }
     let (first, end) = whole_order(state, set);
-    count_within(state, &Span { from: first, to: end, count: set.length }, from, to)
+    let all = Span { from: first, to: end, count: set.length };
+    frame::traversal(|| count_within(state, set, &all, from, to))
 }
 
 /// How many members come before a name of the order.
@@ -44,22 +46,31 @@ pub(super) fn before(state: &State<'_>, set: &Structure, name: &[u8]) -> Result<
         true => Counts::of(state, set).around_name(state, name)?,
         false => (Span { from, to, count: set.length }, 0),
     };
-    Ok(before + count_within(state, &span, &span.from, name)?)
+    Ok(before + frame::traversal(|| count_within(state, set, &span, &span.from, name))?)
 }
 
 /// Counts the members between two names or the span's others, whichever are fewer.
-fn count_within(state: &State<'_>, span: &Span, from: &[u8], to: &[u8]) -> Result<u64> {
+fn count_within(
+    state: &State<'_>,
+    set: &Structure,
+    span: &Span,
+    from: &[u8],
+    to: &[u8],
+) -> Result<u64> {
     /// To open the scans of the others takes as long as to read so many records.
     const HEAD_START: u64 = 32;
     let (mut outside, mut inside) = (None, 0_u64);
     if from >= to {
         return Ok(0);
     }
-    for pair in state.records.scan(from, to) {
+    for pair in tombstones::scan(state, set, from, to) {
         pair?;
         inside += 1;
         let Some(others) = inside.checked_sub(HEAD_START) else { continue };
-        let open = || state.records.scan(&span.from, from).chain(state.records.scan(to, &span.to));
+        let open = || {
+            tombstones::scan(state, set, &span.from, from)
+                .chain(tombstones::scan(state, set, to, &span.to))
+        };
         if outside.get_or_insert_with(open).next().transpose()?.is_none() {
             return Ok(span.count.saturating_sub(others));
         }
@@ -67,24 +78,15 @@ fn count_within(state: &State<'_>, span: &Span, from: &[u8], to: &[u8]) -> Resul
     Ok(inside)
 }
 
-/// The name of the member with this rank, in a set with counts. `None` if it has no such rank.
+/// The name of the member with this rank. `None` if the set has no such rank.
 pub(super) fn name_at(state: &State<'_>, set: &Structure, rank: u64) -> Result<Option<Bytes>> {
     if rank >= set.length {
         return Ok(None);
     }
-    let (span, before) = Counts::of(state, set).around_rank(state, rank)?;
-    let ahead = rank - before;
-    let behind = span.count.saturating_sub(ahead + 1);
-    // A step that is skipped must not hide an error.
-    let last = |_, pair: Result<_>| pair.map(|(name, _)| Some(name));
-    match ahead <= behind {
-        true => {
-            state.records.scan(&span.from, &span.to).take(ahead as usize + 1).try_fold(None, last)
-        }
-        false => state
-            .records
-            .scan_back(&span.from, &span.to)
-            .take(behind as usize + 1)
-            .try_fold(None, last),
-    }
+    let (from, to) = whole_order(state, set);
+    let (span, before) = match has_counts(set) {
+        true => Counts::of(state, set).around_rank(state, rank)?,
+        false => (Span { from, to, count: set.length }, 0),
+    };
+    Ok(Some(span.record_at(state, set, rank - before)?.0))
 }

@@ -6,6 +6,7 @@
 
 use crate::arguments::check_name;
 use crate::failure::{Result, refuse};
+use crate::records::tombstones::{self, Tombstone};
 use crate::state::State;
 use crate::streams::{Id, Marks, entries, marks, stream};
 use crate::value::{Kind, NEXT_STRUCTURE, Structure};
@@ -13,7 +14,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::RangeInclusive;
 use store::after_prefix;
 use store::codec::{get_i64, get_u64};
-use structures::Space;
+use structures::{Space, frame};
 
 /// Tags in the order of a stream and of a group.
 const GROUP: u8 = 1;
@@ -26,7 +27,7 @@ const UNKNOWN: u64 = u64::MAX;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) name: Bytes,
-    /// Its length is the number of pending entries.
+    /// Its length is the number of pending entries. Its flags are those of the stream.
     pub(crate) records: Structure,
     /// The last entry that was delivered.
     pub(crate) last: Id,
@@ -70,11 +71,16 @@ fn group_prefix(state: &State<'_>, stream: &Structure) -> BytesMut {
     name
 }
 
-fn read_group(state: &State<'_>, name: Bytes, mut record: Bytes) -> Result<Group> {
+fn read_group(
+    state: &State<'_>,
+    stream: &Structure,
+    name: Bytes,
+    mut record: Bytes,
+) -> Result<Group> {
     let mut number = || get_u64(&mut record).map_err(|_| state.corrupt("a consumer group"));
     let (own, pending) = (number()?, number()?);
     let (last, read) = (Id(number()?, number()?), number()?);
-    let records = Structure { kind: Kind::Stream, number: own, length: pending, first: 0 };
+    let records = Structure { number: own, length: pending, first: 0, ..*stream };
     Ok(Group { name, records, last, read: Some(read).filter(|read| *read != UNKNOWN) })
 }
 
@@ -84,7 +90,7 @@ pub(crate) fn groups(state: &State<'_>, stream: &Structure) -> Result<Vec<Group>
     let end = after_prefix(&prefix);
     let found = state.records.scan(&prefix, &end).map(|pair| {
         let (name, record) = pair?;
-        read_group(state, name.slice(prefix.len()..), record)
+        read_group(state, stream, name.slice(prefix.len()..), record)
     });
     found.collect()
 }
@@ -93,7 +99,7 @@ pub(crate) fn group(state: &State<'_>, stream: &Structure, name: &Bytes) -> Resu
     let mut record_name = group_prefix(state, stream);
     record_name.put_slice(name);
     let record = state.records.get(&record_name)?;
-    record.map(|record| read_group(state, name.clone(), record)).transpose()
+    record.map(|record| read_group(state, stream, name.clone(), record)).transpose()
 }
 
 /// A stream and its group, or the error that clients know. `command` ends its text.
@@ -140,7 +146,7 @@ pub(crate) fn create_group(
 ) -> Result<()> {
     check_name(name)?;
     let number = state.new_number(NEXT_STRUCTURE)?;
-    let records = Structure { kind: Kind::Stream, number, length: 0, first: 0 };
+    let records = Structure::new(Kind::Stream, number);
     put_group(state, stream, &Group { name: name.clone(), records, last, read });
     Ok(())
 }
@@ -209,7 +215,12 @@ pub(crate) fn consumer_or_new(
     }
     check_name(name)?;
     let number = state.new_number(NEXT_STRUCTURE)?;
-    Ok((Consumer { name: name.clone(), number, pending: 0, seen_ms, active_ms: None }, true))
+    let new = Consumer { name: name.clone(), number, pending: 0, seen_ms, active_ms: None };
+    if group.records.flags.has_tombstones {
+        // Its entries would count as orphans until the caller stores it.
+        put_consumer(state, group, &new);
+    }
+    Ok((new, true))
 }
 
 pub(crate) fn put_consumer(state: &mut State<'_>, group: &Group, consumer: &Consumer) {
@@ -224,14 +235,21 @@ pub(crate) fn put_consumer(state: &mut State<'_>, group: &Group, consumer: &Cons
 /// Deletes a consumer with its pending entries. Returns how many these were.
 pub(crate) fn delete_consumer(
     state: &mut State<'_>,
+    key: &[u8],
     group: &mut Group,
     consumer: &Consumer,
 ) -> Result<u64> {
-    let all = Id::default()..=Id::LAST;
-    for id in ids_of(state, group, consumer, all, usize::MAX)? {
-        let names = (pending_name(state, group, id), own_name(state, group, consumer, id));
-        state.records.delete(names.0);
-        state.records.delete(names.1);
+    let [first, last] = [Id::default(), Id::LAST].map(|id| own_name(state, group, consumer, id));
+    let count = consumer.pending as usize;
+    if tombstones::is_needed(state, count, 2 * count * first.len()) {
+        let tombstone = Tombstone::of(first..tombstones::behind(&last));
+        tombstones::add(state, key, &mut group.records, &tombstone)?;
+    } else {
+        for id in ids_of(state, group, consumer, Id::default()..=Id::LAST, usize::MAX)? {
+            let names = (pending_name(state, group, id), own_name(state, group, consumer, id));
+            state.records.delete(names.0);
+            state.records.delete(names.1);
+        }
     }
     group.records.length = group.records.length.saturating_sub(consumer.pending);
     state.records.delete(consumer_name(state, group, &consumer.name));
@@ -263,7 +281,32 @@ fn read_pending(state: &State<'_>, id: Id, mut record: Bytes) -> Result<Pending>
 
 pub(crate) fn pending(state: &State<'_>, group: &Group, id: Id) -> Result<Option<Pending>> {
     let record = state.records.get(&pending_name(state, group, id))?;
-    record.map(|record| read_pending(state, id, record)).transpose()
+    let Some(record) = record else { return Ok(None) };
+    let entry = read_pending(state, id, record)?;
+    Ok((!is_orphan(state, group, &entry)?).then_some(entry))
+}
+
+/// Whether the entry's consumer was deleted with a tombstone. A new one may have the same name.
+fn is_orphan(state: &State<'_>, group: &Group, entry: &Pending) -> Result<bool> {
+    if !group.records.flags.has_tombstones {
+        return Ok(false);
+    }
+    let Some(owner) = consumer(state, group, &entry.consumer)? else { return Ok(true) };
+    Ok(state.records.get(&own_name(state, group, &owner, entry.id))?.is_none())
+}
+
+/// Deletes the entry that a deleted consumer's list names, unless it was delivered again.
+pub(crate) fn delete_orphan_of(
+    state: &mut State<'_>,
+    records: &Structure,
+    own: &[u8],
+) -> Result<()> {
+    let group = Group { name: Bytes::new(), records: *records, last: Id::default(), read: None };
+    let id = Id::at_end_of(own);
+    if pending(state, &group, id)?.is_none() {
+        state.records.delete(pending_name(state, &group, id));
+    }
+    Ok(())
 }
 
 /// The name behind that of `end`, where `name` belongs to another id of the same list.
@@ -281,11 +324,16 @@ pub(crate) fn pending_in(
 ) -> Result<Vec<Pending>> {
     let from = pending_name(state, group, *range.start());
     let to = name_after(&from, *range.end(), |id| pending_name(state, group, id));
-    let found = state.records.scan(&from, &to).take(count).map(|pair| {
+    let found = state.records.scan(&from, &to).map(|pair| {
         let (name, record) = pair?;
-        read_pending(state, Id::at_end_of(&name), record)
+        let entry = read_pending(state, Id::at_end_of(&name), record)?;
+        Ok((!is_orphan(state, group, &entry)?).then_some(entry))
     });
-    found.collect()
+    let found = found.filter_map(Result::transpose);
+    match group.records.flags.has_tombstones {
+        true => frame::traversal(|| found.take(count.min(group.records.length as usize)).collect()),
+        false => found.take(count).collect(),
+    }
 }
 
 /// The pending entries of a consumer in a range of ids.

@@ -6,7 +6,7 @@ use crate::command::Access::{Ask, Free};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
-use crate::limits::CLAIM_STEPS;
+use crate::limits::{CLAIM_STEPS, PENDING_READ_MAX, RECORD_BYTES};
 use crate::numbers;
 use crate::state::State;
 use crate::streams::groups::{
@@ -17,6 +17,7 @@ use crate::streams::reads::{Room, entry};
 use crate::streams::{Entry, Id, bound, entry_answer, stream};
 use bytes::Bytes;
 use std::ops::RangeInclusive;
+use structures::frame;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("xack", -4, Free, Refused, acknowledge).plain().docs(
@@ -87,12 +88,19 @@ fn list(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let is_idle = |entry: &Pending| now.saturating_sub(entry.delivered_ms) >= least_idle;
     // Idle times are only known once an entry is read.
     let (mut found, mut next, mut wanted) = (Vec::new(), Some(start), count);
-    while let Some(from) = next.filter(|from| *from <= end && found.len() < count) {
-        let read = pending_of(state, &group, of.as_ref(), from..=end, wanted)?;
-        next = read.last().filter(|_| read.len() == wanted).and_then(|last| last.id.next());
-        found.extend(read.into_iter().filter(is_idle));
-        wanted = wanted.saturating_mul(2);
-    }
+    frame::traversal(|| -> Result<()> {
+        while let Some(from) = next.filter(|from| *from <= end && found.len() < count) {
+            wanted = wanted.min(PENDING_READ_MAX);
+            let read = pending_of(state, &group, of.as_ref(), from..=end, wanted)?;
+            next = read.last().filter(|_| read.len() == wanted).and_then(|last| last.id.next());
+            for entry in read.into_iter().filter(is_idle) {
+                frame::burn(2 * RECORD_BYTES + entry.consumer.len())?;
+                found.push(entry);
+            }
+            wanted *= 2;
+        }
+        Ok(())
+    })?;
     let shown = found.into_iter().take(count).map(|entry| {
         let idle = Answer::Integer(now.saturating_sub(entry.delivered_ms).max(0));
         let deliveries = Answer::count(entry.deliveries as usize);

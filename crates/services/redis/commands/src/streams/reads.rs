@@ -8,6 +8,7 @@ use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::{DELIVERED_BYTES, RECORD_BYTES};
+use crate::records::tombstones;
 use crate::state::State;
 use crate::streams::groups::{
     Consumer, Counting, Group, Pending, consumer_or_new, group, ids_of, known_group, now_ms,
@@ -209,7 +210,7 @@ fn deliver(
     let Some(next) = group.last.next() else { return Ok(None) };
     let (from, to) = around(state, stream, &(next..=Id::LAST));
     let mut new = Vec::new();
-    for pair in state.records.scan(&from, &to).take(reading.count) {
+    for pair in tombstones::scan(state, stream, &from, &to).take(reading.count) {
         let (name, record) = pair?;
         let entry = read_entry(state, &name, record)?;
         if !room.takes(&entry) {

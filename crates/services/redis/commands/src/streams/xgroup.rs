@@ -10,6 +10,7 @@ use crate::failure::{NO_INTEGER, Result, refuse};
 use crate::key_places::Keys;
 use crate::notifications::events::End;
 use crate::numbers;
+use crate::records::sweep;
 use crate::state::State;
 use crate::streams::groups::{
     Group, consumer, consumer_or_new, create_group, delete_consumer, delete_group, group,
@@ -144,7 +145,10 @@ fn create_consumer(state: &mut State<'_>, key: &Bytes, name: &Bytes, of: &Bytes)
 fn remove_consumer(state: &mut State<'_>, key: &Bytes, name: &Bytes, of: &Bytes) -> Result<Answer> {
     let (stream, mut group) = existing_group(state, key, name)?;
     let Some(consumer) = consumer(state, &group, of)? else { return Ok(Answer::Integer(0)) };
-    let pending = delete_consumer(state, &mut group, &consumer)?;
+    let pending = delete_consumer(state, key, &mut group, &consumer)?;
+    if group.records.flags != stream.flags {
+        sweep::put_flags(state, key, Structure { flags: group.records.flags, ..stream })?;
+    }
     put_group(state, &stream, &group);
     state.tell("xgroup-delconsumer", key);
     Ok(Answer::count(pending as usize))

@@ -92,7 +92,7 @@ fn is_for_pieces(state: &State<'_>, length: usize) -> bool {
 /// Writes the pieces of a string but those at some places.
 fn cut(state: &mut State<'_>, text: &Bytes, skips: impl Fn(usize) -> bool) -> Result<Structure> {
     let number = state.new_number(NEXT_STRUCTURE)?;
-    let pieces = Structure { kind: Kind::Pieces, number, length: text.len() as u64, first: 0 };
+    let pieces = Structure { length: text.len() as u64, ..Structure::new(Kind::Pieces, number) };
     for (place, piece) in text.chunks(PIECE_BYTES).enumerate().filter(|(at, _)| !skips(*at)) {
         state.records.put(name(state, &pieces, place), text.slice_ref(piece));
     }

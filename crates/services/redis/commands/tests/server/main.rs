@@ -9,6 +9,7 @@ mod pieces;
 mod programs;
 mod ranges;
 mod ranks;
+mod removals;
 mod scripting;
 mod scripts;
 mod sets;

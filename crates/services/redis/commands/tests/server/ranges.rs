@@ -11,7 +11,7 @@ use commands::ranges::{
 use commands::{Answer, Ending, Layout, find_miscount, usage};
 use proptest::prelude::*;
 use std::time::Duration;
-use structures::{Outcome, Reader};
+use structures::{Outcome, Reader, Space};
 
 const TARGET: GroupId = GroupId(17);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -348,4 +348,23 @@ fn bytes_move_with_a_range_that_is_being_counted_and_evicts() {
         evicted += usize::from(before.evicted.values().any(|keys| *keys > 0));
     }
     assert_eq!(evicted, 7, "all policies but one");
+}
+
+#[test]
+fn tombstones_move_with_their_range_and_are_swept_there() {
+    let _shrunk = super::removals::tiny_thresholds();
+    let (mut source, mut target) = (Group::with_range(), Group::new());
+    source.0.raise_level(6);
+    target.0.raise_level(6);
+    source.say("rpush {t}l a x x b x x c x x d x x e");
+    let mut begun = Move::begin(2, &mut source, &mut target);
+    begun.pass(&source, &mut target);
+    assert_eq!(source.say("lrem {t}l 0 x"), "8");
+    source.0.sweep_once();
+    begun.end(&mut source, &mut target);
+    assert_eq!(target.say("lrange {t}l 0 -1"), "[a b c d e]");
+    assert_eq!(target.0.stored(Space::Elements), 11);
+    target.0.sweep_all();
+    assert_eq!(target.say("lrange {t}l 0 -1"), "[a b c d e]");
+    assert_eq!(target.0.stored(Space::Elements), 5);
 }
