@@ -23,6 +23,7 @@ mod partition;
 mod partition_codec;
 mod partition_move;
 mod producer_state;
+mod producer_table;
 mod reader;
 mod record_batch;
 mod record_contents;

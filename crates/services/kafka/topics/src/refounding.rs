@@ -41,11 +41,14 @@ impl TopicMachine {
             partition.forgotten = i64::MAX;
             put_partition(batch, *id, partition);
         }
-        for (at, producer) in &mut self.producers {
-            // The old cluster's coordinators are gone.
-            producer.coordinator = 0;
-            producer.may_skip = true;
-            put_producer(batch, *at, producer);
+        let known: Vec<_> = self.producers.iter().map(|(at, _)| at).collect();
+        for at in known {
+            let producer = self.producers.update(at, |producer| {
+                // The old cluster's coordinators are gone.
+                producer.coordinator = 0;
+                producer.may_skip = true;
+            });
+            put_producer(batch, at, producer);
         }
     }
 }

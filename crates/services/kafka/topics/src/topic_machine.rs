@@ -17,6 +17,7 @@ use crate::partition_codec::{
     decode_partition, decode_producer, encode_partition, encode_producer, encode_segment,
 };
 use crate::producer_state::{ProducerState, Verdict};
+use crate::producer_table::ProducerTable;
 use crate::record_batch::{BatchHeader, HEADER_BYTES, marker_batch, place_batch};
 use crate::refounding::Refounding;
 use crate::snapshot::RECORDS;
@@ -131,8 +132,7 @@ impl ProducerIds {
 #[derive(Debug, Default)]
 pub(crate) struct TopicMachine {
     pub(crate) partitions: BTreeMap<u64, Partition>,
-    /// Ordered by partition and producer.
-    pub(crate) producers: BTreeMap<(u64, i64), ProducerState>,
+    pub(crate) producers: ProducerTable,
     /// Deleted partitions. Their ids are never used again.
     pub(crate) dropped: BTreeSet<u64>,
     pub(crate) producer_ids: ProducerIds,
@@ -224,10 +224,9 @@ impl TopicMachine {
         let offset = self.write(batch, append.partition, (&append.batch, &header), at_ms);
         if header.is_idempotent() {
             self.make_room(batch, append.partition, header.producer_id);
-            let producer = self.producers.entry((append.partition, header.producer_id));
-            let producer = producer.or_default();
-            producer.appended(&header, offset, at_ms);
-            put_producer(batch, (append.partition, header.producer_id), producer);
+            let at = (append.partition, header.producer_id);
+            let state = self.producers.update(at, |state| state.appended(&header, offset, at_ms));
+            put_producer(batch, at, state);
         }
         Ok(Ok(Appended { offset, start }))
     }
@@ -276,8 +275,7 @@ impl TopicMachine {
         batch.overlay.put(key_layout::partition(layout, key_layout::DROPPED, id), Bytes::new());
         self.partitions.remove(&id);
         batch.overlay.delete(key_layout::partition(layout, PARTITIONS, id));
-        let producers = (id, i64::MIN)..=(id, i64::MAX);
-        self.producers.extract_if(producers, |_, _| true).for_each(drop);
+        self.producers.remove_partition(id);
         self.compactions.drop_partition(batch, id);
         if self.freed.remove(&id).is_some() {
             batch.overlay.delete(key_layout::partition(layout, key_layout::FREED, id));
@@ -303,18 +301,14 @@ impl TopicMachine {
     /// Makes room for a new producer. If the partition remembers too many, it forgets the one that
     /// wrote longest ago.
     fn make_room(&mut self, batch: &mut Batch, partition: u64, newcomer: i64) {
-        if self.producers.contains_key(&(partition, newcomer)) {
-            return;
-        }
-        let known = || self.producers.range((partition, i64::MIN)..=(partition, i64::MAX));
-        if known().count() < PRODUCERS_MAX {
+        let is_known = self.producers.get(&(partition, newcomer)).is_some();
+        if is_known || self.producers.count(partition) < PRODUCERS_MAX {
             return;
         }
         let open = self.partitions.get(&partition).map(|partition| &partition.transactions);
         let is_open = |id: &i64| open.is_some_and(|open| open.contains_key(id));
-        let silent = known().filter(|((_, id), _)| !is_open(id));
-        let oldest = silent.min_by_key(|((_, id), state)| (state.at_ms, *id));
-        if let Some(oldest) = oldest.map(|(oldest, _)| *oldest) {
+        let oldest = self.producers.oldest_first(partition).find(|id| !is_open(id));
+        if let Some(oldest) = oldest.map(|id| (partition, id)) {
             self.producers.remove(&oldest);
             batch.hash.note("producer gives way", &oldest.1.to_be_bytes());
             let key = key_layout::within(batch.layout, PRODUCERS, partition, oldest.1 as u64);
@@ -337,9 +331,10 @@ impl TopicMachine {
             return;
         }
         self.make_room(batch, id, producer.id);
-        let state = self.producers.entry((id, producer.id)).or_default();
-        state.begin_epoch(producer.epoch);
-        state.expects = Some(sequence);
+        let state = self.producers.update((id, producer.id), |state| {
+            state.begin_epoch(producer.epoch);
+            state.expects = Some(sequence);
+        });
         batch.hash.absorb(id, 0);
         batch.hash.note("producer admitted", &producer.id.to_be_bytes());
         batch.hash.note("expects", &sequence.to_be_bytes());
@@ -397,9 +392,10 @@ impl TopicMachine {
                 continue;
             }
             self.make_room(batch, id, producer.id);
-            let state = self.producers.entry((id, producer.id)).or_default();
-            state.begin_epoch(producer.epoch);
-            state.coordinator = term.0;
+            let state = self.producers.update((id, producer.id), |state| {
+                state.begin_epoch(producer.epoch);
+                state.coordinator = term.0;
+            });
             put_producer(batch, (id, producer.id), state);
             let partition = self.partitions.entry(id).or_default();
             let end = partition.end;
@@ -421,15 +417,18 @@ impl TopicMachine {
             {
                 continue;
             }
-            let producer = self.producers.entry((partition, id)).or_default();
+            // Even a late marker makes its producer known.
+            let producer = self.producers.update((partition, id), |_| ());
             // The marker is late, from an earlier coordinator or producer. Its transaction has
             // already ended.
             if producer.epoch > epoch || producer.coordinator > marker.term.0 {
                 continue;
             }
-            producer.coordinator = marker.term.0;
-            producer.begin_epoch(epoch);
-            producer.at_ms = producer.at_ms.max(marker.at_ms);
+            let producer = self.producers.update((partition, id), |producer| {
+                producer.coordinator = marker.term.0;
+                producer.begin_epoch(epoch);
+                producer.at_ms = producer.at_ms.max(marker.at_ms);
+            });
             put_producer(batch, (partition, id), producer);
             let known = self.partitions.entry(partition).or_default();
             // A repeated marker finds no open transaction.
