@@ -19,11 +19,12 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "kafka", usual_port: 9092 
 pub fn service() -> Service {
     let face = KafkaFace::default();
     let reads = Arc::clone(&face.shared.reads);
+    let lags = topic_metrics::LagCache::default();
     Service {
         kinds: vec![topics::kind()],
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TopicRules)),
-        metrics: Some(Box::new(move |node, text| topic_metrics::render(node, &reads, text))),
+        metrics: Some(Box::new(move |node, text| topic_metrics::render(node, &reads, &lags, text))),
         console: CONSOLE,
         accounting: Some(Accounting::rejecting(Some("topic:"), || Box::new(usage))),
         ..Service::named(NAME)

@@ -8,6 +8,7 @@ use node::{NodeHandle, wall_now};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use store::StoreFailure;
 use topic_tasks::reports::{ConsumerPosition, PartitionReport, TopicInspector, TopicReport};
 
@@ -15,6 +16,11 @@ use topic_tasks::reports::{ConsumerPosition, PartitionReport, TopicInspector, To
 const TOPICS_MAX: usize = 200;
 /// Most pairs of consumer group and topic that are reported: those with the largest lag.
 const CONSUMERS_MAX: usize = 500;
+/// With up to so many consumer groups, every scrape computes their lags.
+const UNCACHED_GROUPS_MAX: usize = 100;
+/// With more, the lags are cached so long for each group, up to a limit.
+const CACHED_PER_GROUP: Duration = Duration::from_millis(20);
+const CACHED_MAX: Duration = Duration::from_secs(60);
 /// The label for all other topics. No topic can have this name.
 const OTHERS: &str = "(others)";
 
@@ -45,13 +51,35 @@ impl TopicReads {
     }
 }
 
+/// The lags of many consumer groups, which take long to compute, and when they expire.
+#[derive(Debug, Default)]
+pub(crate) struct LagCache(Mutex<Option<(Vec<ConsumerLag>, Instant)>>);
+
+impl LagCache {
+    /// `compute` also returns the number of groups. Concurrent scrapes wait for one result.
+    fn get(
+        &self,
+        now: Instant,
+        compute: impl FnOnce() -> Result<(Vec<ConsumerLag>, usize), StoreFailure>,
+    ) -> Result<Vec<ConsumerLag>, StoreFailure> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((lags, _)) = cached.as_ref().filter(|(_, expiry)| now < *expiry) {
+            return Ok(lags.clone());
+        }
+        let (lags, groups) = compute()?;
+        let time = CACHED_MAX.min(CACHED_PER_GROUP * u32::try_from(groups).unwrap_or(u32::MAX));
+        *cached = (groups > UNCACHED_GROUPS_MAX).then(|| (lags.clone(), now + time));
+        Ok(lags)
+    }
+}
+
 /// A metric: its name, type and help, and its samples by labels.
 type Family = (&'static str, &'static str, &'static str, Vec<(String, f64)>);
 
 /// Appends the metrics as Prometheus text.
-pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, text: &mut String) {
+pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, cache: &LagCache, text: &mut String) {
     // A node whose engine fails stops by itself.
-    let (topics, consumers) = inspect(node).unwrap_or_default();
+    let (topics, consumers) = inspect(node, cache).unwrap_or_default();
     let reads = reads.amounts.lock();
     let reads = reads.unwrap_or_else(PoisonError::into_inner).clone();
     let of_topics = |sum: fn(&PartitionReport) -> u64| by_topic(&topics, sum);
@@ -114,13 +142,19 @@ pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, text: &mut String) {
     }
 }
 
-fn inspect(node: &NodeHandle) -> Result<(Vec<TopicReport>, Vec<ConsumerLag>), StoreFailure> {
+fn inspect(
+    node: &NodeHandle,
+    cache: &LagCache,
+) -> Result<(Vec<TopicReport>, Vec<ConsumerLag>), StoreFailure> {
     let inspector = TopicInspector::open(node)?;
-    let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0)?;
-    let positions = groups
-        .iter()
-        .flat_map(|group| group.positions.iter().map(|position| (group.name.as_str(), position)));
-    Ok((inspector.topics(|_| true)?, lags(positions)))
+    let consumers = cache.get(Instant::now(), || {
+        let groups = inspector.consumer_groups(|_| true, |_| true, wall_now().0)?;
+        let positions = groups.iter().flat_map(|group| {
+            group.positions.iter().map(|position| (group.name.as_str(), position))
+        });
+        Ok((lags(positions), groups.len()))
+    })?;
+    Ok((inspector.topics(|_| true)?, consumers))
 }
 
 fn consumer_families(consumers: &[ConsumerLag]) -> [Family; 2] {
@@ -199,6 +233,18 @@ mod tests {
         assert_eq!(amounts.len(), TOPICS_MAX + 1);
         let rest = TOPICS_MAX as u64;
         assert_eq!(amounts[OTHERS], Amount { records: rest, bytes: 10 * rest });
+    }
+
+    #[test]
+    fn only_the_lags_of_many_groups_are_cached_and_they_expire() {
+        let (cache, begun) = (LagCache::default(), Instant::now());
+        let computed_at = |second, groups| {
+            let lag = ConsumerLag { labels: String::new(), records: second, ms: 0 };
+            let lags = cache.get(begun + Duration::from_secs(second), || Ok((vec![lag], groups)));
+            lags.expect("nothing fails")[0].records
+        };
+        assert_eq!([0, 1].map(|second| computed_at(second, UNCACHED_GROUPS_MAX)), [0, 1]);
+        assert_eq!([2, 61, 62].map(|second| computed_at(second, 5000)), [2, 2, 62]);
     }
 
     #[test]

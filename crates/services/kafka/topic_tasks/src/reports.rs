@@ -5,6 +5,7 @@
 
 use clocks::{GroupId, NodeId};
 use cluster::{PartitionPlace, Topic};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use store::StoreFailure;
 use tasks::Host;
@@ -188,6 +189,8 @@ impl<'a> TopicInspector<'a> {
         for name in offsets.groups_with_offsets()? {
             groups.entry(name).or_default();
         }
+        // Abandoned groups often stopped at the same offset.
+        let mut known = BTreeMap::new();
         for (name, assigned) in groups.into_iter().filter(|(name, _)| wanted(name)) {
             // Until its first commit, the group may have to read all of a partition.
             let mut next: BTreeMap<_, u64> = assigned.into_iter().map(|place| (place, 0)).collect();
@@ -202,22 +205,29 @@ impl<'a> TopicInspector<'a> {
                 };
                 let Some(at) = topic.partitions.get(place.index as usize) else { continue };
                 let Some(group) = self.groups.get(&at.group) else { continue };
-                let records = &group.reader;
-                let state = records.partition(at.id)?;
-                // Deleted records are not read any more.
-                let next = committed.max(state.start);
-                let unread = first_unread(records, at.id, next, &state)?;
-                let lag = unread.as_ref().map_or(0, |_| state.end.saturating_sub(next));
-                let written = unread.and_then(|header| u64::try_from(header.max_timestamp).ok());
-                let lag_ms = written.map_or(0, |written| now_ms.saturating_sub(written));
-                positions.push(ConsumerPosition {
-                    topic: topic.name.clone(),
-                    partition: place.index,
-                    committed,
-                    end: state.end,
-                    lag,
-                    lag_ms,
-                });
+                let position = match known.entry((place, committed)) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => {
+                        let records = &group.reader;
+                        let state = records.partition(at.id)?;
+                        // Deleted records are not read any more.
+                        let next = committed.max(state.start);
+                        let unread = first_unread(records, at.id, next, &state)?;
+                        let lag = unread.as_ref().map_or(0, |_| state.end.saturating_sub(next));
+                        let written = unread.and_then(|one| u64::try_from(one.max_timestamp).ok());
+                        let lag_ms = written.map_or(0, |written| now_ms.saturating_sub(written));
+                        let (topic, partition, end) = (topic.name.clone(), place.index, state.end);
+                        new.insert(ConsumerPosition {
+                            topic,
+                            partition,
+                            committed,
+                            end,
+                            lag,
+                            lag_ms,
+                        })
+                    }
+                };
+                positions.push(position.clone());
             }
             positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             reports.push(ConsumerGroupReport { name, positions });
