@@ -180,6 +180,7 @@ CONNECTIONS = {
     **each("cluster debug module sentinel", "<value>"),
     **each("wait", "0 1"),
     **each("waitaof", "0 0 1"),
+    **each("asking", ""),
     **each("bgrewriteaof bgsave discard exec lastsave multi quit readonly readwrite reset role "
            "save time unwatch", ""),
 }

@@ -109,6 +109,8 @@ pub(crate) const SETTING_BYTES_MAX: usize = 1000;
 pub(crate) const HASH_DEADLINES_FEATURE_LEVEL: u32 = 4;
 /// From this feature level on, all members know the settings.
 pub(crate) const SETTINGS_FEATURE_LEVEL: u32 = 4;
+/// From this feature level on, a slot's move copies the settings.
+pub(crate) const SLOT_SETTINGS_FEATURE_LEVEL: u32 = 6;
 /// From this feature level on, an available database may take conditions.
 pub(crate) const CONDITIONS_FEATURE_LEVEL: u32 = 5;
 /// From this feature level on, all members know that a watched key has another value once its

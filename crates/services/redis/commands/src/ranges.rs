@@ -23,9 +23,11 @@ mod record;
 mod route;
 mod scope;
 mod serving;
+mod slot_keys;
 mod steps;
 
 pub use crate::scripts::store::{EvaluatedScript, MissingScripts, missing_scripts};
+pub use crate::settings::missing_settings;
 pub use crate::value::{SLOTS, slot};
 pub use order::{Order, SlotCall, SlotProgram, Step};
 pub use pass::Pass;

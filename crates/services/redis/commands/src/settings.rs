@@ -15,7 +15,10 @@ use crate::command_help::unknown_subcommand;
 use crate::failure::{Result, refuse};
 use crate::glob::fits;
 use crate::key_places::Keys;
-use crate::limits::{DATABASES, SETTING_BYTES_MAX, SETTINGS_FEATURE_LEVEL, STRING_BYTES_MAX};
+use crate::limits::{
+    DATABASES, SETTING_BYTES_MAX, SETTINGS_FEATURE_LEVEL, SLOT_SETTINGS_FEATURE_LEVEL,
+    STRING_BYTES_MAX,
+};
 use crate::notifications::events::Notices;
 use crate::numbers;
 use crate::state::State;
@@ -229,7 +232,9 @@ fn set(state: &mut State<'_>, pairs: &[Bytes]) -> Result<Answer> {
             Err(why) => return failed(why),
         };
     }
-    if state.records.reader.feature_level() < SETTINGS_FEATURE_LEVEL {
+    let level =
+        if state.scope.is_some() { SLOT_SETTINGS_FEATURE_LEVEL } else { SETTINGS_FEATURE_LEVEL };
+    if state.records.reader.feature_level() < level {
         return refuse("ERR settings can be changed once all members have been upgraded");
     }
     for name in seen {
@@ -364,6 +369,33 @@ pub fn show_budget(settings: &mut [Answer], budget: Budget) {
             _ => continue,
         });
     }
+}
+
+/// The settings of one group with slots, if another lacks some because it was founded later.
+///
+/// # Errors
+/// The node must stop.
+pub fn missing_settings(
+    source: &structures::Reader,
+    target: &structures::Reader,
+) -> std::result::Result<Option<Bytes>, StoreFailure> {
+    if source.feature_level() < SLOT_SETTINGS_FEATURE_LEVEL {
+        return Ok(None);
+    }
+    let Some(record) = source.get(SETTINGS)? else { return Ok(None) };
+    let all = decode(Some(record.clone())).map_err(|_| source.corrupt("the settings"))?;
+    let known = decode(target.get(SETTINGS)?).map_err(|_| target.corrupt("the settings"))?;
+    Ok(all.keys().any(|name| !known.contains_key(name)).then_some(record))
+}
+
+/// Adds the settings of another group. This group's own values stay, since they may be newer.
+pub(crate) fn adopt(state: &mut State<'_>, record: &Bytes) -> Result<()> {
+    let Ok(mut all) = decode(Some(record.clone())) else {
+        return refuse("ERR the settings cannot be read");
+    };
+    all.extend(changed(state)?);
+    put(state, &all);
+    Ok(())
 }
 
 fn is_get(call: &[Bytes]) -> bool {

@@ -37,7 +37,9 @@ impl Connection {
                 Answer::List(Vec::new())
             }
             ("module", _) => error("ERR modules are not supported"),
-            ("cluster", _) => error("ERR This instance has cluster support disabled"),
+            ("cluster", _) | ("asking", []) => {
+                error("ERR This instance has cluster support disabled")
+            }
             ("debug", _) => error(
                 "ERR DEBUG command not allowed. It exists for tests of Redis itself, and there is \
                  no setting that allows it here.",

@@ -167,6 +167,7 @@ impl Connection {
                 self.track(rest).await
             }
             ("client", [subcommand, rest @ ..]) => self.client(subcommand, rest),
+            ("asking", []) if self.shared.slots.is_some() => Answer::OK,
             ("readonly" | "readwrite", []) => Answer::OK,
             ("time", []) => {
                 let now = structure_group::now();

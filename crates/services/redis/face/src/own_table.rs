@@ -43,6 +43,7 @@ pub(crate) const OWN: &[OwnCommand] = &[
         "6.0.0",
         "Tells of users and categories of commands",
     ),
+    row("asking", 1, &[Fast]).docs("cluster", "3.0.0", "Does nothing: no node answers ASK"),
     row("auth", -2, &[NoScript, Loading, Fast, NoAuth]).docs("connection", "1.0.0", "Logs in"),
     row("bgrewriteaof", 1, &[NoScript]).docs(
         "server",

@@ -19,7 +19,9 @@ use crate::limits::{LOOK_INTERVAL, PART_BYTES, PASSES_MAX, REST_BYTES};
 use crate::repair::audit;
 use clocks::{GroupId, Term};
 use cluster::{RangeMove, SlotCommand};
-use commands::ranges::{Attempt, Copied, Order, Pass, Phase, RangeRecord, Step, missing_scripts};
+use commands::ranges::{
+    Attempt, Copied, Order, Pass, Phase, RangeRecord, Step, missing_scripts, missing_settings,
+};
 use mutants::{Bug, planted};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -166,7 +168,7 @@ impl Mover<'_> {
             let bytes = self.pass(attempt, after, &mut copied, Awaited::No).await?;
             after = Some(copied.through);
             if passes == 0 {
-                self.copy_scripts().await?;
+                self.copy_scripts_and_settings().await?;
             }
             if bytes < self.sizes.rest_bytes {
                 break;
@@ -232,17 +234,21 @@ impl Mover<'_> {
         }
     }
 
-    /// Clients name scripts by their digests, in whichever group has their keys.
-    async fn copy_scripts(&self) -> Result<(), Unserved> {
+    /// Clients rely on both in whichever group has their keys.
+    async fn copy_scripts_and_settings(&self) -> Result<(), Unserved> {
         let (RangeMove { from, to, .. }, most) = (self.moving, self.sizes.part_bytes);
         catch_up(self.host, to).await?;
         let mut next = Some(Default::default());
         while let Some(digest) = next.take() {
             let read = self.read(move |engine| {
                 let (source, target) = (Reader::open(engine, from)?, Reader::open(engine, to)?);
-                missing_scripts([&source, &target], digest, most)
+                let settings = missing_settings(&source, &target)?;
+                Ok((missing_scripts([&source, &target], digest, most)?, settings))
             });
-            let missing = read.await?;
+            let (missing, settings) = read.await?;
+            if let Some(settings) = settings {
+                decide(self.host, to, false, Order::Settings(settings)).await?;
+            }
             if !missing.scripts.is_empty() {
                 decide(self.host, to, true, Order::Scripts(missing.scripts)).await?;
             }

@@ -17,6 +17,8 @@ pub enum Order {
     Steps(Vec<(u8, Step)>),
     /// Scripts of another group, from [`super::missing_scripts`].
     Scripts(Vec<Bytes>),
+    /// Settings of another group, from [`super::missing_settings`].
+    Settings(Bytes),
 }
 
 /// A call, and the slot of its keys.
@@ -83,6 +85,7 @@ pub enum Step {
 const RUN: u8 = 1;
 const STEPS: u8 = 2;
 const SCRIPTS: u8 = 3;
+const SETTINGS: u8 = 4;
 /// In place of a slot.
 const NO_SLOT: u32 = u32::MAX;
 
@@ -107,6 +110,10 @@ impl Order {
                     step.encode(&mut out);
                 }
             }
+            Order::Settings(record) => {
+                out.put_u8(SETTINGS);
+                put_bytes(&mut out, &record);
+            }
             Order::Scripts(scripts) => {
                 out.put_u8(SCRIPTS);
                 put_count(&mut out, scripts.len());
@@ -122,6 +129,7 @@ impl Order {
             RUN => return decode_program(bytes).map(Order::Run),
             STEPS => Order::Steps(list(input, |input| Ok((get_u8(input)?, Step::decode(input)?)))?),
             SCRIPTS => Order::Scripts(list(input, get_bytes)?),
+            SETTINGS => Order::Settings(get_bytes(input)?),
             _ => return Err(DecodeError("its version is unknown")),
         };
         if bytes.is_empty() { Ok(order) } else { Err(DecodeError("bytes follow its end")) }
@@ -133,6 +141,7 @@ impl Order {
             Order::Run(program) => program.calls.len(),
             Order::Steps(steps) => steps.len(),
             Order::Scripts(scripts) => scripts.len(),
+            Order::Settings(_) => 1,
         }
     }
 }

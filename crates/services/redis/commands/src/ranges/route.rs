@@ -2,6 +2,7 @@
 
 use super::slot;
 use crate::arguments::is_subcommand;
+use crate::available::declarations::DATABASE;
 use crate::command::Command;
 use crate::key_places::{KeyPlaces, Keys, keys_in};
 use bytes::Bytes;
@@ -18,7 +19,7 @@ pub enum Route {
     Anywhere,
     /// It concerns all keys, and runs once for each range.
     Ranges,
-    /// It concerns the scripts, which each group has for itself.
+    /// It concerns the scripts or settings, which each group has for itself.
     Groups,
 }
 
@@ -35,7 +36,14 @@ impl Route {
             "script" => Route::Groups,
             "move" => return refused("MOVE"),
             "swapdb" => return refused("SWAPDB"),
-            "config" if is_subcommand(arguments, &["SET"]) => return refused("CONFIG SET"),
+            "config" if is_subcommand(arguments, &["SET"]) => {
+                let is_database =
+                    |name: &Bytes| name.to_ascii_lowercase().starts_with(DATABASE.as_bytes());
+                if arguments[2..].iter().step_by(2).any(is_database) {
+                    return refused("CONFIG SET database-N");
+                }
+                Route::Groups
+            }
             "function" | "fcall" | "fcall_ro" => {
                 return Err("ERR functions are not supported in cluster mode: use EVAL".to_owned());
             }

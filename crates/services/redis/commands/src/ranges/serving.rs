@@ -5,7 +5,7 @@
 use super::order::{Order, SlotCall, SlotProgram};
 use super::record::{Phase, RangeRecord};
 use super::scope::Reach;
-use super::{deadlines, journal, range_of, slot, steps};
+use super::{deadlines, journal, range_of, slot, slot_keys, steps};
 use crate::answer::Answer;
 use crate::budgets::run_calls;
 use crate::decider::{call_in, objection, read_each, reading, run_each};
@@ -15,6 +15,7 @@ use crate::limits::{RANGE_CHANGES_BYTES, TELLING_BYTES};
 use crate::program::{Call, Ending, Watched};
 use crate::records::key_reader::KeyReader;
 use crate::scripts::store as script_store;
+use crate::settings;
 use crate::state::State;
 use crate::streams::reads;
 use crate::surroundings::Surroundings;
@@ -66,6 +67,9 @@ pub(crate) fn decide(state: &mut State<'_>, order: &Order, deleted: &Deletions) 
         Order::Run(program) => run(state, program, deleted),
         Order::Steps(steps) => run_each(state, steps, DECISION_BYTES, |state, (range, step)| {
             steps::take(state, *range, step)
+        }),
+        Order::Settings(record) => run_each(state, &[record], DECISION_BYTES, |state, record| {
+            settings::adopt(state, record).map(|()| Answer::OK)
         }),
         Order::Scripts(scripts) => run_each(state, scripts, DECISION_BYTES, |state, script| {
             script_store::adopt(state, script).map(|()| Answer::OK)
@@ -128,6 +132,9 @@ fn call_at(state: &mut State<'_>, SlotCall { slot, call }: &SlotCall, bug: Bug) 
             let (stamp, seen) = (watched_keys::stamp_of(state, key)?, state.scope().decision);
             let numbers = [stamp, seen, record.since].map(u64::cast_signed);
             Ok(Answer::List(numbers.map(Answer::Integer).into()))
+        }
+        [name, most @ ..] if name == slot_keys::NAME => {
+            slot_keys::read(state, slot.unwrap_or_default(), most.first())
         }
         _ => call_in(state, call),
     }

@@ -1,4 +1,4 @@
-//! Commands on all keys, and on the scripts of all groups.
+//! Commands on all keys, and on the scripts and settings of all groups.
 //!
 //! Clients send DBSIZE, KEYS and SCAN to every node and add up the answers. So a node answers for
 //! the ranges that CLUSTER SLOTS gives to it. Such a walk misses a range that moves to a node that
@@ -28,7 +28,7 @@ impl Connection {
     pub(super) async fn run_widely(&self, route: Route, call: &Call) -> Served {
         let arguments = &call.arguments[..];
         if route == Route::Groups {
-            return self.run_for_scripts(call).await;
+            return self.run_in_groups(call).await;
         }
         let bytes: usize = arguments.iter().map(Bytes::len).sum();
         if arguments.len() > WIDE_ARGUMENTS_MAX || bytes > WIDE_BYTES_MAX {
@@ -130,8 +130,9 @@ impl Connection {
         Ok(step(next.map_or(0, |slot| u64::from(slot) << SLOT_SHIFT), found))
     }
 
-    /// A script exists if every group with keys has it, or would get it from this node.
-    async fn run_for_scripts(&self, call: &Call) -> Served {
+    /// SCRIPT and CONFIG SET. A script exists if every group with keys has it, or would get it from
+    /// this node.
+    async fn run_in_groups(&self, call: &Call) -> Served {
         let (node, router) = (&self.node, &self.shared.slots().router);
         if !call.only_reads() {
             let takes_space = call.arguments[1].eq_ignore_ascii_case(b"load");

@@ -10,7 +10,7 @@ use crate::own_commands::{error, text, wrong_number};
 use bytes::Bytes;
 use clocks::GroupId;
 use commands::Answer;
-use commands::ranges::{RANGE_SLOTS, SLOTS, range_of, slot};
+use commands::ranges::{RANGE_SLOTS, SLOTS, SlotCall, range_of, slot};
 use slot_tasks::Served;
 use std::fmt::Write;
 
@@ -25,6 +25,8 @@ enum Right {
 
 /// The subcommands, with their numbers of arguments. The last three are our own.
 const SUBCOMMANDS: &[(&str, usize, Right)] = &[
+    ("countkeysinslot", 1, Right::Read),
+    ("getkeysinslot", 2, Right::Read),
     ("info", 0, Right::Use),
     ("keyslot", 1, Right::Use),
     ("myid", 0, Right::Use),
@@ -40,9 +42,9 @@ const SUBCOMMANDS: &[(&str, usize, Right)] = &[
 ];
 
 /// What Redis' tools change a cluster with, or ask to do so.
-const UNSUPPORTED: &str = "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot \
-    delslots delslotsrange failover flushslots forget getkeysinslot links meet replicate reset \
-    saveconfig set-config-epoch setslot";
+const UNSUPPORTED: &str = "addslots addslotsrange bumpepoch count-failure-reports delslots \
+    delslotsrange failover flushslots forget links meet replicate reset saveconfig \
+    set-config-epoch setslot";
 
 impl Connection {
     pub(crate) async fn cluster_command(&self, subcommand: &Bytes, rest: &[Bytes]) -> Answer {
@@ -79,9 +81,30 @@ impl Connection {
             "shards" => shards(&self.topology().await?),
             "slots" => slots(&self.topology().await?),
             "groups" => text(report::groups(&self.node).await?.to_string()),
+            "countkeysinslot" | "getkeysinslot" => return self.keys_in_slot(rest).await,
             "moveslots" => return self.move_slots(rest).await,
             _ => slot_tasks::acknowledge_losses(&self.node).await.map(|()| Answer::OK)?,
         })
+    }
+
+    /// Counts the keys of a slot, or lists so many. As in Redis, only the slot's node has any.
+    async fn keys_in_slot(&self, arguments: &[Bytes]) -> Served {
+        let Some(numbers) = arguments.iter().map(number).collect::<Option<Vec<_>>>() else {
+            return Ok(error("ERR value is not an integer or out of range"));
+        };
+        let most = arguments.get(1).cloned();
+        let (invalid, nothing) = match most {
+            Some(_) => ("ERR Invalid slot or number of keys", Answer::List(Vec::new())),
+            None => ("ERR Invalid slot", Answer::Integer(0)),
+        };
+        if numbers[0] >= i64::from(SLOTS) || numbers.iter().any(|number| *number < 0) {
+            return Ok(error(invalid));
+        }
+        let slot = numbers[0] as u16;
+        if !self.topology().await?.is_own(range_of(slot)) {
+            return Ok(nothing);
+        }
+        self.route(&[SlotCall::keys_in_slot(slot, most)], true).await.remove(0)
     }
 
     /// `CLUSTER MOVESLOTS first last group` begins a move, and does not wait for it.

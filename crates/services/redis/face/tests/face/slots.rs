@@ -59,7 +59,13 @@ fn a_call_uses_one_slot_and_one_database() {
             client.say(&format!("eval redis.call('del','{{a}}2') {keys}")).contains("CROSSSLOT")
         );
     }
-    for line in ["select 1", "move a 1", "swapdb 0 1", "copy {a}1 {a}3 db 1", "config set hz 1"] {
+    for line in [
+        "select 1",
+        "move a 1",
+        "swapdb 0 1",
+        "copy {a}1 {a}3 db 1",
+        "config set database-1 strong",
+    ] {
         assert!(client.say(line).ends_with("is not allowed in cluster mode"), "{line}");
     }
     assert_eq!(client.say("client|tracking"), "+OK", "a command without its key");
@@ -122,6 +128,42 @@ fn scripts_move_along_and_a_move_ends_watches_and_copies() {
     assert_eq!(client.say(&format!("evalsha {digest} 1 k")), ":1");
     assert_eq!(cache.answer(), ">[invalidate *[k]]");
     assert_eq!(client.say(&format!("script exists {digest} none")), "*[:1 :0]");
+}
+
+#[test]
+fn keyspace_events_follow_a_key_into_a_younger_group() {
+    let server = Server::start_with_slots();
+    let [mut client, mut listener] = [(); 2].map(|()| server.connect());
+    assert_eq!(client.say("config set notify-keyspace-events K$x"), "+OK");
+    assert_eq!(listener.say("subscribe __keyspace@0__:k"), "*[subscribe __keyspace@0__:k :1]");
+    let two = TwoGroups { groups: server.found_groups_for_slots(2), server };
+    for _ in &two.groups {
+        two.move_key("k");
+        assert_eq!(client.say("set k 1 px 1"), "+OK");
+        for event in ["set", "expired"] {
+            assert_eq!(listener.answer(), format!("*[message __keyspace@0__:k {event}]"));
+        }
+    }
+}
+
+#[test]
+fn the_keys_of_a_slot_are_counted_and_listed() {
+    let server = Server::start_with_slots();
+    let mut client = server.connect();
+    assert_eq!([client.say("asking"), client.say("mset foo 1 {foo}2 2")], ["+OK", "+OK"]);
+    for (line, answer) in [
+        ("countkeysinslot 12182", ":2"),
+        ("countkeysinslot 12181", ":0"),
+        ("getkeysinslot 12183 9", "*[]"),
+        ("getkeysinslot 12182 0", "*[]"),
+        ("countkeysinslot 16384", "-ERR Invalid slot"),
+        ("countkeysinslot x", "-ERR value is not an integer or out of range"),
+        ("getkeysinslot 1 -1", "-ERR Invalid slot or number of keys"),
+    ] {
+        assert_eq!(client.say(&format!("cluster {line}")), answer, "{line}");
+    }
+    let one = client.say("cluster getkeysinslot 12182 1");
+    assert!(["*[foo]", "*[{foo}2]"].contains(&&*one), "{one}");
 }
 
 #[test]
@@ -195,9 +237,9 @@ fn each_call_needs_its_right() {
     let calls = [
         (1, "cluster slots,cluster nodes,cluster shards,cluster info,cluster myid"),
         (1, "cluster keyslot a,cluster replicas a,cluster slaves a,cluster groups"),
-        (1, "cluster myshardid"),
+        (1, "cluster myshardid,cluster countkeysinslot 1,cluster getkeysinslot 1 1"),
         (1, "get a,watch a,scan 0,dbsize,info,script exists a,eval_ro return(1) 1 a"),
-        (2, "set a 1,flushall,publish a b,script flush,eval return(1) 1 a"),
+        (2, "config set hz 1,set a 1,flushall,publish a b,script flush,eval return(1) 1 a"),
         (3, "cluster moveslots 0 63 16,cluster forgetlosses"),
     ];
     for (rank, user) in users.iter().enumerate() {
