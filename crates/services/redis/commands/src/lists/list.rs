@@ -9,6 +9,7 @@
 use super::{Side, places};
 use crate::failure::{Result, refuse};
 use crate::limits::{DELETED_AT_ONCE, NAME_BYTES_MAX, SHIFTED_BYTES_MAX, SHIFTED_MAX};
+use crate::records::Records;
 use crate::records::counts::Counts;
 use crate::records::tombstones::{self, Tombstone, behind};
 use crate::state::State;
@@ -116,6 +117,18 @@ impl List {
         values: &[Bytes],
         side: Side,
     ) -> Result<()> {
+        // A hidden record may still be stored at a new place.
+        let put = if self.structure.flags.has_tombstones { Records::put } else { Records::put_new };
+        self.extend(state, values, side, put)
+    }
+
+    fn extend<'a>(
+        &mut self,
+        state: &mut State<'a>,
+        values: &[Bytes],
+        side: Side,
+        put: fn(&mut Records<'a>, Bytes, Bytes),
+    ) -> Result<()> {
         let (count, mut steps) = (values.len() as i64, Vec::new());
         let places = match side {
             Side::Left => self.structure.first - count..self.structure.first,
@@ -126,7 +139,7 @@ impl List {
             let place = if side == Side::Left { places.end - 1 - at } else { places.start + at };
             let name = self.name(place);
             steps.extend(self.has_gaps().then(|| (name.clone(), 1)));
-            state.records.put(name, value.clone());
+            put(&mut state.records, name, value.clone());
         }
         self.structure.first = self.structure.first.min(places.start);
         self.end = self.end.max(places.end);
@@ -316,7 +329,7 @@ impl List {
         if side == Side::Left {
             new.reverse();
         }
-        self.push(state, &new, side)
+        self.extend(state, &new, side, Records::put)
     }
 
     /// Takes places outside the list back from tombstones. The caller writes each of them.

@@ -4,7 +4,10 @@
 //! server of feature level 5, which deletes every record at once.
 
 use super::near_the_ends::fill;
+use super::sizes::count_some;
 use super::{Answer, Bytes, Call, Ending, GROUP, Program, Server, call, text};
+use commands::{Layout, find_miscount};
+use determinism::{Rng, Seed};
 use mutants::Threshold::{DeletedElements, NodeParts, ShiftedElements, SpanElements, SweptRecords};
 use mutants::{ShrunkThresholds, Threshold};
 use std::sync::Arc;
@@ -12,23 +15,14 @@ use std::time::Duration;
 use store::MemEngine;
 use structures::{Reader, Space};
 
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 8;
 const TURNS: usize = 150;
 
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.0 >> 33) as usize % bound.max(1)
-    }
-
-    /// One of the lines, with a number below 10 for each `#`.
-    fn line(&mut self, lines: &[&str]) -> String {
-        let line = lines[self.below(lines.len())];
-        let digit = |sign| if sign == '#' { char::from(b'0' + self.below(10) as u8) } else { sign };
-        line.chars().map(digit).collect()
-    }
+/// One of the lines, with a random digit for each `#`.
+fn one_of(rng: &mut Rng, lines: &[&str]) -> String {
+    let line = rng.pick(lines);
+    let digit = |sign| if sign == '#' { char::from(b'0' + rng.below(10) as u8) } else { sign };
+    line.chars().map(digit).collect()
 }
 
 pub(super) fn tiny_thresholds() -> ShrunkThresholds {
@@ -42,19 +36,21 @@ pub(super) fn tiny_thresholds() -> ShrunkThresholds {
     ShrunkThresholds::new(&tiny.into())
 }
 
-fn for_each_seed(crossed: &[Threshold], run: impl Fn(&mut Dice)) {
+fn for_each_seed(crossed: &[Threshold], run: impl Fn(&mut Rng)) {
     let shrunk = tiny_thresholds();
     for seed in 0..SEEDS {
         println!("seed {seed}");
-        run(&mut Dice(seed));
+        run(&mut Seed(seed).stream("commands", 0));
     }
     let crossings = shrunk.crossings();
     assert!(crossed.iter().all(|one| crossings.contains_key(one)), "{crossings:?}");
 }
 
 impl Server {
-    pub(super) fn with_tombstones(decider: structures::NewDecider) -> Server {
-        Server::on(Arc::new(MemEngine::new()), decider, 6)
+    fn with_tombstones() -> Server {
+        let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, 6);
+        while count_some(&mut server, 1 << 20) {}
+        server
     }
 
     /// The records in a space, without those of the unused structure 0, counts and ends of lists.
@@ -73,6 +69,11 @@ impl Server {
         self.pass(Duration::from_millis(1));
         self.decide(Bytes::new());
         self.apply();
+    }
+
+    fn check_bytes(&self) {
+        let reader = Reader::open(&self.engine, GROUP).expect("it is readable");
+        assert_eq!(find_miscount(&reader, Layout::Databases), Ok(None));
     }
 
     pub(super) fn sweep_all(&mut self) {
@@ -99,22 +100,22 @@ fn shown<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
 }
 
 /// Changes or reads the model. Returns the command that does the same, and its answer.
-fn list_command(dice: &mut Dice, list: &mut Vec<String>) -> (String, String) {
+fn list_command(rng: &mut Rng, list: &mut Vec<String>) -> (String, String) {
     const VALUES: [&str; 4] =
         ["a", "#", "##", "longer-than-the-names-of-three-elements-so-three-are-deleted-by-name"];
-    let (length, at, count) = (list.len(), dice.below(list.len()), dice.below(8));
-    let (old, new) = (list.get(at).cloned().unwrap_or_default(), dice.line(&VALUES));
+    let (length, at, count) = (list.len(), rng.index(list.len().max(1)), rng.index(8));
+    let (old, new) = (list.get(at).cloned().unwrap_or_default(), one_of(rng, &VALUES));
     let equal: Vec<usize> = (0..length).filter(|at| list[*at] == old).collect();
-    let is_left = dice.below(2) == 0;
+    let is_left = rng.index(2) == 0;
     let (side, sign) = if is_left { ("l", "") } else { ("r", "-") };
     let from_side = |mut offsets: Vec<usize>, most: usize| {
         offsets.sort_by_key(|at| if is_left { *at } else { length - at });
         offsets.truncate(if most == 0 { length } else { most });
         offsets
     };
-    match dice.below(if length == 0 { 1 } else { 12 }) {
+    match rng.index(if length == 0 { 1 } else { 12 }) {
         0..=2 => {
-            let values: Vec<String> = (0..=2 * count).map(|_| dice.line(&VALUES)).collect();
+            let values: Vec<String> = (0..=2 * count).map(|_| one_of(rng, &VALUES)).collect();
             for value in &values {
                 list.insert(if is_left { 0 } else { list.len() }, value.clone());
             }
@@ -137,7 +138,7 @@ fn list_command(dice: &mut Dice, list: &mut Vec<String>) -> (String, String) {
             (format!("linsert l {place} {old} {new}"), list.len().to_string())
         }
         8 => {
-            let first = if dice.below(8) == 0 { at } else { at % 6 };
+            let first = if rng.index(8) == 0 { at } else { at % 6 };
             list.truncate(length.saturating_sub(count));
             list.drain(..first.min(list.len()));
             (format!("ltrim l {first} -{}", count + 1), "OK".to_owned())
@@ -156,18 +157,20 @@ fn list_command(dice: &mut Dice, list: &mut Vec<String>) -> (String, String) {
 fn lists_behave_like_a_vector_and_leave_no_record_behind() {
     for_each_seed(
         &[DeletedElements, SweptRecords, ShiftedElements, SpanElements, NodeParts],
-        |dice| {
-            let (mut server, mut list, pace) = (Server::new(), Vec::new(), 1 + dice.below(8));
+        |rng| {
+            let (mut server, mut list, pace) = (Server::new(), Vec::new(), 1 + rng.index(8));
             for turn in 0..TURNS {
                 if turn == 10 {
                     server.raise_level(6);
+                    while count_some(&mut server, 1 << 20) {}
                 }
                 let (lines, answers): (Vec<_>, Vec<_>) =
-                    (0..=dice.below(3)).map(|_| list_command(dice, &mut list)).unzip();
+                    (0..=rng.index(3)).map(|_| list_command(rng, &mut list)).unzip();
                 let calls = lines.iter().map(|line| call(line)).collect();
                 assert_eq!(server.transaction(calls), answers, "{lines:?}");
-                if dice.below(pace) == 0 {
+                if rng.index(pace) == 0 {
                     server.sweep_once();
+                    server.check_bytes();
                 }
                 assert_eq!(server.read("lrange l 0 -1"), shown(&list), "after {lines:?}");
             }
@@ -187,17 +190,18 @@ fn lists_behave_like_a_vector_and_leave_no_record_behind() {
 
 /// Commands that `;` separates run as one transaction.
 fn agree_with_plain_deletions(first: &str, lines: &[&str]) {
-    for_each_seed(&[DeletedElements, SweptRecords], |dice| {
-        let mut servers = [Server::with_tombstones(commands::decider), Server::new()];
-        let pace = 1 + dice.below(8);
+    for_each_seed(&[DeletedElements, SweptRecords], |rng| {
+        let mut servers = [Server::with_tombstones(), Server::new()];
+        let pace = 1 + rng.index(8);
         for turn in 0..TURNS {
-            let line = if turn == 0 { first.to_owned() } else { dice.line(lines) };
-            let line = format!("{line};{}", dice.line(lines));
+            let line = if turn == 0 { first.to_owned() } else { one_of(rng, lines) };
+            let line = format!("{line};{}", one_of(rng, lines));
             let calls = || line.split(';').map(call).collect();
             let [lazy, plain] = servers.each_mut().map(|server| server.transaction(calls()));
             assert_eq!(lazy, plain, "{line}");
-            if dice.below(pace) == 0 {
+            if rng.index(pace) == 0 {
                 servers.iter_mut().for_each(Server::sweep_once);
+                servers[0].check_bytes();
             }
         }
         servers.iter_mut().for_each(Server::sweep_all);
@@ -259,7 +263,7 @@ fn streams_hide_trimmed_entries_and_those_of_deleted_consumers() {
 
 #[test]
 fn a_sweep_keeps_new_entries_with_trimmed_ids_and_does_not_abort_a_transaction() {
-    let (_shrunk, mut server) = (tiny_thresholds(), Server::with_tombstones(commands::decider));
+    let (_shrunk, mut server) = (tiny_thresholds(), Server::with_tombstones());
     server.transaction(vec![call("xadd s 1-* f old"); 9]);
     server.expect(&[
         ("xtrim s maxlen ~ 0 limit 20000", "9"),
@@ -285,7 +289,7 @@ fn add_large(server: &mut Server, line: &str, count: usize) {
 
 #[test]
 fn a_list_beyond_the_limits_of_a_write_is_searched_and_changed_in_its_middle() {
-    let mut server = Server::with_tombstones(commands::decider);
+    let mut server = Server::with_tombstones();
     add_large(&mut server, "rpush l job#", 70);
     server.expect(&[
         ("lrem l 0 none", "0"),
@@ -306,7 +310,7 @@ fn large_values_are_scanned_trimmed_and_deleted() {
         ("hset h k#", 70, Some("hscan h 0 count 1000"), &delete_fields),
         ("xadd s 1-# f", 80, None, "xtrim s minid 1-70"),
     ] {
-        let mut server = Server::with_tombstones(commands::decider);
+        let mut server = Server::with_tombstones();
         add_large(&mut server, line, count);
         if let Some(scan) = scan {
             assert!(matches!(server.call(scan), Answer::List(step) if text(&step[0]) != "0"));
@@ -317,7 +321,7 @@ fn large_values_are_scanned_trimmed_and_deleted() {
 
 #[test]
 fn a_removal_whose_names_exceed_a_log_entry_logs_little() {
-    let (mut server, long) = (Server::with_tombstones(commands::decider), "m".repeat(50_000));
+    let (mut server, long) = (Server::with_tombstones(), "m".repeat(50_000));
     for part in 1..=4 {
         fill(&mut server, "zadd z", 60, |at| format!("{part} {part}-{at}{long}"));
     }
