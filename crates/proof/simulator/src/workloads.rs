@@ -9,7 +9,7 @@ pub(crate) mod files;
 mod jobs;
 mod keys;
 mod members;
-mod redis;
+pub(crate) mod redis;
 pub(crate) mod roster;
 mod slots;
 mod sql;

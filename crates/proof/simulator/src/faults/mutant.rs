@@ -13,6 +13,7 @@ use crate::faults::mutant_worlds::{coups, shape_for};
 use crate::faults::slot_worlds;
 use crate::feature::Feature;
 use crate::swarm::Swarm;
+use crate::workloads::redis;
 use determinism::{Chance, MILLISECOND, SECOND};
 use mutants::Bug;
 
@@ -90,7 +91,7 @@ impl Mutant {
             Mutant::NestedUnchecked | Mutant::ReadUnchecked => &[Feature::ACCOUNTS],
             Mutant::Core(Bug::LeaseKeptInTransfer) => &[Feature::HANDOVERS],
             Mutant::Core(Bug::NestedUncompared) => &[Feature::COUNTERS],
-            Mutant::Core(Bug::PendingUnread | Bug::WatchIgnored) => &[Feature::STRUCTURES],
+            Mutant::Core(bug) if !redis::features_of(bug).is_empty() => redis::features_of(bug),
             Mutant::Core(Bug::BufferedLost | Bug::OneClockFollowed) => &[Feature::WORKFLOWS],
             Mutant::Core(
                 Bug::LaterCompletionWins

@@ -18,6 +18,7 @@ pub(crate) const fn features(bug: Bug) -> &'static [Feature] {
         | Bug::LastPassSkipped
         | Bug::RangeClockDropped
         | Bug::StampsRestart
+        | Bug::MovedBytesForgotten
         | Bug::UnsettledWriteFollows
         | Bug::SourceDeletesEarly => &[Feature::SLOTS],
         Bug::ReadIgnoresFence | Bug::OldAttemptTaken => &[Feature::SLOTS, Feature::STALLED_MOVERS],

@@ -1,5 +1,6 @@
 //! Redis: clients send commands, which a leader decides.
 
+mod cache_client;
 mod command_client;
 mod watch_client;
 
@@ -9,21 +10,39 @@ use crate::cluster::world::World;
 use crate::faults::mutant::Mutant;
 use crate::feature::Feature;
 use crate::mark::Mark;
+use crate::workloads::redis::cache_client::{CacheClient, cache_decider};
 use crate::workloads::redis::command_client::{CommandClient, StructureJudge};
 use crate::workloads::redis::watch_client::WatchClient;
 use crate::workloads::roster::Roster;
 use crate::workloads::tallies::tally_violation;
 use crate::workloads::{Committed, Workload};
 use clocks::GroupId;
+use commands::Layout;
+use mutants::Bug;
 use std::collections::{BTreeMap, BTreeSet};
 use store::Kind;
+use structures::Reader;
 
 impl Feature {
     /// Commands of Redis are decided by a leader.
     pub const STRUCTURES: Feature = Feature::new(23, "Structures", 20).busy();
+    /// One of its databases is a cache that evicts.
+    pub const CACHES: Feature = Feature::new(75, "Caches", 50);
+}
+
+/// Features that must be on for a bug to show. None if it is no bug of Redis' commands.
+pub(crate) const fn features_of(bug: Bug) -> &'static [Feature] {
+    match bug {
+        Bug::PendingUnread | Bug::WatchIgnored => &[Feature::STRUCTURES],
+        Bug::OverwrittenKeyCounts | Bug::LastingKeyEvicted => {
+            &[Feature::STRUCTURES, Feature::CACHES]
+        }
+        _ => &[],
+    }
 }
 
 const COMMAND_CLIENTS: usize = 5;
+const CACHE_CLIENTS: usize = 2;
 const WATCH_CLIENTS: usize = 3;
 
 /// What was acknowledged in each group.
@@ -36,17 +55,28 @@ pub(super) struct Redis;
 
 impl Workload for Redis {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::STRUCTURES]
+        &[Feature::STRUCTURES, Feature::CACHES]
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
         let is_used = features.contains(&Feature::STRUCTURES);
-        is_used.then(|| structures::kind(commands::decider)).into_iter().collect()
+        let decider =
+            if features.contains(&Feature::CACHES) { cache_decider } else { commands::decider };
+        is_used.then(|| structures::kind(decider)).into_iter().collect()
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
         roster.add(Feature::STRUCTURES, COMMAND_CLIENTS, CommandClient::new);
         roster.add(Feature::STRUCTURES, WATCH_CLIENTS, |_, rng| WatchClient::new(rng));
+        if roster.features.contains(&Feature::STRUCTURES) {
+            roster.add(Feature::CACHES, CACHE_CLIENTS, CacheClient::new);
+        }
+    }
+
+    fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
+        if !drawn.contains(&Feature::STRUCTURES) {
+            drawn.remove(&Feature::CACHES);
+        }
     }
 
     fn on_committed(
@@ -68,8 +98,16 @@ impl Workload for Redis {
                 judge.check_queue(&seen)?;
                 tally_violation(group, judge.tally.ended(seen.counters[0]))?;
                 tally_violation(group, judge.watched.ended(watch_client::sum(&state, group)))?;
+                let reader = Reader::open(&state.0, group).expect("memory does not fail");
+                check_bytes(&reader, Layout::Databases)?;
             }
         }
         Ok(())
     }
+}
+
+pub(crate) fn check_bytes(reader: &Reader, layout: Layout) -> Result<(), Violation> {
+    let found = commands::find_miscount(reader, layout).expect("memory does not fail");
+    let invariant = "counted bytes equal a recount";
+    found.map_or(Ok(()), |miscount| Err(Violation { invariant, detail: format!("{miscount:?}") }))
 }

@@ -125,6 +125,12 @@ macro_rules! recorded {
                 Mutant::Core(Bug::PendingUnread), 0, "what is counted is counted once";
             fn a_watched_key_that_is_not_compared_is_caught() =
                 Mutant::Core(Bug::WatchIgnored), 0, "what is counted is counted once";
+            fn bytes_of_an_overwritten_key_that_still_count_are_caught() =
+                Mutant::Core(Bug::OverwrittenKeyCounts), 0, "counted bytes equal a recount";
+            fn bytes_that_a_moving_range_forgets_are_caught() =
+                Mutant::Core(Bug::MovedBytesForgotten), 0, "counted bytes equal a recount";
+            fn an_evicted_key_without_a_deadline_is_caught() =
+                Mutant::Core(Bug::LastingKeyEvicted), 0, "only what the policy allows is evicted";
             fn a_signal_that_is_lost_with_a_task_s_time_is_caught() =
                 Mutant::Core(Bug::BufferedLost), 0, "a workflow has each signal once";
             fn a_date_that_follows_one_clock_is_caught() =

@@ -1,12 +1,14 @@
 //! Shadow Groups: the judge applies the committed entries of each group itself, one at a time. So
 //! it sees a range exactly at its fence and at its takeover (`checkers::ownership`).
 
-use super::kind;
+use super::{TAGS, kind, range_of};
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use crate::workloads::Committed;
+use crate::workloads::redis::check_bytes;
 use checkers::ownership::{self, Contents, Ownership};
 use clocks::GroupId;
+use commands::Layout;
 use commands::ranges::{self, Phase, RangeRecord};
 use consensus::{Entry, Payload};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +64,9 @@ impl ShadowGroups {
                 let before = shadow.records.insert(range, after).unwrap_or_default();
                 let step = Step { group, range, before, after };
                 violation(step.tell(&mut self.ownership, &reader))?;
+                if step.mark() == Some(Mark::RangeMoved) && TAGS.map(range_of).contains(&range) {
+                    check_bytes(&reader, Layout::Ranges)?;
+                }
                 step.mark().into_iter().for_each(|mark| marks.reach(mark));
             }
         }
