@@ -63,6 +63,15 @@ impl FreeSpace {
         Ok(status.f_bavail.saturating_mul(status.f_frsize))
     }
 
+    /// As [`FreeSpace::left_beside`], with the space that running merges will give back.
+    fn left_after_merges(&self, engine: &dyn Engine) -> Result<u64, String> {
+        let left = self.left_beside(engine)?;
+        let faked = injected().and_then(|faults| faults.free_bytes(real_monotonic_now()));
+        let room = engine.room_before(Shortage::Keys);
+        let is_known = room > 0 && faked.is_none() && self.pretended.is_none();
+        Ok(if is_known { left.max(room.saturating_add(self.reserve_bytes)) } else { left })
+    }
+
     /// What waits in memory takes its room soon, and must find it.
     pub(crate) fn left_beside(&self, engine: &dyn Engine) -> Result<u64, String> {
         Ok(self.measure()?.saturating_sub(engine.memory().buffer_bytes))
@@ -72,7 +81,7 @@ impl FreeSpace {
     async fn running_short(&self, engine: &dyn Engine, before: Shortage) {
         let is_short = |free| Shortage::of(free, self.reserve_bytes, before) > Shortage::None;
         while before == Shortage::None
-            && let Ok(free) = self.left_beside(engine)
+            && let Ok(free) = self.left_after_merges(engine)
             && is_short(free.saturating_sub(INTERVAL_BYTES_MAX))
         {
             if is_short(free) {
@@ -90,7 +99,7 @@ impl FreeSpace {
         let (mut looks, mut answered) = (quota.looks(), 0);
         loop {
             let wanted = looks.borrow_and_update().wanted;
-            match self.left_beside(engine) {
+            match self.left_after_merges(engine) {
                 Ok(free) => {
                     quota.note_room(free.saturating_sub(self.reserve_bytes));
                     let now = Shortage::of(free, self.reserve_bytes, shortage);

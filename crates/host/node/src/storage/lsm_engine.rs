@@ -170,6 +170,8 @@ struct Chores {
     without_room: Option<Instant>,
     /// When damage has prevented a merge that is still to be done.
     met_damage: Option<Instant>,
+    /// While tables are merged: the bytes of table files that were not in use before that.
+    unused_before_merge: Option<u64>,
     /// At the last merge that freed space, all deleted data was in tables below this number.
     deleted_below: u64,
     /// The mark of a snapshot for which that merge had to keep deleted data.
@@ -335,7 +337,7 @@ impl Engine for LsmEngine {
         // If the disk cannot be asked, it tells so on the next write.
         let free = shared.free_bytes().unwrap_or(u64::MAX);
         let taken = shared.memtable().bytes() + shortage.begins_below(shared.limits.reserve_bytes);
-        free.saturating_sub(taken)
+        free.saturating_add(shared.borrowed_bytes(free)).saturating_sub(taken)
     }
 
     fn reclaim(&self) {

@@ -1,4 +1,4 @@
-//! The quota of etcd keys: above it, writes that add keys are refused until compaction and
+//! The quota of the state of etcd: above it, writes that add keys are refused until compaction and
 //! deletions have made room. A node that serves only etcd counts the files of its state, as etcd
 //! does. Other services share these files, so beside them it counts the logical bytes of the keys.
 //!

@@ -72,6 +72,7 @@ impl Shared {
         let met_damage = lock(&self.chores).met_damage;
         let is_damaged = met_damage.is_some_and(|at| at.elapsed() < DAMAGE_INTERVAL);
         let repairs = self.damage.repairs();
+        self.begin_borrowing();
         let merged = self.written_behind(|| {
             if is_damaged {
                 return self.flush_sealed().map(|()| Reclaimed::Damaged);
@@ -85,6 +86,7 @@ impl Shared {
             }
         });
         self.delete_unfinished();
+        self.end_borrowing();
         let without_room = match merged {
             Ok(reclaimed) => {
                 let mut chores = lock(&self.chores);

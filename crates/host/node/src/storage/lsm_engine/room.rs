@@ -14,7 +14,7 @@ use std::fs::OpenOptions;
 use std::io::{Error, ErrorKind};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use store::EngineError;
+use store::{EngineError, Shortage};
 
 /// Why the engine could not change its tables.
 pub(super) enum Failure {
@@ -165,6 +165,35 @@ impl Shared {
             }
         }
         drop(flushing);
+    }
+
+    pub(super) fn begin_borrowing(&self) {
+        let unused = self.unused_table_bytes();
+        lock(&self.chores).unused_before_merge = Some(unused);
+    }
+
+    pub(super) fn end_borrowing(&self) {
+        lock(&self.chores).unused_before_merge = None;
+    }
+
+    /// The space that running merges hold beside the tables in use. They give it back whether they
+    /// succeed or not, so it need not stop clients. Zero if the disk is far from short, or if the
+    /// log and flushes have used up half of what merges leave them.
+    pub(super) fn borrowed_bytes(&self, free: u64) -> u64 {
+        let plenty = Shortage::Streams.begins_below(self.limits.reserve_bytes).saturating_mul(2);
+        if !(held_back(&self.limits) / 2..plenty).contains(&free) {
+            return 0;
+        }
+        let before = lock(&self.chores).unused_before_merge;
+        before.map_or(0, |before| self.unused_table_bytes().saturating_sub(before))
+    }
+
+    /// Tables that are being written, or that were replaced and are not deleted yet.
+    fn unused_table_bytes(&self) -> u64 {
+        let files = std::fs::read_dir(self.tree.tree_config().path.join(TABLES));
+        let files = files.into_iter().flatten().flatten();
+        let all: u64 = files.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+        all.saturating_sub(self.tables().bytes)
     }
 
     pub(super) fn free_bytes(&self) -> Result<u64, EngineError> {

@@ -136,3 +136,18 @@ fn deletions_free_space_a_few_tables_at_a_time() {
     drop(engine);
     assert_eq!(everything(&*open(directory.path()).snapshot()), left);
 }
+
+/// Trap: a merge takes the reserve for a moment, and clients are rejected meanwhile.
+#[test]
+fn only_the_files_of_a_running_merge_count_as_free() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = without_merges(directory.path(), EngineLimits { reserve_bytes: 8000, ..TINY });
+    let write =
+        |name, bytes| std::fs::write(directory.path().join(TABLES).join(name), vec![0; bytes]);
+    write("900", 700).expect("a table that a snapshot keeps");
+    engine.shared.begin_borrowing();
+    write("901", 5000).expect("the output of the merge");
+    assert_eq!([1000, 999].map(|free| engine.shared.borrowed_bytes(free)), [5000, 0]);
+    engine.shared.end_borrowing();
+    assert_eq!(engine.shared.borrowed_bytes(1000), 0);
+}
