@@ -16,7 +16,7 @@ use cluster::Command;
 use cluster::limits::BUDGET_NAME_BYTES_MAX;
 use ledger::Ledger;
 use replica::RequestError;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -147,8 +147,7 @@ impl NodeHandle {
         if owners.peek().is_none() || name.ends_with('*') {
             let prefixes = services.iter().filter_map(|service| service.accounting.prefix);
             let mut names: Vec<_> = services.iter().map(|one| one.name.to_owned()).collect();
-            names.extend(prefixes.map(|prefix| format!("{prefix}NAME")));
-            names.dedup();
+            names.extend(prefixes.map(|prefix| format!("{prefix}NAME")).collect::<BTreeSet<_>>());
             let names = names.join(", ");
             return Err(format!("{name:?} cannot have a budget; use {names} or {STATE}"));
         }
@@ -207,6 +206,13 @@ impl NodeHandle {
         let ledger = self.shared.budgets.ledger();
         let names = ledger.services.iter().map(|service| service.name);
         names.filter(|name| ledger.gives_way_at(name) == Some(Shortage::Streams)).collect()
+    }
+
+    /// The shortage of disk space at which a service stops growing. `None` while there is little
+    /// data.
+    #[must_use]
+    pub fn gives_way_at(&self, service: &str) -> Option<Shortage> {
+        self.shared.budgets.ledger().gives_way_at(service)
     }
 
     /// The logical bytes under the name of a service or resource, as last measured.

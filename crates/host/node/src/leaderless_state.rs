@@ -5,7 +5,7 @@
 //! of members. The protocol between members has one such channel, so a node hosts one such state.
 
 use crate::service::Service;
-use crate::{Journals, MemberList, NodeHandle};
+use crate::{Accounting, Journals, MemberList, NodeHandle};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, NodeId, WallTime};
 use diagnosis::AvailableReport;
@@ -23,6 +23,9 @@ pub const ANSWER_BYTES_MAX: usize = peer::limits::FRAME_BYTES_MAX - 64;
 /// What the node asks of such a state.
 pub trait LeaderlessState: Send + Sync {
     fn place(&self) -> StatePlace;
+
+    /// For budgets, it is a service with the name and the group of its place.
+    fn accounting(&self) -> Accounting;
 
     /// The consistent core has applied an entry. Reads rely on it only after this call.
     fn on_members(&self, list: &MemberList);

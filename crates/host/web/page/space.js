@@ -189,7 +189,7 @@ function budgetTable() {
       { title: "Size", kind: "number", cell: size },
       { title: "Budget", kind: "short", cell: share },
       { title: "When full", kind: "short", cell: action },
-      { title: "Rejected here", kind: "number", cell: ({ rejected }) => count(rejected) },
+      { title: "Rejected", kind: "number", cell: ({ rejected }) => count(rejected) },
       { title: "Evicted", kind: "number", cell: ({ evicted }) => count(evicted) },
     ],
   });

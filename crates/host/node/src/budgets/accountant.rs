@@ -6,6 +6,7 @@
 
 use super::ledger::{Ledger, STATE, ServiceUsage};
 use super::{Accounting, UsageMeter};
+use crate::leaderless_state::leaderless;
 use crate::runtime::supervisor;
 use crate::service::{KEYS, service_of_kind};
 use crate::{NodeHandle, Service, processor_time};
@@ -98,7 +99,12 @@ pub(super) fn accounted(services: &[Service]) -> Vec<ServiceUsage> {
             groups: BTreeMap::new(),
         })
     };
-    [&keys].into_iter().chain(services).filter_map(empty).collect()
+    let alone = leaderless(services).map(|state| Service {
+        accounting: Some(state.accounting()),
+        is_outside_quota: true,
+        ..Service::named(state.place().name)
+    });
+    [&keys].into_iter().chain(services).chain(&alone).filter_map(empty).collect()
 }
 
 fn key_meter() -> UsageMeter {
@@ -122,15 +128,19 @@ fn measure(
         // In the previous release the quota covers all services. Finalization stores this budget.
         budgets.insert(STATE.to_owned(), Budget { limit: Some(quota), ..Budget::default() });
     }
+    let services = &node.shared.services;
+    let mut groups = vec![(KEYS, GroupId::KEYSPACE)];
+    groups.extend(founded.values().map(|one| (service_of_kind(services, one.kind), one.id)));
+    if !core.available_databases()?.is_empty() {
+        groups.extend(leaderless(services).map(|state| (state.place().name, state.place().group)));
+    }
     drop(core);
     let is_forced = refreshes != last.refreshes || budgets != last.budgets;
     for meter in meters {
         let name = meter.usage.name;
-        let own =
-            founded.values().filter(|one| service_of_kind(&node.shared.services, one.kind) == name);
-        for group in own.map(|one| one.id).chain((name == KEYS).then_some(GroupId::KEYSPACE)) {
+        for (_, group) in groups.iter().filter(|(service, _)| *service == name) {
             let unknown = || Arc::new(Usage { is_counting: true, ..Usage::default() });
-            meter.usage.groups.entry(group).or_insert_with(unknown);
+            meter.usage.groups.entry(*group).or_insert_with(unknown);
         }
         let is_enforcing = node.own_shortage() > Shortage::None
             || (name == KEYS && quota > 0)
@@ -191,7 +201,8 @@ impl Meter {
                 let Ok(mut usage) = (self.step)(node, *group) else { break };
                 keep_largest(&mut usage, budgets);
                 *known = Arc::new(usage);
-                if !known.is_counting {
+                // A leaderless state changes without applying entries.
+                if !known.is_counting && applied[0] > 0 {
                     self.measured.insert(*group, (begun, applied));
                 }
                 if !known.is_counting || begun.elapsed() >= STEPS_TIME {

@@ -5,7 +5,7 @@ use clocks::{LogIndex, Monotonic, NodeId, WallTime};
 use leaderless::Question;
 use merging::ChangedKey;
 use std::collections::BTreeSet;
-use store::StoreFailure;
+use store::{BudgetExceeded, Shortage, StoreFailure};
 
 /// The member that a keeper runs at. An error stops the keeper, and its member.
 pub trait Host {
@@ -23,6 +23,16 @@ pub trait Host {
 
     /// Returns once a batch is durable.
     fn sync(&mut self, batch: &Bytes) -> Result<(), StoreFailure>;
+
+    /// The shortage of disk space from which clients can only delete.
+    fn gives_way_at(&self) -> Shortage {
+        Shortage::Streams
+    }
+
+    /// Checks that a database may grow. An error rejects only the client's calls.
+    fn check_budgets(&self, _database: u8) -> Result<(), BudgetExceeded> {
+        Ok(())
+    }
 
     /// Whether a client listens for changed keys.
     fn has_listeners(&self) -> bool;

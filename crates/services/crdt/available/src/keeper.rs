@@ -9,7 +9,7 @@ use crate::refusals::{FEW_MEMBERS, FULL, LEAVING, MENDING, NO_COPIES, NO_COPY, N
 use crate::{Done, Host, Input, Ran, Salvage};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
-use commands::{Answer, AvailableProgram};
+use commands::{Answer, AvailableProgram, Call};
 use leaderless::{Dot, Exchange, Question, Step, Vector};
 use merging::limits::{COMPARED_AT_ONCE, LOG_BYTES_MAX};
 use merging::{Merger, Start, SyncedBatch};
@@ -253,23 +253,32 @@ impl<H: Host> Keeper<H> {
     }
 
     /// Why a program cannot run now.
-    fn refusal(&self, program: &AvailableProgram, copies: usize) -> Option<&'static str> {
+    fn refusal(&self, program: &AvailableProgram, copies: usize) -> Option<String> {
         if !self.merger.is_ready() {
-            return Some(NO_COPY);
+            return Some(NO_COPY.to_owned());
         }
         if self.salvage.is_mending(&self.host) {
-            return Some(MENDING);
+            return Some(MENDING.to_owned());
         }
         if self.is_leaving(self.host.now()) {
-            return Some(LEAVING);
+            return Some(LEAVING.to_owned());
         }
         if copies > self.electorate.members.len() {
-            return Some(FEW_MEMBERS);
+            return Some(FEW_MEMBERS.to_owned());
         }
         match program.frees_space() {
-            true => (!self.may_delete()).then_some(FULL),
-            false => (!self.has_room(Shortage::Streams)).then_some(NO_SPACE),
+            true => (!self.may_delete()).then(|| FULL.to_owned()),
+            false => self.growth_refusal(program.calls()),
         }
+    }
+
+    /// Why calls that may add data cannot run now.
+    pub(crate) fn growth_refusal(&self, calls: &[Call]) -> Option<String> {
+        if !self.has_room(self.host.gives_way_at()) {
+            return Some(NO_SPACE.to_owned());
+        }
+        let exceeded = calls.iter().find_map(|call| self.host.check_budgets(call.index()).err())?;
+        Some(format!("OOM {exceeded}"))
     }
 
     /// Takes an answer. `round` is that of a quorum call, or 0. Returns false if it was of no use.
@@ -307,7 +316,7 @@ impl<H: Host> Keeper<H> {
             }
             let Some((mut program, copies, sender)) = self.running.pop_front() else { break };
             if let Some(why) = self.refusal(&program, copies) {
-                H::reply(sender, Err(why.to_owned()));
+                H::reply(sender, Err(why));
                 continue;
             }
             bytes += program.weight();

@@ -1,7 +1,7 @@
 //! The keeper's part in quorum calls: it runs the programs of clients between the two questions
 //! to a quorum (`leaderless`).
 
-use crate::refusals::{FULL, NO_COPY, NO_QUORUM, NO_SPACE, NOT_SETTLED};
+use crate::refusals::{FULL, NO_COPY, NO_QUORUM, NOT_SETTLED};
 use crate::{Done, Host, Keeper, Ran, Urgent};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId};
@@ -99,7 +99,7 @@ impl<H: Host> Keeper<H> {
                 Work::Run { program, ran, .. } => {
                     if let Some(why) = self.refuses(program) {
                         if let Work::Run { done, .. } = call.work {
-                            H::reply(done, Err(why.to_owned()));
+                            H::reply(done, Err(why));
                         }
                         continue;
                     }
@@ -114,10 +114,10 @@ impl<H: Host> Keeper<H> {
         Ok(())
     }
 
-    fn refuses(&self, program: &ViewProgram) -> Option<&'static str> {
+    fn refuses(&self, program: &ViewProgram) -> Option<String> {
         match program.frees_space() {
-            true => (!self.may_delete()).then_some(FULL),
-            false => (self.engine.room_before(Shortage::Streams) == 0).then_some(NO_SPACE),
+            true => (!self.may_delete()).then(|| FULL.to_owned()),
+            false => self.growth_refusal(program.calls()),
         }
     }
 

@@ -7,6 +7,8 @@ pub const ENTRY_BYTES_MAX: usize = 14 << 20;
 pub const ANSWER_BYTES: usize = 256 << 10;
 /// Bytes of the log that are read for one answer. Other reads of members wait meanwhile.
 pub(crate) const SCANNED_BYTES: usize = 4 << 20;
+/// Most elements that one step of [`crate::DatabaseSizes`] reads.
+pub(crate) const COUNTED_ELEMENTS: usize = 2048;
 /// The log keeps at most so much for members that are away. After that, they compare their states
 /// with others.
 pub const LOG_BYTES_MAX: u64 = 1 << 30;

@@ -168,7 +168,8 @@ impl AvailableProgram {
         AvailableProgram { marks: true, ..self }
     }
 
-    pub(crate) fn calls(&self) -> &[Call] {
+    #[must_use]
+    pub fn calls(&self) -> &[Call] {
         &self.calls
     }
 

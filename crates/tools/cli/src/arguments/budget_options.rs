@@ -22,8 +22,8 @@ pub enum BudgetTask {
     List,
     /// Set or replace a budget.
     Set {
-        /// A service (keys, topics, tables, redis, slots, workflows, files), or database:NAME,
-        /// topic:NAME, bucket:NAME or namespace:NAME.
+        /// A service (keys, topics, tables, redis, redis-cluster, available, workflows, files), or
+        /// database:NAME, topic:NAME, bucket:NAME or namespace:NAME.
         name: String,
         /// Such as 500MiB, 20GiB or 1TB.
         #[arg(value_parser = parse_limit)]

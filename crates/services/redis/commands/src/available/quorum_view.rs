@@ -96,6 +96,11 @@ impl ViewProgram {
         self.0.frees_space()
     }
 
+    #[must_use]
+    pub fn calls(&self) -> &[Call] {
+        self.0.calls()
+    }
+
     /// # Errors
     /// The node must stop.
     pub fn run(

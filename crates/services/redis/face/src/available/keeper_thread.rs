@@ -1,5 +1,6 @@
 //! The thread that runs the keeper (`available`), with the node's clocks, journal and channel.
 
+use super::node_hooks::SERVICE;
 use super::salvage::{self, open_journal};
 use super::{Available, Input, Message};
 use available::{Electorate, Host, Keeper, KeyChanges, Limits, Urgent};
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
-use store::{EngineError, Flushed, StoreFailure};
+use store::{BudgetExceeded, EngineError, Flushed, Shortage, StoreFailure};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Inputs of one batch. What follows them waits for the next one.
@@ -178,6 +179,14 @@ impl Host for NodeHost {
 
     fn sync(&mut self, batch: &Bytes) -> Result<(), StoreFailure> {
         self.journal.add(batch).map_err(|error| failed(&error))
+    }
+
+    fn gives_way_at(&self) -> Shortage {
+        self.node.gives_way_at(SERVICE).unwrap_or(Shortage::Streams)
+    }
+
+    fn check_budgets(&self, database: u8) -> Result<(), BudgetExceeded> {
+        self.node.check_budgets(SERVICE, Some(&database.to_string()))
     }
 
     fn has_listeners(&self) -> bool {

@@ -8,8 +8,8 @@ use clocks::{NodeId, WallTime};
 use diagnosis::AvailableReport;
 use merging::salvage::may_be_batch;
 use node::{
-    ANSWER_BYTES_MAX, BackupPart, Journals, LeaderlessState, MemberList, NodeHandle, Pending,
-    Release, StatePlace, monotonic_now, wall_now,
+    ANSWER_BYTES_MAX, Accounting, BackupPart, Journals, LeaderlessState, MemberList, NodeHandle,
+    Pending, Release, StatePlace, monotonic_now, wall_now,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -17,12 +17,22 @@ use std::time::Duration;
 use store::{Engine, StoreFailure, WriteBatch};
 use tokio::sync::mpsc::error::TrySendError;
 
+/// Their name in reports and budgets.
+pub(super) const SERVICE: &str = "available";
+
 /// How often the node tries to stop a keeper with many inputs.
 const STOP_INTERVAL: Duration = Duration::from_millis(1);
 
 impl LeaderlessState for Available {
     fn place(&self) -> StatePlace {
-        StatePlace { name: "available", group: merging::GROUP, code: merging::CODE }
+        StatePlace { name: SERVICE, group: merging::GROUP, code: merging::CODE }
+    }
+
+    fn accounting(&self) -> Accounting {
+        Accounting::rejecting(Some("database:"), || {
+            let mut sizes = merging::DatabaseSizes::default();
+            Box::new(move |node, _| sizes.step(&*node.own_engine().snapshot()))
+        })
     }
 
     fn on_members(&self, list: &MemberList) {
