@@ -107,7 +107,12 @@ impl LogMachine {
     }
 
     fn shortage_by_size(&self, group: GroupId) -> Option<Shortage> {
-        self.storage_policies.get(&group)?.gives_way_at
+        if let Some(policy) = self.storage_policies.get(&group) {
+            return policy.gives_way_at;
+        }
+        // A group that was founded since the last measurement is still small.
+        let are_ranked = self.storage_policies.values().any(|one| one.gives_way_at.is_some());
+        self.shortage_by_kind(group).filter(|_| are_ranked).map(|_| Shortage::Tables)
     }
 
     fn shortage_by_kind(&self, group: GroupId) -> Option<Shortage> {

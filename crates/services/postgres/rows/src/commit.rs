@@ -1,7 +1,9 @@
 //! Commit: everything that a transaction asks of the state machine, in one command.
 
 use crate::Span;
-use crate::limits::{ABANDONED_STORAGES, FIXED_STORAGES, SHARED_STORAGES, STORAGE_BYTES};
+use crate::limits::{
+    ABANDONED_STORAGES, BOOKKEEPING_STORAGES, FIXED_STORAGES, SHARED_STORAGES, STORAGE_BYTES,
+};
 use bytes::Bytes;
 use clocks::GroupId;
 
@@ -72,7 +74,10 @@ impl Commit {
         let puts = || self.writes.iter().filter(|write| write.value.is_some());
         let is_fixed = |write: &Write| write.key[..] < FIXED_STORAGES.to_be_bytes()[..];
         let abandons = |write: &Write| write.key.starts_with(&ABANDONED_STORAGES.to_be_bytes());
-        puts().next().is_none()
+        let is_bookkeeping = |write: &Write| {
+            BOOKKEEPING_STORAGES.iter().any(|storage| write.key.starts_with(&storage.to_be_bytes()))
+        };
+        puts().all(is_bookkeeping)
             || matches!(&self.writes[..], [only] if is_shared(&only.key))
             || (puts().all(is_fixed) && puts().any(abandons))
     }

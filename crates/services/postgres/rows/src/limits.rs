@@ -38,6 +38,9 @@ pub const SHARDS_MAX: usize = 4096;
 pub const CLEARED_AT_ONCE: usize = 4096;
 /// Rows of storages below this one stay in the first group.
 pub const FIXED_STORAGES: u32 = 16;
+/// Storages with a few rows that are only overwritten: the outbox's rounds, the guards of locks,
+/// and the mark of removed notifications. Backlogs cannot drain without writing them.
+pub(crate) const BOOKKEEPING_STORAGES: [u32; 3] = [8, 10, 12];
 /// Most transactions that have reserved rows of a group.
 pub const RESERVATIONS_MAX: usize = 64;
 /// Most spans of rows that one transaction has reserved in a group. Further ones are ignored.

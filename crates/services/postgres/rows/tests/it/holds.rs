@@ -80,3 +80,17 @@ fn on_a_short_disk_a_hold_can_only_end_or_serve_a_deletion() {
     assert!(!deleting.needs().takes_space);
     assert_eq!((renewal.feature_level, end.feature_level), (STAGES_LEVEL, STAGES_LEVEL));
 }
+
+#[test]
+fn on_a_short_disk_tables_can_be_dropped_and_the_outbox_drains() {
+    let takes_space = |storages: &[u8]| {
+        let put = |storage: &u8| rows::Write {
+            key: vec![0, 0, 0, *storage].into(),
+            value: Some("v".into()),
+        };
+        let writes = storages.iter().map(put).collect();
+        Command::Commit(rows::Commit { writes, ..Default::default() }).needs().takes_space
+    };
+    assert!(!takes_space(&[1, 3, 5]) && !takes_space(&[8]));
+    assert!(takes_space(&[1, 3]) && takes_space(&[1, 5, 20]) && takes_space(&[6, 8]));
+}
