@@ -133,7 +133,7 @@ def succeeds(write):
 
 
 def writes_return_once_a_full_disk_has_space_again():
-    """Records are refused first and keys last, so each kind gets a part of the disk."""
+    """Records and rows are refused first, and keys once they are the largest service."""
     with start(3, "--reserve-mib", RESERVE_MIB, disk_mib=DISK_MIB) as cluster:
         kinds = {kind.__name__: kind(cluster) for kind in (big_records, big_rows, big_keys)}
         for write, _ in kinds.values():

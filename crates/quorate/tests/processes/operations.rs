@@ -1,6 +1,8 @@
 //! Operations on a running cluster with the built binary: quota, auto-compaction, and restarts of
 //! one member after the other.
 
+mod budgets;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

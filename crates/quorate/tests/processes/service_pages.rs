@@ -232,7 +232,8 @@ fn padding_is_bounded(site: &Site) {
 }
 
 /// Questions whose answers name something of each team.
-const QUESTIONS: [&str; 7] = [
+const QUESTIONS: [&str; 8] = [
+    "budgets",
     "topics",
     "topics.space",
     "topics.names",
@@ -248,6 +249,7 @@ fn a_user_sees_only_what_the_rights_cover() {
     let site = Site::start("1", 2420);
     for team in ["mine", "theirs"] {
         site.terminal.done(&format!("topics create {team}"));
+        site.terminal.done(&format!("budget set topic:{team} 1GiB"));
         site.sql(&format!("create database {team}"));
         let mut session =
             SqlSession::open_in(&site.members[0].postgres, team).expect("it is there");
@@ -278,7 +280,7 @@ fn a_user_sees_only_what_the_rights_cover() {
         let seen = ann.answer(question).to_string();
         assert!(!seen.contains("theirs"), "{question}: {seen}");
     }
-    QUESTIONS[..6].iter().for_each(|question| ann.await_text(question, "mine"));
+    QUESTIONS[..7].iter().for_each(|question| ann.await_text(question, "mine"));
     assert_eq!(ann.all_pages("keys?prefix=").1, 1, "it is read once, and no other one is counted");
     assert_eq!(ann.answer("workflows")["namespaces"], json!([]));
     assert_eq!(ann.answer("redis.space")["items"].as_array().map(Vec::len), Some(1));

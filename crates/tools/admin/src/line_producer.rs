@@ -112,9 +112,14 @@ impl LineProducer<'_> {
         let give_up = Instant::now() + PATIENCE;
         loop {
             let answer = self.leaders.ask(partition, &request).await;
+            let first = answer.as_ref().ok().and_then(|all| all.responses.first());
+            let why =
+                first.and_then(|topic| topic.partition_responses.first()?.error_message.clone());
             match answer.and_then(|answer| appended(&answer)) {
                 Ok(_) | Err(Failure::Refused(ResponseError::DuplicateSequenceNumber)) => break,
-                Err(Failure::Refused(error)) => return Err(refusal(self.topic, error, None)),
+                Err(Failure::Refused(error)) => {
+                    return Err(refusal(self.topic, error, why.as_deref()));
+                }
                 Err(failure) if Instant::now() > give_up => return Err(failure.to_string()),
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }

@@ -38,6 +38,8 @@ macro_rules! calls {
 }
 
 calls! {
+    "DeleteWorkflowExecution",
+        DeleteWorkflowExecutionRequest, DeleteWorkflowExecutionResponse, false;
     "DescribeNamespace", DescribeNamespaceRequest, DescribeNamespaceResponse, false;
     "DescribeTaskQueue", DescribeTaskQueueRequest, DescribeTaskQueueResponse, false;
     "GetClusterInfo", GetClusterInfoRequest, GetClusterInfoResponse, false;

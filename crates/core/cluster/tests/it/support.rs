@@ -40,7 +40,7 @@ impl Core {
         Core { engine, machine: machine.expect("the state is readable"), sequence: 0 }
     }
 
-    fn apply(&mut self, command: Bytes) -> store::Outcome {
+    pub(crate) fn apply(&mut self, command: Bytes) -> store::Outcome {
         self.sequence += 1;
         let envelope = Envelope {
             session: SESSION,

@@ -4,6 +4,7 @@ mod auth;
 mod deleted_generations;
 mod delivery;
 mod envelope;
+mod history_size;
 mod keyspace_view;
 mod lease;
 mod recovery;

@@ -38,6 +38,14 @@ fn steps_and_results_are_bounded_and_each_run_counts_once() {
     assert_eq!(named, (CENSUS_STUCK_NAMED, CENSUS_QUEUES));
     let in_queues: u64 = found.queues.values().map(|queue| queue.without_worker).sum();
     assert_eq!(in_queues + found.others_without_worker, runs);
+
+    let mut sizes = workflows::HistorySizes::default();
+    let [first, second] = [(); 2].map(|()| sizes.step(&server.reader()).expect("it is readable"));
+    let described =
+        (0..runs).filter_map(|run| server.describe(&run.to_string()).workflow_execution_info);
+    let bytes: u64 = described.map(|run| run.history_size_bytes as u64).sum();
+    assert!(first.is_counting && !second.is_counting);
+    assert_eq!(second.named["namespace:default"], bytes);
 }
 
 #[test]
