@@ -36,7 +36,7 @@ groups:
           runbook: docs/operate/troubleshooting.md
 
       # Six hours are enough to delete data or to enlarge the disk. Merges of tables take space and give it back, so the
-      # trend must last. Topics are the first whose writes are refused.
+      # trend must last. The kind "topics" is the first step, which stops the largest services.
       - alert: QuorateDiskFullSoon
         expr: predict_linear(quorate_disk_free_bytes{kind="topics"}[1h], 6 * 3600) < 0
         for: 30m
@@ -54,4 +54,15 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has no space for writes to {{ $labels.kind }}: delete data, or enlarge disk or quota"
+          runbook: docs/operate/troubleshooting.md
+
+      # A tenth leaves time to delete data or to raise the limit. A cache that evicts is meant to be full.
+      - alert: QuorateBudgetNearlyUsed
+        expr: |
+          max by (name) (quorate_storage_used_bytes / ignoring (policy) quorate_budget_limit_bytes{policy="noeviction"}) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.name }} uses over 90 % of its storage budget: delete data, or raise the budget"
           runbook: docs/operate/troubleshooting.md

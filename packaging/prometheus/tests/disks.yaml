@@ -72,3 +72,23 @@ tests:
             exp_annotations:
               summary: "n1 has no space for writes to topics: delete data, or enlarge disk or quota"
               runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_storage_used_bytes{instance="n1",name="topics"}
+        values: 90x10 91x10
+      - series: quorate_budget_limit_bytes{instance="n1",name="topics",policy="noeviction"}
+        values: 100x21
+      - series: quorate_storage_used_bytes{instance="n1",name="redis"}
+        values: 99x21
+      - series: quorate_budget_limit_bytes{instance="n1",name="redis",policy="allkeys-lru"}
+        values: 100x21
+    alert_rule_test:
+      - {alertname: QuorateBudgetNearlyUsed, eval_time: 10m, exp_alerts: []}
+      - alertname: QuorateBudgetNearlyUsed
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, name: topics}
+            exp_annotations:
+              summary: "topics uses over 90 % of its storage budget: delete data, or raise the budget"
+              runbook: docs/operate/troubleshooting.md
