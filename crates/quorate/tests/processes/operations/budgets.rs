@@ -19,7 +19,8 @@ use crate::running::{PATIENCE, Running, Scratch, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
-const FIRST_PORT: usize = 28_400;
+/// Below the ports of all local clusters, whatever their offsets.
+const FIRST_PORT: usize = 2_200;
 const PORTS: [&str; 8] = ["etcd", "peer", "admin", "kafka", "postgres", "redis", "temporal", "s3"];
 const NO_SPACE: &str = "database space exceeded";
 
