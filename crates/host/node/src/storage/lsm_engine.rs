@@ -265,7 +265,7 @@ impl Drop for LsmEngine {
 impl Engine for LsmEngine {
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
         let shared = &*self.shared;
-        shared.wait_for_room()?;
+        shared.wait_for_room(&batch)?;
         self.gaps.write(batch, |batch| {
             let changes = last_changes(batch.changes);
             let deletions = changes.iter().filter(|(_, value)| value.is_none()).count();

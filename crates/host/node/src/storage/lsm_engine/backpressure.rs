@@ -1,23 +1,32 @@
 //! Backpressure: what happens when writes come faster than the background thread stores them.
 //!
 //! While that thread merges, sealed changes gather. At half of their limit a *relief* thread
-//! flushes them. At the limit the writer does so itself, and its clients wait for seconds.
+//! flushes them. At the limit the writer does so itself, and its clients wait for seconds. Each
+//! writing thread first gets a small allowance, so only services with bulk writes wait.
 //!
-//! Invariant: while the disk has room, a writer that finds too many sealed bytes waits for a flush.
+//! Invariant: while the disk has room, sealed bytes exceed their limit by little more than that.
 //! Not here: which tables are merged (`merges`).
 
 use super::room::Failure;
 use super::{ROOM_INTERVAL, Shared, lock};
 use lsm_tree::AbstractTree;
+use std::cell::Cell;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
-use store::EngineError;
+use store::{EngineError, WriteBatch};
 
 /// Without room for a flush, sealed changes may take this many times their usual limit. Then each
 /// write waits for [`ROOM_INTERVAL`].
 const UNFLUSHED_FACTOR: u64 = 4;
+/// The allowance of a thread is one of so many parts of the limit of sealed bytes.
+const ALLOWANCE_PARTS: u64 = 64;
+
+thread_local! {
+    /// Bytes that this thread has written since it last found room.
+    static OVERDRAWN: Cell<u64> = const { Cell::new(0) };
+}
 
 /// The thread that flushes beside a long merge.
 pub(super) struct Relief {
@@ -76,8 +85,19 @@ impl Shared {
 
     /// Holds a writer back until flushes and merges have caught up. On a full disk nothing catches
     /// up, and only deletions and little else are written, so these go on.
-    pub(super) fn wait_for_room(&self) -> Result<(), EngineError> {
+    pub(super) fn wait_for_room(&self, batch: &WriteBatch) -> Result<(), EngineError> {
         let sealed = self.memtable().sealed_bytes();
+        let is_behind = sealed > self.limits.sealed_bytes
+            || self.tables().unmerged > self.limits.unmerged_tables;
+        if !is_behind {
+            OVERDRAWN.set(0);
+            return self.check();
+        }
+        let values = batch.changes.iter().flat_map(|(key, value)| value.iter().chain([key]));
+        OVERDRAWN.set(OVERDRAWN.get() + values.map(|bytes| bytes.len() as u64).sum::<u64>());
+        if OVERDRAWN.get() <= self.limits.sealed_bytes / ALLOWANCE_PARTS {
+            return self.check();
+        }
         if sealed > self.limits.sealed_bytes && lock(&self.chores).without_room.is_none() {
             self.flush_above(self.limits.sealed_bytes)?;
         } else if sealed > self.limits.sealed_bytes.saturating_mul(UNFLUSHED_FACTOR) {

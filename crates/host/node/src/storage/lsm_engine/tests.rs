@@ -319,6 +319,23 @@ fn beside_a_merge_changes_are_flushed_before_a_writer_has_to() {
     assert_eq!(everything(&*engine.snapshot()).len(), 300);
 }
 
+#[test]
+fn a_light_writer_passes_while_a_bulk_writer_waits_for_a_flush() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let limits = EngineLimits { sealed_bytes: 64 << 10, unmerged_tables: usize::MAX, ..TINY };
+    let engine = without_merges(directory.path(), limits);
+    std::thread::scope(|scope| {
+        let _long_flush = engine.shared.tree.get_flush_lock();
+        let bulk = scope.spawn(|| write_each(&engine, 0..2_000, true));
+        let is_full = || engine.shared.memtable().sealed_bytes() > limits.sealed_bytes;
+        eventually(&engine, "full", is_full);
+        let light = scope.spawn(|| write_each(&engine, 5_000..5_005, true));
+        eventually(&engine, "written", || light.is_finished());
+        assert!(!bulk.is_finished());
+    });
+    assert_eq!(everything(&*engine.snapshot()).len(), 2_005);
+}
+
 /// Bytes of the files that hold tables.
 fn table_bytes(directory: &Path) -> u64 {
     let files = std::fs::read_dir(directory.join(TABLES)).expect("the tables' directory");
