@@ -189,8 +189,11 @@ pub(super) const LARGE_TABLES: &[Step] = &[
 ];
 
 /// What one client can cost the others.
-pub(super) const NEIGHBOURS: &[Step] =
-    &[("build", build), ("neighbours", healing_steps::neighbours)];
+pub(super) const NEIGHBOURS: &[Step] = &[
+    ("build", build),
+    ("neighbours", healing_steps::neighbours),
+    ("floods", healing_steps::floods),
+];
 
 /// The same for each of Redis' commands.
 pub(super) const LARGEST_CALLS: &[Step] =

@@ -93,6 +93,13 @@ pub(super) fn neighbours(context: &Context, tally: &mut Tally) {
     neighbour(context, tally, "workflow_calls", None);
 }
 
+/// A flood of each service beside small requests of the others, and bursts of large writes.
+pub(super) fn floods(context: &Context, tally: &mut Tally) {
+    for limit in ["bursts", "disk", "link"] {
+        neighbour(context, tally, "floods", Some(limit.to_owned()));
+    }
+}
+
 /// The largest call of each of Redis' commands, on such a node.
 pub(super) fn largest_calls(context: &Context, tally: &mut Tally) {
     /// They take longer than one program may.
