@@ -95,6 +95,21 @@ impl Raft {
         self.outbox.send(to, Body::Heartbeat { round, committed, lease });
     }
 
+    /// Tells followers that have appends in flight what is committed, in a repeated heartbeat. They
+    /// would otherwise learn it only behind those appends. It costs a message and its reply, so
+    /// call it after [`Raft::flush`] only while appends are large.
+    pub fn announce_commits(&mut self) {
+        let RoleState::Leader(leader) = &mut self.role else { return };
+        let mut behind = Vec::new();
+        for (node, peer) in &mut leader.peers {
+            let committed = self.mark.committed().min(peer.matched);
+            if core::mem::replace(&mut peer.announced, committed) < committed && !peer.is_idle() {
+                behind.push(*node);
+            }
+        }
+        behind.into_iter().for_each(|node| self.repeat_round(node));
+    }
+
     /// Accepts `from` as the leader of the current term. False if another member leads this term.
     pub(crate) fn hear_leader(&mut self, now: Monotonic, from: NodeId) -> bool {
         let heard = Follower { leader: Some(from), heard: Some(now), yielded: false };

@@ -70,6 +70,8 @@ pub(crate) struct Peer {
     pub(crate) reading: Option<LogIndex>,
     /// The highest committed index that the peer was told, of the entries that it holds.
     pub(crate) told: LogIndex,
+    /// The same, as of the last `announce_commits`.
+    pub(crate) announced: LogIndex,
     /// When the peer last answered.
     pub(crate) heard: Monotonic,
     /// The latest heartbeat round that the peer answered.
@@ -96,6 +98,7 @@ impl Peer {
             window_bytes: 0,
             reading: None,
             told: 0,
+            announced: 0,
             heard: now,
             answered_round: 0,
             promised_from: None,
