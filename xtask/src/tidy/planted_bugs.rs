@@ -1,6 +1,6 @@
 //! Planted bugs: checks that they stay out of the server. The feature that compiles them in is
-//! turned on only by the simulator, for its tests and examples, by the tests of SQL and of its
-//! rows, and by the lab, which is no default member of the workspace.
+//! turned on only by the simulator, for its tests and examples, by the model tests of a few
+//! crates, and by the lab, which is no default member of the workspace.
 
 use toml::{Table, Value};
 
@@ -11,8 +11,9 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 5] = [
+const NAMED_BY: [(&str, &str); 6] = [
     ("crates/core/mutants/Cargo.toml", "features"),
+    ("crates/core/replica/Cargo.toml", "dev-dependencies"),
     ("crates/proof/simulator/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/rows/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/sql/Cargo.toml", "dev-dependencies"),
@@ -20,8 +21,9 @@ const NAMED_BY: [(&str, &str); 5] = [
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 5] = [
+const PLANTERS: [&str; 6] = [
     "crates/core/mutants/",
+    "crates/core/replica/tests/",
     "crates/proof/simulator/",
     "crates/services/postgres/rows/tests/",
     "crates/services/postgres/sql/tests/",
@@ -51,7 +53,7 @@ fn plants(path: &str, file: &SourceFile) -> Option<Violation> {
         line: line + 1,
         subject: "plant".to_owned(),
         measure: 0,
-        message: "only the simulator, the lab and the tests of SQL plant bugs".to_owned(),
+        message: "only the simulator, the lab and listed model tests plant bugs".to_owned(),
     })
 }
 

@@ -29,6 +29,8 @@ pub enum FrameError {
     },
     /// The checksum does not match.
     Checksum,
+    /// A fragment goes on after the end of its frame.
+    Fragment,
 }
 
 impl fmt::Display for FrameError {
@@ -37,6 +39,7 @@ impl fmt::Display for FrameError {
             FrameError::TooLong { length } => {
                 write!(f, "a frame of {length} bytes is above the bound of {FRAME_BYTES_MAX}")
             }
+            FrameError::Fragment => f.write_str("a fragment is longer than the rest of its frame"),
             FrameError::Checksum => f.write_str("a frame's checksum does not match its content"),
         }
     }

@@ -15,6 +15,7 @@ mod consensus_codec;
 mod cursor;
 mod discovery;
 mod distant_reads;
+mod fragments;
 mod frame;
 mod handshake;
 mod health;
@@ -24,6 +25,7 @@ mod replica_codec;
 pub use cursor::DecodeError;
 pub use discovery::{Answer, DiscoveredMember, Question};
 pub use distant_reads::{Found, Read, ReadAnswer, ReadRequest};
+pub use fragments::{FRAGMENTS_LEVEL, Fragments, encode_fragment};
 pub use frame::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame};
 pub use handshake::{
     Hello, LocalMember, NotAPeer, PREAMBLE, PROTOCOL_VERSION, Refusal, RefusalReason,
@@ -57,4 +59,7 @@ mod kind {
     pub(super) const LATEST_START: u8 = 21;
     pub(super) const HEALTH_QUESTION: u8 = 22;
     pub(super) const HEALTH_REPORT: u8 = 23;
+    pub(super) const WATCH_PROGRESS: u8 = 24;
+    pub(super) const PROGRESS: u8 = 25;
+    pub(super) const FRAGMENT: u8 = 26;
 }

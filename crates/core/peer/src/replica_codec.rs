@@ -10,9 +10,9 @@ use super::frame::{Frame, encode_frame};
 use super::kind;
 use super::limits::{ANSWERS_MAX, BEATS_MAX, HASHES_MAX, MEMBERS_MAX, PROPOSED_COMMANDS_MAX};
 use bytes::{BufMut, Bytes, BytesMut};
-use clocks::{GroupId, NodeId, Term};
+use clocks::{GroupId, Monotonic, NodeId, Term};
 use consensus::{Beat, Body, PeerHeartbeats};
-use replica::{DistantAnswer, DistantOutcome, PeerMessage};
+use replica::{DistantAnswer, DistantOutcome, PeerMessage, ReplicaProgress};
 use store::{Refusal, Shortage};
 
 /// The shortages by their number in messages. Builds below feature level 3 know only the first two.
@@ -96,6 +96,14 @@ pub fn encode_message(out: &mut BytesMut, message: &PeerMessage) {
         }
         PeerMessage::Removed => {}
         PeerMessage::LatestStart { number } => out.put_u64(*number),
+        PeerMessage::WatchProgress { group, sent } => {
+            out.put_u32(group.0);
+            out.put_u64(sent.0);
+        }
+        PeerMessage::Progress { group, progress, echo } => {
+            out.put_u32(group.0);
+            put_progress(out, *progress, *echo);
+        }
     });
 }
 
@@ -157,6 +165,11 @@ pub fn decode_message(frame: Frame) -> Result<PeerMessage, DecodeError> {
         }
         kind::REMOVED => PeerMessage::Removed,
         kind::LATEST_START => PeerMessage::LatestStart { number: input.u64("the start")? },
+        kind::WATCH_PROGRESS => PeerMessage::WatchProgress {
+            group: get_group(input)?,
+            sent: Monotonic(input.u64("the time")?),
+        },
+        kind::PROGRESS => get_progress(input)?,
         tag => return Err(DecodeError::UnknownTag { field: "the frame's kind", tag }),
     };
     payload.finish()?;
@@ -178,7 +191,31 @@ fn kind_of(message: &PeerMessage) -> u8 {
         PeerMessage::Answers { .. } => kind::ANSWERS,
         PeerMessage::Removed => kind::REMOVED,
         PeerMessage::LatestStart { .. } => kind::LATEST_START,
+        PeerMessage::WatchProgress { .. } => kind::WATCH_PROGRESS,
+        PeerMessage::Progress { .. } => kind::PROGRESS,
     }
+}
+
+fn put_progress(out: &mut BytesMut, progress: ReplicaProgress, echo: Option<Monotonic>) {
+    let ReplicaProgress { received, synced, applied } = progress;
+    [received, synced, applied].into_iter().for_each(|index| out.put_u64(index));
+    out.put_u8(u8::from(echo.is_some()));
+    echo.iter().for_each(|sent| out.put_u64(sent.0));
+}
+
+fn get_progress(input: &mut Cursor) -> Result<PeerMessage, DecodeError> {
+    Ok(PeerMessage::Progress {
+        group: get_group(input)?,
+        progress: ReplicaProgress {
+            received: input.u64("the received index")?,
+            synced: input.u64("the synced index")?,
+            applied: input.u64("the applied index")?,
+        },
+        echo: match input.flag("whether there is a time")? {
+            true => Some(Monotonic(input.u64("the time")?)),
+            false => None,
+        },
+    })
 }
 
 fn put_answer(out: &mut BytesMut, answer: &DistantAnswer) {

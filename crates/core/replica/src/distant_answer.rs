@@ -28,7 +28,8 @@ pub enum DistantOutcome {
 
 impl DistantAnswer {
     /// Bytes of the outcome.
-    pub(crate) fn weight(&self) -> usize {
+    #[must_use]
+    pub fn weight(&self) -> usize {
         match &self.outcome {
             DistantOutcome::Done(answer) => answer.len(),
             DistantOutcome::SessionOpened | DistantOutcome::Refused(_) => 0,

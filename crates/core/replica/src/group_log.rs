@@ -1,5 +1,6 @@
 //! One group at this node: its consensus, the requests that wait for it, and how far it has come.
 
+use crate::admission::{Admission, ProgressReports};
 use crate::copy_state::CopyState;
 use crate::divergence::StateHashes;
 use crate::follower_reads::FollowerReads;
@@ -9,7 +10,7 @@ use crate::log_machine::{Undecided, is_member};
 use crate::membership_reconciler::is_active;
 use crate::memory_share::MemoryShare;
 use crate::request_waiting_list::{Leadership, RequestWaitingList};
-use crate::{CoreConfig, GroupStatus, LogMarks};
+use crate::{CoreConfig, GroupStatus, LogMarks, ReplicaProgress};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use consensus::{
@@ -29,6 +30,8 @@ pub(crate) struct GroupLog {
     pub(crate) activity: Activity,
     pub(crate) copy: CopyState,
     pub(crate) raft: Raft,
+    pub(crate) admission: Admission,
+    pub(crate) reports: ProgressReports,
     pub(crate) waiting: RequestWaitingList,
     pub(crate) forwarded: ForwardedWrites,
     /// For kinds whose leader decides requests before they are logged.
@@ -95,6 +98,8 @@ impl GroupLog {
             rules: 0,
             raising: None,
             kind,
+            admission: Admission::default(),
+            reports: ProgressReports::default(),
             waiting: RequestWaitingList::new(config.node, incarnation, &config.limits),
             forwarded: ForwardedWrites::new(config.limits.waiting_requests),
             reads: FollowerReads::new(incarnation, &config.limits),
@@ -149,6 +154,16 @@ impl GroupLog {
         Some(membership).filter(|_| is_settled)
     }
 
+    /// The settled membership, or else the one in the log.
+    pub(crate) fn members(&self) -> &Membership {
+        self.settled_membership().unwrap_or(self.raft.membership())
+    }
+
+    pub(crate) fn progress(&self) -> ReplicaProgress {
+        let (received, synced) = (self.raft.last_position().index, self.raft.durable());
+        ReplicaProgress { received, synced, applied: self.applied }
+    }
+
     /// The high-water mark, as far as this node knows.
     pub(crate) fn known_committed(&self) -> LogIndex {
         let news = self.copy.news.as_ref().filter(|_| !self.is_member());
@@ -158,7 +173,6 @@ impl GroupLog {
     /// Sets the memory limits of this group.
     pub(crate) fn take_share(&mut self, share: MemoryShare) {
         self.raft.set_memory(share.cache_bytes, share.uncommitted_bytes);
-        self.waiting.set_bytes_max(share.waiting_bytes);
         self.share = share;
     }
 
@@ -240,6 +254,14 @@ impl GroupLog {
         (self.raft.leader() == Some(self.raft.node())).then(|| self.raft.term())
     }
 
+    pub(crate) fn flush(&mut self, now: Monotonic) {
+        self.raft.flush(now);
+        // A window moves on only as its writes are applied, so commits must not wait behind them.
+        if self.admission.is_busy() || self.reports.subscribers() > 0 {
+            self.raft.announce_commits();
+        }
+    }
+
     /// Proposes commands. The leader's side may put a command of its own before them.
     pub(crate) fn propose(
         &mut self,
@@ -297,7 +319,7 @@ impl GroupLog {
         let leading = self.leading();
         let undecided = self.undecided.as_mut()?;
         Some(match leading {
-            Some(term) => undecided.accept(term, requests.to_vec(), self.share.waiting_bytes),
+            Some(term) => undecided.accept(term, requests.to_vec(), self.share.uncommitted_bytes),
             None => Err(ProposeError::NotLeader { leader: self.raft.leader() }),
         })
     }
@@ -333,6 +355,7 @@ impl GroupLog {
     pub(crate) fn is_idle(&self) -> bool {
         let last = self.raft.last_position().index;
         let has_requests = self.waiting.len() + self.reads.len() + self.asking.len() > 0
+            || self.admission.pacing.is_some()
             || self.undecided.as_ref().is_some_and(Undecided::has_work);
         let is_steady = self.raft.leader().is_some() && self.sending.is_empty() && self.has_copy();
         is_steady && !has_requests && [self.raft.durable(), self.applied] == [last; 2]
@@ -342,7 +365,8 @@ impl GroupLog {
         let raft = self.raft.deadline().filter(|_| !self.is_leaving());
         let own = [raft, self.waiting.deadline(), self.reads.deadline()];
         let leaders = self.leads().then(|| self.leader_side.deadline()).flatten();
-        own.into_iter().chain([leaders]).flatten().min()
+        let flow_control = [self.admission.deadline(), self.reports.deadline()];
+        own.into_iter().chain(flow_control).chain([leaders]).flatten().min()
     }
 
     pub(crate) fn marks(&self) -> LogMarks {
@@ -366,11 +390,12 @@ impl GroupLog {
             applied: self.applied,
             first_index: self.raft.first_index(),
             peers: self.raft.progress(),
-            waiting: self.waiting.len() + self.reads.len(),
-            waiting_bytes: self.waiting.bytes(),
+            waiting: self.admission.queued() + self.waiting.len() + self.reads.len(),
+            waiting_bytes: self.admission.queued_bytes() + self.waiting.bytes(),
+            admission: self.admission.status(),
             cache_bytes: self.raft.cache_bytes(),
             unapplied_bytes: self.unapplied,
-            membership: self.settled_membership().unwrap_or(self.raft.membership()).clone(),
+            membership: self.members().clone(),
             membership_settled: self.settled_membership().is_some(),
             has_copy: self.has_copy(),
             is_recovering: self.is_leaving() || self.raft.is_damaged(),

@@ -14,6 +14,7 @@
 #[macro_use]
 extern crate mutants;
 
+mod admission;
 mod applier;
 mod config;
 mod copy_state;
@@ -37,6 +38,7 @@ mod request;
 mod request_waiting_list;
 mod storage_policy;
 
+pub use admission::{AdmissionStatus, Bottleneck, ReplicaProgress, Stage, Throttle};
 pub use applier::{Applier, ApplierScope};
 pub use config::{AppliedState, CoreConfig, FIRST_FEATURE_LEVEL, ReplicationWindow};
 pub use distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
@@ -47,7 +49,7 @@ pub use log_replay::{LogContents, apply_whole_log, check_whole_log, discard_whol
 pub use peer_message::PeerMessage;
 pub use placement::GROUP_VOTERS;
 pub use request::{
-    Ask, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request, RequestError,
-    RequestId,
+    Ask, FlowId, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request,
+    RequestError, RequestId,
 };
 pub use storage_policy::StoragePolicy;

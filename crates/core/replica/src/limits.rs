@@ -17,14 +17,35 @@ pub(crate) const ENVELOPE_BYTES: usize = 64;
 /// A request that leaders decide is not sent on once so many of them have ended while they had it.
 pub(crate) const ENDED_LEADERS_MAX: u8 = 2;
 
+/// A flow with more bytes queued or in flight is heavy.
+pub(crate) const LIGHT_FLOW_BYTES: usize = 64 << 10;
+/// The allowance for light writes in one group, in multiples of that.
+pub(crate) const LIGHT_FLOWS: usize = 4;
+/// Bytes of bulk writes that may be in flight however slow they are: one batch of the log.
+pub(crate) const WINDOW_BASE_BYTES: usize = 1 << 20;
+/// The largest window, in multiples of that.
+pub(crate) const WINDOW_GROWTH_MAX: usize = 32;
+/// The delay that bulk writes may cause beyond that base.
+pub(crate) const QUEUEING_TARGET: Duration = Duration::from_millis(20);
+/// Bulk writes wait for a voter that lags by more than its round trip and this.
+pub(crate) const LAG_TOLERANCE: Duration = Duration::from_millis(50);
+/// A voter is let go if it is more than so many times slower than the majority …
+pub(crate) const SLOWDOWN_MAX: u32 = 4;
+/// … once that has cost this much time.
+pub(crate) const PACED_STALL_MAX: Duration = Duration::from_secs(2);
+/// From this feature level on, members report their progress.
+pub(crate) const PACING_LEVEL: u32 = 6;
+/// Each group may queue one of so many parts of `queued_bytes`, even if others have filled them.
+pub(crate) const QUEUE_SHARES: usize = 16;
+
 /// Limits of one node core. The defaults are for production; simulation uses smaller ones to reach
 /// them.
 #[derive(Clone, Debug)]
 pub struct ReplicaLimits {
     /// Requests of one group that may wait for their outcome at the same time.
     pub waiting_requests: usize,
-    /// Bytes of the commands of those requests.
-    pub waiting_bytes: usize,
+    /// Bytes of writes that wait for admission, in all groups.
+    pub queued_bytes: usize,
     /// Bytes of entries handed to the applier and not yet applied, per group.
     pub unapplied_bytes: usize,
     /// Bytes of committed entries in one batch for the applier.
@@ -65,7 +86,7 @@ impl Default for ReplicaLimits {
     fn default() -> ReplicaLimits {
         ReplicaLimits {
             waiting_requests: 16 << 10,
-            waiting_bytes: 64 << 20,
+            queued_bytes: 256 << 20,
             unapplied_bytes: 16 << 20,
             apply_batch_bytes: 1 << 20,
             retained_entries: 10_000,

@@ -10,6 +10,7 @@
 //! it back until then. Not here: applying entries (`applier`), the rules of consensus, the layout
 //! of the log (`wal`).
 
+mod admission;
 mod copies;
 mod decisions;
 mod disk_space;
@@ -449,6 +450,12 @@ impl LogMachine {
             PeerMessage::ReadIndex { group, round } => self.on_read_index(from, group, round, now),
             PeerMessage::ReadIndexReply { group, round, index } => {
                 self.on_read_index_reply(group, round, index, now);
+            }
+            PeerMessage::WatchProgress { group, sent } => {
+                self.on_watch_progress(from, group, sent, now);
+            }
+            PeerMessage::Progress { group, progress, echo } => {
+                self.on_progress(from, group, progress, echo.map(|sent| now.since(sent)));
             }
             PeerMessage::StateHashes { group, hashes } => self.compare(from, group, &hashes),
             PeerMessage::LearnersInSync { group, term, learners } => {

@@ -16,10 +16,8 @@ const PART_LEAST: usize = 4 << 20;
 pub(crate) struct MemoryShare {
     /// Recent entries kept in memory.
     pub(crate) cache_bytes: usize,
-    /// Entries that a leader has appended but not committed.
+    /// Entries that a leader has appended but not committed, and as much again to decide.
     pub(crate) uncommitted_bytes: usize,
-    /// Requests that wait for their outcome.
-    pub(crate) waiting_bytes: usize,
     /// Entries that the applier has received but not applied.
     pub(crate) unapplied_bytes: usize,
 }
@@ -33,7 +31,6 @@ impl CoreConfig {
         MemoryShare {
             cache_bytes: self.window.cache_bytes / parts,
             uncommitted_bytes: part(self.window.uncommitted_bytes),
-            waiting_bytes: part(self.limits.waiting_bytes),
             unapplied_bytes: part(self.limits.unapplied_bytes),
         }
     }

@@ -4,9 +4,9 @@
 //! receiver knows that messages of all groups may be missing. Messages may also get lost when a
 //! queue overflows. Not here: encoding and handshake (`peer`), sockets (`node`).
 
-use crate::DistantAnswer;
+use crate::{DistantAnswer, ReplicaProgress};
 use bytes::Bytes;
-use clocks::{GroupId, LogIndex, LogPosition, NodeId, Term};
+use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use consensus::{Membership, Message, PeerHeartbeats};
 use store::Shortage;
 
@@ -83,4 +83,17 @@ pub enum PeerMessage {
     /// The first message of a connection: the latest start of the receiver that the sender knows
     /// of, by its number. A member whose data is an older copy sees so before it votes.
     LatestStart { number: u64 },
+    /// A node that sends bulk writes asks a voter for its progress, now and for the next seconds.
+    WatchProgress {
+        group: GroupId,
+        /// By the sender's clock.
+        sent: Monotonic,
+    },
+    /// How far the sender has come in a group's log.
+    Progress {
+        group: GroupId,
+        progress: ReplicaProgress,
+        /// In the immediate answer to `WatchProgress`: its `sent`, to measure the round trip.
+        echo: Option<Monotonic>,
+    },
 }

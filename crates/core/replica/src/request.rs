@@ -1,5 +1,6 @@
 //! Requests from front ends, their replies, and the status of a node.
 
+use crate::AdmissionStatus;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use consensus::{Membership, PeerProgress, Role};
 use std::fmt;
@@ -9,11 +10,17 @@ use store::{Caller, Parcel, Proposal, Refusal};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
+/// Identifies the sender of a write: a connection, a stream or a task. Flows share a busy group
+/// equally, and the writes of one flow to one group keep their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FlowId(pub u64);
+
 /// A request from a front end. If its deadline has passed when it is dequeued, it is not executed.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// The reply carries the same id.
     pub id: RequestId,
+    pub flow: FlowId,
     /// The group whose state machine the request is for.
     pub group: GroupId,
     /// When the caller stops waiting for a reply.
@@ -107,7 +114,7 @@ pub enum GroupRevival {
 pub enum RequestError {
     /// The state machine refused the command. Every member does the same; nothing changed.
     Refused(Refusal),
-    /// The waiting list is full. Nothing was proposed: retry after a pause.
+    /// A queue is full, or a write got no turn in time. Nothing was proposed: retry after a pause.
     Overloaded,
     /// A member is short of disk space. Nothing was proposed.
     NoSpace,
@@ -144,7 +151,9 @@ impl fmt::Display for RequestError {
                 f.write_str("refused: the group is unknown or of another kind")
             }
             RequestError::Refused(refusal) => write!(f, "refused with code {}", refusal.code),
-            RequestError::Overloaded => f.write_str("too many requests wait; retry later"),
+            RequestError::Overloaded => {
+                f.write_str("too many requests wait; retry later (nothing was changed)")
+            }
             RequestError::NoSpace => f.write_str("a member is short of disk space; free some"),
             RequestError::NotCapable => {
                 f.write_str("a member runs an older build that does not know this; upgrade it")
@@ -203,6 +212,7 @@ pub struct GroupStatus {
     pub waiting: usize,
     /// Bytes of the writes among them.
     pub waiting_bytes: usize,
+    pub admission: AdmissionStatus,
     /// Bytes of entries kept in memory.
     pub cache_bytes: usize,
     /// Bytes of entries handed to the applier and not yet applied.

@@ -8,14 +8,15 @@
 //! A request that the leader decides before it is logged can be what ended that leader. So the next
 //! leader gets it with a mark, and no third one gets it after a second one has ended.
 //!
-//! Invariants: sequence numbers of a session grow by one; `unsent` is a subset of `waiting`; the
-//! number of writes and their bytes stay within their limits. Not here: answering callers
-//! (`applier`).
+//! Invariants: sequence numbers of a session grow by one; `unsent` is a subset of `waiting`. Not
+//! here: limiting the writes (`admission`), answering callers (`applier`).
 
+use crate::admission::Permit;
 use crate::limits::ENDED_LEADERS_MAX;
-use crate::{ReplicaLimits, RequestError, RequestId};
+use crate::{ReplicaLimits, RequestId};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId, Term, WallTime};
+use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use store::{Caller, Envelope, FrameCommand, Proposal, SessionId};
@@ -23,6 +24,11 @@ use store::{Caller, Envelope, FrameCommand, Proposal, SessionId};
 /// The low bits of a session's incarnation count the sessions of one process. The high bits are the
 /// incarnation of the log, which grows with every start.
 const SESSIONS_PER_PROCESS_BITS: u32 = 16;
+
+/// For so many waiting bytes, the pause before a retry grows by its own length, up to a limit. On a
+/// slow link, early repetitions would crowd out the writes themselves.
+const RETRY_STEP_BYTES: usize = 256 << 10;
+const RETRY_STEPS_MAX: usize = 7;
 
 /// The number of the start in which a member opened a session with this incarnation.
 pub(crate) fn start_of(session_incarnation: u64) -> u64 {
@@ -37,6 +43,7 @@ struct Waiting {
     deadline: Monotonic,
     admitted: Monotonic,
     bytes: usize,
+    permit: Option<Permit>,
     /// When it was first sent to the leadership that the list follows.
     sent_at: Option<Monotonic>,
     /// Leaders whose connection closed while they had it.
@@ -72,8 +79,8 @@ pub(crate) struct RequestWaitingList {
     taken: Vec<u64>,
     deadlines: BTreeSet<(Monotonic, u64)>,
     bytes: usize,
-    max_requests: usize,
-    max_bytes: usize,
+    /// The permits of the writes that have left the list, until admission takes them back.
+    pub(crate) ended: Vec<Permit>,
     retry_after: Duration,
     /// The leader that received everything that is not in `unsent`.
     sent_to: Option<Leadership>,
@@ -110,18 +117,13 @@ impl RequestWaitingList {
             taken: Vec::new(),
             deadlines: BTreeSet::new(),
             bytes: 0,
-            max_requests: limits.waiting_requests,
-            max_bytes: limits.waiting_bytes,
+            ended: Vec::new(),
             retry_after: limits.forward_retry,
             sent_to: None,
             retry: None,
             followed: None,
             has_lost_leader: false,
         }
-    }
-
-    pub(crate) fn set_bytes_max(&mut self, bytes: usize) {
-        self.max_bytes = bytes;
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -149,23 +151,28 @@ impl RequestWaitingList {
         caller: Option<Caller>,
         command: Proposal,
         (admitted, deadline): (Monotonic, Monotonic),
-    ) -> Result<u64, RequestError> {
+        permit: Option<Permit>,
+    ) -> u64 {
         let bytes = command.weight() + caller.as_ref().map_or(0, Caller::weight);
-        // A large one that is alone always fits.
-        let is_full = self.bytes + bytes > self.max_bytes && !self.waiting.is_empty();
-        if self.waiting.len() >= self.max_requests || is_full {
-            return Err(RequestError::Overloaded);
-        }
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         self.bytes += bytes;
         self.deadlines.insert((deadline, sequence));
         self.unsent.insert(sequence);
         let (sent_at, ended_leaders) = (None, 0);
-        let waiting =
-            Waiting { request, caller, command, deadline, admitted, bytes, sent_at, ended_leaders };
+        let waiting = Waiting {
+            request,
+            caller,
+            command,
+            deadline,
+            admitted,
+            bytes,
+            permit,
+            sent_at,
+            ended_leaders,
+        };
         self.waiting.insert(sequence, waiting);
-        Ok(sequence)
+        sequence
     }
 
     /// The command with this sequence number, and its deadline.
@@ -184,6 +191,7 @@ impl RequestWaitingList {
         self.bytes -= waiting.bytes;
         self.deadlines.remove(&(waiting.deadline, sequence));
         self.unsent.remove(&sequence);
+        self.ended.extend(waiting.permit);
         Some(waiting.request)
     }
 
@@ -285,6 +293,9 @@ impl RequestWaitingList {
         let has_ended = std::mem::take(&mut self.has_lost_leader);
         let mut withheld = Vec::new();
         for (&sequence, waiting) in &mut self.waiting {
+            if planted(Bug::PermitsOutliveTerm) && waiting.sent_at.is_some() {
+                waiting.permit = None;
+            }
             let is_suspect = |sent_at: &Monotonic| has_ended || now.since(*sent_at) >= hang;
             let suspect = waiting.sent_at.take().filter(is_suspect);
             let Some(marked) = suspect.and_then(|_| mark(&waiting.command)) else { continue };
@@ -398,8 +409,14 @@ impl RequestWaitingList {
         self.sent_to = Some(to);
         // A leader keeps its own proposals in its log for its whole term, so it needs no retry.
         if to.leader != us && self.retry.is_none() {
-            self.retry = Some(Retry { at: now.after(self.retry_after), below: self.next_sequence });
+            self.plan_retry(now);
         }
+    }
+
+    fn plan_retry(&mut self, now: Monotonic) {
+        let steps = (self.bytes / RETRY_STEP_BYTES).min(RETRY_STEPS_MAX) as u32;
+        let at = now.after(self.retry_after * (1 + steps));
+        self.retry = Some(Retry { at, below: self.next_sequence });
     }
 
     fn retry_overdue(&mut self, now: Monotonic) {
@@ -411,7 +428,7 @@ impl RequestWaitingList {
         self.unsent.extend(self.waiting.range(..retry.below).map(|(&sequence, _)| sequence));
         // Writes above `below` were sent later. The next retry includes them.
         if self.waiting.len() > self.unsent.len() {
-            self.retry = Some(Retry { at: now.after(self.retry_after), below: self.next_sequence });
+            self.plan_retry(now);
         }
     }
 
@@ -453,12 +470,11 @@ mod tests {
     }
 
     fn list() -> RequestWaitingList {
-        let limits = ReplicaLimits { waiting_requests: 4, ..ReplicaLimits::default() };
-        RequestWaitingList::new(US, 7, &limits)
+        RequestWaitingList::new(US, 7, &ReplicaLimits::default())
     }
 
     fn open(list: &mut RequestWaitingList) {
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(list, FIRST, 0), [0], "first of all the session is opened");
         list.on_session(list.session(), true);
     }
@@ -472,7 +488,7 @@ mod tests {
     fn a_write_is_sent_once_to_each_leadership_until_it_is_answered() {
         let mut list = list();
         open(&mut list);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(&mut list, FIRST, 1), [1, 2]);
         assert_eq!(sent(&mut list, FIRST, 2), []);
         list.remove(1);
@@ -500,7 +516,7 @@ mod tests {
         open(&mut list);
         assert_eq!(sent(&mut list, FIRST, 1), [1]);
         list.watch_leader(|leader| leader == FIRST.leader);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(follow(&mut list, SECOND, 2), (vec![], 1), "the first leader had only one");
         assert_eq!(sent(&mut list, SECOND, 2), [1, 2]);
         list.watch_leader(|_| true);
@@ -539,7 +555,7 @@ mod tests {
         open(&mut list);
         let retry = ReplicaLimits::default().forward_retry.as_nanos() as u64;
         assert_eq!(sent(&mut list, FIRST, 1), [1]);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(&mut list, FIRST, retry), [2]);
         assert_eq!(sent(&mut list, FIRST, retry + 1), [1]);
         assert_eq!(sent(&mut list, FIRST, 2 * retry + 1), [1, 2]);
@@ -549,7 +565,7 @@ mod tests {
     fn what_this_node_proposed_itself_is_not_repeated() {
         let mut list = list();
         let own = Leadership { leader: US, term: Term(1) };
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(&mut list, own, 0), [0]);
         list.on_session(list.session(), true);
         assert_eq!(sent(&mut list, own, 1), [1]);
@@ -561,16 +577,16 @@ mod tests {
     fn what_was_proposed_before_the_log_was_full_is_not_proposed_again() {
         let mut list = list();
         let own = Leadership { leader: US, term: Term(1) };
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(&mut list, own, 0), [0]);
         list.put_back();
         assert_eq!(sent(&mut list, own, 0), [0], "the opening is tried again");
         list.on_session(list.session(), true);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(list.take_unsent(own, US, Monotonic(1), WALL, 1).len(), 1);
         assert_eq!(sent(&mut list, own, 1), [2]);
         list.put_back();
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         assert_eq!(sent(&mut list, own, 2), [2, 3]);
     }
 
@@ -594,7 +610,7 @@ mod tests {
     fn envelopes_tell_below_which_sequence_everything_is_answered() {
         let mut list = list();
         open(&mut list);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         list.remove(1);
         let batch = list.take_unsent(FIRST, US, Monotonic(1), WALL, 1 << 20);
         assert_eq!(Envelope::decode(batch[0].clone()).unwrap().answered_below, 2);
@@ -612,17 +628,18 @@ mod tests {
     }
 
     #[test]
-    fn expired_writes_leave_and_the_list_is_bounded() {
+    fn expired_writes_leave() {
         let mut list = list();
         open(&mut list);
         for deadline in [5, 6, 7] {
-            list.admit(Some(RequestId(deadline)), None, command(), (START, Monotonic(deadline)))
-                .unwrap();
+            list.admit(
+                Some(RequestId(deadline)),
+                None,
+                command(),
+                (START, Monotonic(deadline)),
+                None,
+            );
         }
-        assert_eq!(
-            list.admit(None, None, command(), (START, FOREVER)),
-            Err(RequestError::Overloaded)
-        );
         let expired: Vec<_> = list.expire(Monotonic(6)).iter().map(|one| one.sequence).collect();
         assert_eq!(expired, [2, 3]);
         assert_eq!(list.len(), 2);
@@ -633,7 +650,7 @@ mod tests {
     fn a_batch_is_bounded_in_bytes_and_never_empty() {
         let mut list = list();
         open(&mut list);
-        list.admit(None, None, command(), (START, FOREVER)).unwrap();
+        list.admit(None, None, command(), (START, FOREVER), None);
         let one = list.take_unsent(FIRST, US, Monotonic(1), WALL, 1);
         assert_eq!(one.len(), 1);
         assert_eq!(sent(&mut list, FIRST, 1), [2]);
@@ -650,7 +667,7 @@ mod tests {
         for round in 1..10 {
             let now = 50 * MS * round;
             list.expire(Monotonic(now));
-            list.admit(None, None, command(), (START, Monotonic(now + 40 * MS))).unwrap();
+            list.admit(None, None, command(), (START, Monotonic(now + 40 * MS)), None);
             repeated += sent(&mut list, FIRST, now).iter().filter(|sent| **sent == 1).count();
             list.on_refused(FIRST.term, Monotonic(now + MS));
         }

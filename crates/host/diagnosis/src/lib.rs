@@ -17,6 +17,7 @@ mod member;
 mod panics;
 mod report;
 mod restart;
+mod throttles;
 mod upgrade;
 mod verdict;
 
@@ -27,6 +28,7 @@ pub use member::{Answer, Contact, Member};
 pub use panics::{Panics, ParkedApplier, TaskPanics};
 pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
 pub use restart::{MayRestart, Restart};
+pub use throttles::{GroupThrottle, ServiceThrottle, SlowReplica};
 pub use upgrade::PendingUpgrade;
 pub use verdict::lost_majority;
 
@@ -48,6 +50,9 @@ pub struct Diagnosis {
     /// `None` unless a long transaction holds a snapshot of tables.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<OldestHold>,
+    /// The services whose bulk writes wait for admission.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub throttles: Vec<ServiceThrottle>,
 }
 
 impl Diagnosis {
@@ -59,6 +64,7 @@ impl Diagnosis {
         let restarts = members.iter().map(|member| restart::of(member, members, &groups)).collect();
         let verdict = verdict::of(members, &findings);
         let (upgrade, hold) = (upgrade::of(members), hold::of(members));
-        Diagnosis { groups, findings, restarts, verdict, upgrade, hold }
+        let throttles = throttles::of(members);
+        Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles }
     }
 }

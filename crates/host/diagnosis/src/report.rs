@@ -3,6 +3,7 @@
 
 use crate::hold::HeldSnapshot;
 use crate::panics::Panics;
+use crate::throttles::GroupThrottle;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +30,8 @@ pub struct Report {
     pub feature_levels: Option<FeatureLevels>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_snapshot: Option<HeldSnapshot>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub throttles: Vec<GroupThrottle>,
 }
 
 /// The versions of formats that a member uses and could use.

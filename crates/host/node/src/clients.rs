@@ -5,6 +5,7 @@ pub(crate) mod applied_lease_clock;
 pub(crate) mod client_port;
 pub(crate) mod connection_limit;
 pub(crate) mod face_addresses;
+pub(crate) mod flow;
 pub(crate) mod foreign_pages;
 pub(crate) mod leased_reads;
 pub(crate) mod mailbox;

@@ -80,6 +80,7 @@ impl DetachedNode {
             disconnecting: watch::Sender::new(false),
             member_list: watch::Sender::default(),
             learner: AtomicBool::new(false),
+            awaits_appliers: AtomicBool::new(false),
         };
         DetachedNode { handle: NodeHandle::new(Arc::new(shared)) }
     }

@@ -8,6 +8,7 @@
 
 use crate::budgets::Budgets;
 use crate::clients::applied_lease_clock::AppliedLeaseClock;
+use crate::clients::flow::current_flow;
 use crate::clients::leased_reads::LeasedReads;
 use crate::clients::mailbox::Mailbox;
 use crate::clients::pending_replies::{Answer, PendingReplies};
@@ -95,6 +96,8 @@ pub(crate) struct Shared {
     pub(crate) services: Arc<[Service]>,
     pub(crate) log: UpdateQueue<LogInput>,
     pub(crate) appliers: ApplierQueues,
+    /// See [`replica::LogMachine::awaits_appliers`].
+    pub(crate) awaits_appliers: AtomicBool,
     pub(crate) replies: PendingReplies,
     /// The state of this node.
     pub(crate) state: Arc<dyn Engine>,
@@ -368,7 +371,7 @@ impl NodeHandle {
         let is_barrier = matches!(ask, Ask::ReadBarrier);
         let mut pending = shared.replies.register(self.mailbox.as_ref());
         let (id, deadline) = (pending.request(), received.after(timeout));
-        let request = Request { id, group, deadline, caller, ask };
+        let request = Request { id, flow: current_flow(), group, deadline, caller, ask };
         let Answer { result, passage } = match shared
             .log
             .offer(LogEvent::Request(request).into(), weight)
@@ -376,12 +379,12 @@ impl NodeHandle {
             Ok(()) => tokio::time::timeout(timeout.saturating_add(ANSWER_GRACE), pending.answer())
                 .await
                 .unwrap_or_else(|_| Err(RequestError::TimedOut).into()),
-            Err(Refused::Full(_)) => {
-                shared.meters.overloaded.increment();
-                Err(RequestError::Overloaded).into()
-            }
+            Err(Refused::Full(_)) => Err(RequestError::Overloaded).into(),
             Err(Refused::Closed(_)) => Err(RequestError::Stopping).into(),
         };
+        if matches!(result, Err(RequestError::Overloaded)) {
+            shared.meters.overloaded.increment();
+        }
         if let Some(subject) = subject {
             let course = passage.map_or(Course::Unknown, Course::Applied);
             let failure = result.as_ref().err();

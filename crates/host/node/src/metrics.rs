@@ -1,6 +1,7 @@
 //! What operators see of a node: metrics, traces, slow requests, reports and the admin port.
 
 pub(crate) mod admin;
+mod admission_metrics;
 pub(crate) mod call_meters;
 pub(crate) mod call_traces;
 mod certificate_expiry;

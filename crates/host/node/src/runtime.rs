@@ -49,7 +49,6 @@ use crate::peers::PeerNetwork;
 use crate::peers::distant_reads::{self, Asked};
 use crate::runtime::applier_queues::ApplierQueue;
 use crate::runtime::auto_compaction::compact_while_leading;
-use crate::runtime::update_queue::QueueLimits;
 use crate::service::Service;
 use crate::storage::damage::FileKind;
 use crate::storage::data_directory::{DataDirectory, random_bytes};
@@ -75,9 +74,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
-
-/// Bounds of client requests that wait for the log machine.
-const REQUESTS: QueueLimits = QueueLimits { items: 16 << 10, bytes: 64 << 20 };
 
 /// Threads of each runtime for blocking work. More such work waits.
 pub const BLOCKING_THREADS: usize = 24;

@@ -284,6 +284,8 @@ marks! {
     HeardRemoved,
     /// Heard: which start of the receiver was the last.
     HeardLatestStart,
+    /// Heard: the progress of a replica for pacing, or a subscription to it.
+    HeardProgress,
 
     /// A member became a follower.
     BecameFollower,
@@ -453,7 +455,7 @@ marks! {
 }
 
 impl Mark {
-    /// The kinds of messages.
+    /// The kinds of messages that a fault can select.
     pub(crate) const HEARD: &[Mark] = &[
         Mark::HeardPreVote,
         Mark::HeardPreVoteGranted,

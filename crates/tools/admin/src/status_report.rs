@@ -312,10 +312,14 @@ impl StatusReport {
             upgrade: Option<PendingUpgrade>,
             #[serde(skip_serializing_if = "Option::is_none")]
             hold: Option<diagnosis::OldestHold>,
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            throttles: Vec<diagnosis::ServiceThrottle>,
         }
-        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold } = self.diagnosis();
+        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles } =
+            self.diagnosis();
+        let members = &self.members;
         let whole =
-            Whole { members: &self.members, verdict, groups, findings, restarts, upgrade, hold };
+            Whole { members, verdict, groups, findings, restarts, upgrade, hold, throttles };
         serde_json::to_string(&whole).expect("numbers and strings are always JSON")
     }
 }
@@ -338,6 +342,9 @@ impl fmt::Display for StatusReport {
         }
         if let Some(hold) = &diagnosis.hold {
             writeln!(f, "hold: {hold}")?;
+        }
+        for throttle in &diagnosis.throttles {
+            writeln!(f, "throttled: {throttle}")?;
         }
         status_diagnosis::restarts(f, &diagnosis.restarts)?;
         writeln!(f, "{}", diagnosis.verdict)

@@ -1,7 +1,7 @@
 //! Tests the peer protocol with golden bytes, with random messages and with invalid input.
 
 use bytes::{Bytes, BytesMut};
-use clocks::{GroupId, LogPosition, NodeId, Term};
+use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
 use consensus::{Beat, Body, Entry, Membership, Message, Payload, PeerHeartbeats};
 use peer::{
     DecodeError, Frame, Hello, PROTOCOL_VERSION, Refusal, RefusalReason, decode_frame,
@@ -309,6 +309,14 @@ fn any_message() -> impl Strategy<Value = PeerMessage> {
         ),
         1 => Just(PeerMessage::Removed),
         1 => any::<u64>().prop_map(|number| PeerMessage::LatestStart { number }),
+        1 => any::<(u32, u64)>().prop_map(|(group, sent)| {
+            PeerMessage::WatchProgress { group: GroupId(group), sent: Monotonic(sent) }
+        }),
+        1 => any::<(u32, [u64; 3], Option<u64>)>().prop_map(|(group, indexes, echo)| {
+            let [received, synced, applied] = indexes;
+            let progress = replica::ReplicaProgress { received, synced, applied };
+            PeerMessage::Progress { group: GroupId(group), progress, echo: echo.map(Monotonic) }
+        }),
     ]
 }
 

@@ -168,7 +168,7 @@ impl LogMachine {
         let command = MembershipCommand::Found { founders: founders.cloned().collect() };
         // If the waiting list is full, the next requested change tries again.
         let command = Command::Membership(command).into();
-        if self.admit_write(CORE, None, None, command, NEVER).is_err() {
+        if self.write_to_core(command, NEVER).is_err() {
             self.reconciler.founding = None;
         }
     }

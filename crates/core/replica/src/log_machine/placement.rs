@@ -86,7 +86,7 @@ impl LogMachine {
             let command = Command::PlaceGroup { id, placement }.into();
             // It must not come later, when others are up. If the list is full, the next call tries.
             let deadline = now.after(limits.condition_interval);
-            let _ = self.admit_write(CORE, None, None, command, deadline);
+            let _ = self.write_to_core(command, deadline);
         }
     }
 

@@ -2,19 +2,20 @@
 //! leader, and ends requests whose deadline has passed.
 
 use super::LogMachine;
+use crate::admission::{ClientWrite, Permit};
 use crate::config::FIRST_FEATURE_LEVEL;
 use crate::follower_reads::{Reader, WaitingRead};
 use crate::group_log::GroupLog;
 use crate::limits::{COMMAND_BYTES, ENVELOPE_BYTES, LARGE_COMMANDS_LEVEL, OLD_COMMAND_BYTES};
 use crate::request_waiting_list::{Expired, Leadership};
-use crate::{ApplierEvent, Ask, LogEffect, PeerMessage, Reply, Request, RequestError, RequestId};
+use crate::{ApplierEvent, Ask, LogEffect, PeerMessage, Reply, Request, RequestError};
 use clocks::{GroupId, Monotonic, WallTime};
 use mutants::{Bug, planted};
 use store::{Caller, Proposal, Refusal};
 
 impl LogMachine {
     pub(super) fn on_request(&mut self, request: Request, now: Monotonic) {
-        let Request { id, group, deadline, caller, ask } = request;
+        let Request { id, flow, group, deadline, caller, ask } = request;
         if deadline <= now {
             return self.reply(id, Err(RequestError::TimedOut));
         }
@@ -37,26 +38,61 @@ impl LogMachine {
                     self.reply(id, Err(error));
                 }
             }
-            Ask::Write(command) => {
-                let asker = Some((id, now));
-                if let Err(error) = self.admit_write(group, asker, caller, command, deadline) {
-                    self.reply(id, Err(error));
+            Ask::Write(command) => match self.check_write(group, caller.as_ref(), &command) {
+                Ok(bytes) => {
+                    let write = ClientWrite { request: id, flow, caller, command, bytes, deadline };
+                    self.offer_write(group, write, now);
                 }
-            }
+                Err(error) => self.reply(id, Err(error)),
+            },
         }
     }
 
-    pub(super) fn admit_write(
+    /// Gives an admitted write its sequence number.
+    pub(super) fn enlist_client_write(
         &mut self,
         group: GroupId,
-        asker: Option<(RequestId, Monotonic)>,
-        caller: Option<Caller>,
+        write: ClientWrite,
+        permit: Option<Permit>,
+        admitted: Monotonic,
+    ) {
+        let ClientWrite { request, caller, command, deadline, .. } = write;
+        let (request, waiting) = (Some(request), &mut self.log(group).waiting);
+        let sequence = waiting.admit(request, caller, command, (admitted, deadline), permit);
+        let session = waiting.session();
+        let expect = ApplierEvent::Expect { group, session, sequence, request, admitted };
+        self.effects.push_back(LogEffect::Applier(expect));
+    }
+
+    /// Writes a command of this node itself to the consistent core. It gets no reply.
+    pub(super) fn write_to_core(
+        &mut self,
         command: Proposal,
         deadline: Monotonic,
     ) -> Result<(), RequestError> {
+        let (group, admitted) = (GroupId::CONSISTENT_CORE, Monotonic(0));
+        self.check_write(group, None, &command)?;
+        if self.groups[&group].waiting.len() >= self.config.limits.waiting_requests {
+            return Err(RequestError::Overloaded);
+        }
+        let waiting = &mut self.log(group).waiting;
+        let sequence = waiting.admit(None, None, command, (admitted, deadline), None);
+        let session = waiting.session();
+        let expect = ApplierEvent::Expect { group, session, sequence, request: None, admitted };
+        self.effects.push_back(LogEffect::Applier(expect));
+        Ok(())
+    }
+
+    /// The size of a write's entry, if the group can take it.
+    fn check_write(
+        &self,
+        group: GroupId,
+        caller: Option<&Caller>,
+        command: &Proposal,
+    ) -> Result<usize, RequestError> {
         let needs = command.needs();
         assert!(!needs.is_leaders, "only leaders propose it");
-        let bytes = command.weight() + caller.as_ref().map_or(0, Caller::weight) + ENVELOPE_BYTES;
+        let bytes = command.weight() + caller.map_or(0, Caller::weight) + ENVELOPE_BYTES;
         if bytes > COMMAND_BYTES + ENVELOPE_BYTES {
             // The command would not fit into a frame to another member.
             return Err(RequestError::TooLarge);
@@ -69,18 +105,10 @@ impl LogMachine {
         if !self.has_space_for(group, needs) {
             return Err(RequestError::NoSpace);
         }
-        let log = self.groups.get_mut(&group).filter(|log| log.kind.takes(&command));
-        let Some(log) = log else {
+        if !self.groups.get(&group).is_some_and(|log| log.kind.takes(command)) {
             return Err(RequestError::Refused(Refusal::WRONG_GROUP));
-        };
-        // Requests of the core itself are not timed.
-        let (request, admitted) = asker.unzip();
-        let admitted = admitted.unwrap_or(Monotonic(0));
-        let sequence = log.waiting.admit(request, caller, command, (admitted, deadline))?;
-        let session = log.waiting.session();
-        let expect = ApplierEvent::Expect { group, session, sequence, request, admitted };
-        self.effects.push_back(LogEffect::Applier(expect));
-        Ok(())
+        }
+        Ok(bytes)
     }
 
     /// Writes the record of this node to the consistent core. The request has no deadline, so it is
@@ -88,7 +116,7 @@ impl LogMachine {
     pub(super) fn register(&mut self) {
         let command = cluster::Command::RegisterMember(self.config.member.clone()).into();
         let never = Monotonic(u64::MAX);
-        self.admit_write(GroupId::CONSISTENT_CORE, None, None, command, never)
+        self.write_to_core(command, never)
             .expect("an empty waiting list of the consistent core takes a first request");
     }
 
@@ -110,7 +138,7 @@ impl LogMachine {
             let command = cluster::Command::RaiseFeatureLevel { level: possible }.into();
             // If the waiting list is full, the next registration proposes the level again.
             let never = Monotonic(u64::MAX);
-            let _ = self.admit_write(GroupId::CONSISTENT_CORE, None, None, command, never);
+            let _ = self.write_to_core(command, never);
         }
     }
 
@@ -118,7 +146,9 @@ impl LogMachine {
         let log = self.log(group);
         let writes = log.waiting.expire(now);
         let reads = log.reads.expire(now);
-        self.end_writes(group, writes, &RequestError::TimedOut);
+        let is_denied = planted(Bug::RejectedAfterSending);
+        let error = if is_denied { RequestError::Overloaded } else { RequestError::TimedOut };
+        self.end_writes(group, writes, &error);
         for read in reads {
             if let Some(index) = read.index {
                 let forget = ApplierEvent::ForgetRead { group, index, request: read.request };

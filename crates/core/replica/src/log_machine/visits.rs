@@ -22,6 +22,8 @@ pub(super) fn concerns_all_groups(event: &LogEvent) -> bool {
                 | PeerMessage::Heartbeats(_)
                 | PeerMessage::Propose { .. }
                 | PeerMessage::Answers { .. }
+                | PeerMessage::WatchProgress { .. }
+                | PeerMessage::Progress { .. }
                 | PeerMessage::ReadIndex { .. }
                 | PeerMessage::ReadIndexReply { .. }
         ),
@@ -47,6 +49,8 @@ impl LogMachine {
 
     fn visit(&mut self, group: GroupId, now: Monotonic, wall: WallTime, disk: &mut dyn Disk) {
         self.expire(group, now);
+        self.admit_queued(group, now);
+        self.report_progress(group, now);
         if self.log(group).is_leaving() {
             self.send_writes(group, now, wall);
             self.send_reads(group, now);
@@ -61,7 +65,7 @@ impl LogMachine {
         self.decide(group, now);
         self.send_reads(group, now);
         self.reconcile(group, now);
-        self.log(group).raft.flush(now);
+        self.log(group).flush(now);
         self.drain_raft(group, now, disk);
         self.hand_over(group, now, disk);
         self.tell_new_members(group);

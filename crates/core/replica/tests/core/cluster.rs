@@ -8,9 +8,9 @@ use consensus::Membership;
 use keyspace::command::{Command, Put};
 use keyspace::range::{KeyRange, Range};
 use replica::{
-    Applier, ApplierEffect, ApplierEvent, ApplierScope, Ask, CoreConfig, LogEffect, LogEvent,
-    LogMachine, PeerMessage, ReplicaLimits, ReplicationWindow, Reply, Request, RequestError,
-    RequestId,
+    Applier, ApplierEffect, ApplierEvent, ApplierScope, Ask, CoreConfig, FlowId, LogEffect,
+    LogEvent, LogMachine, PeerMessage, ReplicaLimits, ReplicationWindow, Reply, Request,
+    RequestError, RequestId,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -192,10 +192,21 @@ impl Cluster {
     }
 
     pub(crate) fn speaking(feature_level: u32, size: u64, limits: ReplicaLimits) -> Cluster {
+        Cluster::configured(feature_level, size, limits, |_| {})
+    }
+
+    /// `adjust` changes the settings of the members' first start.
+    pub(crate) fn configured(
+        feature_level: u32,
+        size: u64,
+        limits: ReplicaLimits,
+        adjust: fn(&mut CoreConfig),
+    ) -> Cluster {
         let now = Monotonic(1_000_000_000);
         let start = |id| {
             let node = NodeId(id);
-            let config = speaking(feature_level, config(node, size, limits.clone()));
+            let mut config = speaking(feature_level, config(node, size, limits.clone()));
+            adjust(&mut config);
             (node, TestNode::start(&config, MemoryDisk::default(), Arc::default(), now))
         };
         let nodes = (1..=size).map(start).collect();
@@ -365,7 +376,7 @@ impl Cluster {
         let id = RequestId(self.next_request);
         self.next_request += 1;
         let deadline = self.now.after(Duration::from_secs(5));
-        let request = Request { id, group, deadline, caller: None, ask };
+        let request = Request { id, flow: FlowId(0), group, deadline, caller: None, ask };
         let node = self.nodes.get_mut(&at).unwrap();
         node.log.handle(LogEvent::Request(request), self.now, &mut node.disk);
         id
@@ -527,6 +538,8 @@ fn kind(message: &PeerMessage) -> String {
         }
         PeerMessage::GroupMembers { group, .. } => format!("group-members {group}"),
         PeerMessage::Answers { group, answers } => format!("answers {group} of {}", answers.len()),
+        PeerMessage::WatchProgress { group, .. } => format!("watch-progress {group}"),
+        PeerMessage::Progress { group, .. } => format!("progress {group}"),
         PeerMessage::Removed => "removed".into(),
         PeerMessage::LatestStart { .. } => "latest start".into(),
         PeerMessage::MemberCondition { shortage } => {

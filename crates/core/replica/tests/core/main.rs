@@ -1,6 +1,7 @@
 //! Tests of several node cores through their public interface.
 
 mod accounts_before_events;
+mod admission;
 mod answering_kind;
 mod cluster;
 mod copies;
@@ -14,6 +15,7 @@ mod incoming_snapshot;
 mod large_commands;
 mod log_chunks;
 mod membership;
+mod rated_cluster;
 mod read_deadlines;
 mod setbacks;
 mod snapshots_for_members;

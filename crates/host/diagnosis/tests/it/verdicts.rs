@@ -212,3 +212,22 @@ fn the_oldest_held_snapshot_is_named_and_is_no_problem() {
     let told = diagnosis.hold.expect("three are held").to_string();
     assert!(told.starts_with("SQL session 7 at n2 has held a snapshot for 900 s;"), "{told}");
 }
+
+#[test]
+fn a_throttled_service_is_named_with_its_cause_and_is_no_problem() {
+    let throttle = |cluster: Cluster, member| {
+        cluster.report(member, |report| {
+            let slow = diagnosis::SlowReplica { member: report.id.clone(), stage: "disk".into() };
+            report.throttles.push(diagnosis::GroupThrottle {
+                service: "topics".into(),
+                bytes_per_second: 19_000_000,
+                slow_replica: Some(slow).filter(|_| member == 3),
+                unpaced: [].into(),
+            });
+        })
+    };
+    let diagnosis = [1, 3].into_iter().fold(Cluster::of(3), throttle).diagnosis();
+    assert_eq!(diagnosis.findings, []);
+    let told: Vec<String> = diagnosis.throttles.iter().map(ToString::to_string).collect();
+    assert_eq!(told, ["bulk writes to topics at n1, n3 are slowed to 38.0 MB/s by n3 (disk)"]);
+}

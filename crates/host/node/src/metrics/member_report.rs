@@ -7,7 +7,9 @@
 use crate::NodeHandle;
 use crate::metrics::readiness::votes_everywhere;
 use clocks::{GroupId, NodeId};
-use diagnosis::{FeatureLevels, GroupReport, Progress, Report, Shortage};
+use diagnosis::{
+    FeatureLevels, GroupReport, GroupThrottle, Progress, Report, Shortage, SlowReplica,
+};
 use replica::{GroupStatus, NodeStatus, RequestError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -80,6 +82,9 @@ impl NodeHandle {
             let service = self.service_of(group.group, founded.get(&group.group));
             group_report(then.unwrap_or(group), service, progress)
         });
+        let throttles = status.groups.iter().filter_map(|group| {
+            throttle_of(group, self.service_of(group.group, founded.get(&group.group)))
+        });
         let damage = &self.meters().damage;
         let is_damaged = !damage.open().is_empty()
             || damage.stall().is_some()
@@ -94,6 +99,7 @@ impl NodeHandle {
             }),
             id: self.member_id().to_string(),
             groups: groups.collect(),
+            throttles: throttles.collect(),
             available,
             hears: BTreeSet::new(),
             shortage: self.shortage(&status),
@@ -154,6 +160,19 @@ impl NodeHandle {
         let is_heard = |member: &&NodeId| silence(member).is_some_and(|time| time < SILENT_AFTER);
         others.iter().filter(is_heard).map(ToString::to_string).collect()
     }
+}
+
+fn throttle_of(group: &GroupStatus, service: &str) -> Option<GroupThrottle> {
+    let throttle = group.admission.throttle?;
+    Some(GroupThrottle {
+        service: service.to_owned(),
+        bytes_per_second: throttle.bytes_per_second,
+        slow_replica: throttle.bottleneck.map(|slow| SlowReplica {
+            member: slow.member.to_string(),
+            stage: slow.stage.name().to_owned(),
+        }),
+        unpaced: group.admission.unpaced.iter().map(ToString::to_string).collect(),
+    })
 }
 
 fn group_report(group: &GroupStatus, service: &str, progress: Progress) -> GroupReport {

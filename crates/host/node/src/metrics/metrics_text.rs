@@ -38,6 +38,7 @@ impl NodeHandle {
         self.render_queues(&mut text);
         self.render_memory(&status, &mut text);
         self.render_groups(&status, &mut text);
+        self.render_admission(&status, &mut text);
         self.render_reachable(&mut text);
         self.render_space(&status, &mut text);
         self.render_budgets(&mut text);

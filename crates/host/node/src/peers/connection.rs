@@ -1,6 +1,7 @@
 //! One connection after its handshake: sends frames from the outgoing queue, and passes received
 //! frames to the log machine.
 
+use super::sender::Sender;
 use super::{Network, Peer};
 use crate::LogInput;
 use crate::clients::tls::SecureStream;
@@ -10,14 +11,12 @@ use crate::runtime::update_queue::UpdateQueue;
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use peer::limits::FRAME_BYTES_MAX;
-use peer::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame, decode_message, encode_message};
+use peer::{FRAME_HEADER_BYTES, Fragments, Frame, FrameError, decode_frame, decode_message};
 use replica::{LogEvent, PeerMessage};
 use std::sync::Arc;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, ReadHalf};
 use tokio::sync::Semaphore;
 
-/// Data bytes that go into one write.
-const WRITE_BYTES: usize = 256 << 10;
 /// Size of a receive buffer, and so the most that one read returns.
 const READ_BYTES: usize = 64 << 10;
 /// A buffer with less free space than this is replaced.
@@ -63,33 +62,9 @@ impl Connection {
     pub(super) async fn run(self, peer: &Peer, network: &Network) -> String {
         let (reading, writing) = tokio::io::split(self.stream);
         tokio::select! {
-            end = send(writing, peer) => end,
+            Err(error) = Sender::new(writing, peer).run(network) => error.to_string(),
             end = receive(reading, self.received, peer, network) => end,
         }
-    }
-}
-
-async fn send(mut stream: WriteHalf<SecureStream>, peer: &Peer) -> String {
-    let mut batch = Vec::new();
-    let mut bytes = BytesMut::new();
-    loop {
-        peer.outgoing.take(&mut batch, WRITE_BYTES).await;
-        for message in batch.drain(..) {
-            encode_message(&mut bytes, &message);
-        }
-        peer.meters.sent_bytes.add(bytes.len() as u64);
-        let written = async {
-            stream.write_all(&bytes).await?;
-            stream.flush().await
-        };
-        if let Err(error) = written.await {
-            return error.to_string();
-        }
-        // Frees the memory of an unusually large message.
-        if bytes.capacity() > 4 * WRITE_BYTES {
-            bytes = BytesMut::new();
-        }
-        bytes.clear();
     }
 }
 
@@ -100,8 +75,9 @@ async fn receive(
     network: &Network,
 ) -> String {
     let room = Arc::new(Semaphore::new(ROOM_BYTES));
+    let mut fragments = Fragments::default();
     loop {
-        if let Err(end) = take_frames(&mut received, &room, peer, network).await {
+        if let Err(end) = take_frames(&mut received, &mut fragments, &room, peer, network).await {
             return end;
         }
         make_room(&mut received);
@@ -135,12 +111,16 @@ fn next_frame(received: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
 /// Passes every complete frame to the log machine, with one wake-up while there is room.
 async fn take_frames(
     received: &mut BytesMut,
+    fragments: &mut Fragments,
     room: &Arc<Semaphore>,
     peer: &Peer,
     network: &Network,
 ) -> Result<(), String> {
     let mut batch = Vec::new();
     while let Some(frame) = next_frame(received).map_err(|error| error.to_string())? {
+        let Some(frame) = fragments.join(frame).map_err(|error| error.to_string())? else {
+            continue;
+        };
         let weight = FRAME_HEADER_BYTES + frame.payload.len();
         let weight = u32::try_from(weight).expect("a frame is bounded");
         let message = decode_message(frame).map_err(|error| error.to_string())?;
@@ -188,7 +168,7 @@ mod tests {
         let mut received = BytesMut::new();
         for bytes in [256 << 10, 300] {
             let (group, commands) = (clocks::GroupId(1), vec![Bytes::from(vec![1; bytes])]);
-            encode_message(&mut received, &PeerMessage::Propose { group, commands });
+            peer::encode_message(&mut received, &PeerMessage::Propose { group, commands });
         }
         let mut next = || next_frame(&mut received).expect("it is sound").expect("it is whole");
         let (long, short) = (next(), next());

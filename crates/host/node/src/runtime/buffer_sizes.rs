@@ -6,6 +6,7 @@
 //! and refuse nothing. Not here: `cache-mib` and `clients-mib`, whose defaults follow the memory
 //! too (`config`).
 
+use crate::runtime::update_queue::QueueLimits;
 use crate::storage::lsm_engine::EngineLimits;
 use replica::{ReplicaLimits, ReplicationWindow};
 
@@ -47,6 +48,12 @@ impl BufferSizes {
     fn part(self, bytes: usize) -> usize {
         bytes / PLENTY_MIB * self.memory_mib
     }
+}
+
+/// Bounds of the client requests that wait for the log machine, and then for admission. Their
+/// bytes are those that their clients hold already.
+pub(super) fn request_limits(clients_bytes: usize) -> QueueLimits {
+    QueueLimits { items: 16 << 10, bytes: clients_bytes.clamp(64 << 20, 1 << 30) }
 }
 
 #[cfg(test)]

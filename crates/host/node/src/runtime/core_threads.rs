@@ -292,6 +292,8 @@ impl LogTask {
                 self.ending.restart();
             }
         }
+        // What an applier leaves before it sees this is found before the next sleep.
+        self.shared.awaits_appliers.store(self.machine.awaits_appliers(), Ordering::Release);
         self.marks.observe(&self.machine, &self.shared, now);
         while let Some(effect) = self.machine.poll() {
             self.route(effect);
@@ -514,7 +516,7 @@ impl ApplierThread {
         }
         self.shared.replies.resolve(answers);
         self.shared.log.leave(log_events);
-        if urgent {
+        if urgent || self.shared.awaits_appliers.load(Ordering::Acquire) {
             self.shared.log.wake_owner();
         }
         wants_idle

@@ -1,6 +1,7 @@
 //! Makes what the threads of a node share.
 
-use super::{Addresses, REQUESTS};
+use super::Addresses;
+use super::buffer_sizes::request_limits;
 use crate::clients::pending_replies::PendingReplies;
 use crate::clients::watch_streams::WatchStreams;
 use crate::config::{ClusterState, NodeConfig, Transport};
@@ -62,7 +63,7 @@ pub(super) fn shared(
             election_timeout: config.election_timeout,
         },
         services: Arc::clone(services),
-        log: UpdateQueue::new(REQUESTS),
+        log: UpdateQueue::new(request_limits(config.clients_bytes)),
         appliers: ApplierQueues::default(),
         replies: PendingReplies::default(),
         state: Arc::clone(engine),
@@ -89,6 +90,7 @@ pub(super) fn shared(
         disconnecting: watch::Sender::new(false),
         member_list: watch::Sender::default(),
         learner: AtomicBool::new(false),
+        awaits_appliers: AtomicBool::new(false),
     };
     (shared, asked)
 }

@@ -109,7 +109,8 @@ impl World {
         if self.mutant == Some(Mutant::GateIgnored) {
             self.ignore_gate(slot);
         }
-        let request = replica::Request { id, group, deadline: self.deadline(slot), caller, ask };
+        let (flow, deadline) = (replica::FlowId(index as u64), self.deadline(slot));
+        let request = replica::Request { id, flow, group, deadline, caller, ask };
         self.submit(slot, Origin::Client(index), request, move |world, result| {
             if world.clients[index].waits_for(id) {
                 world.on_client_reply(index, result);

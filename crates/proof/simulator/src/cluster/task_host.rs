@@ -505,11 +505,13 @@ impl World {
         // Members answer sooner than in production, where they wait for whole minutes of trouble.
         let deadline = deadline.min(self.deadline(slot));
         let caller = self.admitted(slot, group, caller);
+        // As at a node, each task is a flow. Clients have the low numbers.
+        let flow = replica::FlowId(!self.process(slot).tasks.waits[&wait]);
 
         self.submit(
             slot,
             origin,
-            Request { id, group, deadline, caller, ask },
+            Request { id, flow, group, deadline, caller, ask },
             move |world, result| {
                 world.counts.acknowledged += u64::from(result.is_ok());
                 if matches!(result, Err(RequestError::NotCapable)) {

@@ -256,7 +256,8 @@ impl World {
         self.expect_reply(at, request, move |world, result| {
             world.on_membership_reply(request, &result)
         });
-        self.tell(at, LogEvent::Request(Request { id: request, group, deadline, caller, ask }));
+        let (id, flow) = (request, replica::FlowId(request.0));
+        self.tell(at, LogEvent::Request(Request { id, flow, group, deadline, caller, ask }));
     }
 
     fn on_membership_reply(&mut self, request: RequestId, result: &Result<Reply, RequestError>) {

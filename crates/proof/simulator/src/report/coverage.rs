@@ -33,6 +33,7 @@ pub(crate) fn of_message(message: &PeerMessage) -> Mark {
         PeerMessage::Answers { .. } => Mark::HeardAnswers,
         PeerMessage::Removed => Mark::HeardRemoved,
         PeerMessage::LatestStart { .. } => Mark::HeardLatestStart,
+        PeerMessage::WatchProgress { .. } | PeerMessage::Progress { .. } => Mark::HeardProgress,
     }
 }
 

@@ -271,6 +271,8 @@ pub(crate) fn describe(message: &PeerMessage) -> (&'static str, Option<u32>, Opt
             ("group_members", Some(group.0), Some(term.0))
         }
         PeerMessage::Answers { group, .. } => of("answers", group),
+        PeerMessage::WatchProgress { group, .. } => of("watch_progress", group),
+        PeerMessage::Progress { group, .. } => of("progress", group),
         PeerMessage::Removed => ("removed", None, None),
         PeerMessage::LatestStart { .. } => ("latest_start", None, None),
     }

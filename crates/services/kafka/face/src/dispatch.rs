@@ -235,7 +235,7 @@ impl Dispatch {
         let pause = self.throttle(client, (PRODUCED, produce.record_bytes()));
         let trace = self.node.begin_trace(|| None);
         let mut response = trace.follow(pin!(self.append(produce, findings, &who))).await;
-        response.throttle_time_ms = pause.as_millis() as i32;
+        response.throttle_time_ms = response.throttle_time_ms.max(pause.as_millis() as i32);
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let failed = partitions.map(|one| one.error_code).find(|code| *code != 0);
         self.shared.calls.add("Produce", begun.elapsed(), failed.is_some());

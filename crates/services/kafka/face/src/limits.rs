@@ -32,6 +32,8 @@ pub(crate) const SESSION_PARTITIONS_MAX: usize = 20_000;
 pub(crate) const SESSIONS_PARTITIONS_MAX: usize = 200_000;
 /// Requests of one connection that are under way at once: producers send ahead.
 pub(crate) const PIPELINED_MAX: usize = 16;
+/// How long a producer is asked to pause after admission control has rejected its batch.
+pub(crate) const OVERLOAD_THROTTLE_MS: i32 = 500;
 /// Producers of one partition that are listed for an operator.
 pub(crate) const LISTED_PRODUCERS_MAX: usize = 10_000;
 

@@ -22,8 +22,8 @@ pub(crate) const PIPELINED_BYTES: usize = 1 << 20;
 pub(crate) const PIPELINED_KEPT: usize = 64;
 /// Writes of a connection up to this size share a program with those of others …
 pub(crate) const SHARED_CALLS_BYTES: usize = 16 << 10;
-/// … which has at most this size.
-pub(crate) const SHARED_PROGRAM_BYTES: usize = 128 << 10;
+/// … which has at most this size, so that admission control takes it for a light write.
+pub(crate) const SHARED_PROGRAM_BYTES: usize = 48 << 10;
 /// How long such a program, or a shared read barrier, waits for the one before it.
 pub(crate) const GATHERING_TIME: Duration = Duration::from_millis(4);
 /// How long a front end keeps a reader that no entry has ended.

@@ -1,7 +1,7 @@
 //! Window: the bytes of blocks that a node has sent and that are not acknowledged yet.
 //!
-//! All groups share one log, so every other write waits behind these bytes. Writers take turns in
-//! the order in which they ask. More bytes under way would add latency and hardly any throughput.
+//! It bounds the memory of uploads: a writer reads no more from its client while it waits. Writers
+//! take turns in the order in which they ask. Not here: sharing the log (`replica`, admission).
 
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

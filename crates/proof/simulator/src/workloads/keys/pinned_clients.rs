@@ -205,7 +205,7 @@ fn serve(world: &mut World, index: usize, request: RequestId) {
 fn submit(world: &mut World, index: usize, id: RequestId, ask: Ask) {
     let (slot, group) = (pinned(world).all[index].slot, pinned(world).all[index].generator.group);
     let (deadline, caller) = (world.deadline(slot), world.admitted(slot, group, None));
-    let request = Request { id, group, deadline, caller, ask };
+    let request = Request { id, flow: replica::FlowId(id.0), group, deadline, caller, ask };
     world.submit(slot, Origin::Call, request, move |world, result| {
         let Some(operation) = waiting(world, index, id) else { return };
         match result {

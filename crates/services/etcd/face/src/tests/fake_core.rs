@@ -282,6 +282,7 @@ impl Machines {
             peers: vec![],
             waiting: 0,
             waiting_bytes: 0,
+            admission: replica::AdmissionStatus::default(),
             cache_bytes: 0,
             unapplied_bytes: 0,
             membership: consensus::Membership::of_voters([MEMBER]),

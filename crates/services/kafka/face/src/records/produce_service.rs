@@ -3,7 +3,7 @@
 use crate::directory::{Directory, place};
 use crate::dispatch::{Dispatch, Identity};
 use crate::error_code::ErrorCode;
-use crate::limits::{APPEND_BYTES, CALL_TIMEOUT};
+use crate::limits::{APPEND_BYTES, CALL_TIMEOUT, OVERLOAD_THROTTLE_MS};
 use crate::records::record_check::{Finding, Findings};
 use crate::settings::topic_settings::Settings;
 use crate::wire::messages::{
@@ -104,9 +104,9 @@ impl Dispatch {
             -1 => Duration::from_millis(request.timeout_ms.max(0) as u64).min(CALL_TIMEOUT),
             _ => CALL_TIMEOUT,
         };
-        self.send(sent, (now_ms, timeout), &mut topics).await;
+        let throttle_time_ms = self.send(sent, (now_ms, timeout), &mut topics).await;
         self.await_replicas(demanding, timeout, &mut topics).await;
-        ProduceResponse { topics, ..ProduceResponse::default() }
+        ProduceResponse { topics, throttle_time_ms, ..ProduceResponse::default() }
     }
 
     /// Whether the group has all records of a partition that has moved there. A cluster that began
@@ -174,13 +174,13 @@ impl Dispatch {
         admitting
     }
 
-    /// Hands everything to the log at once, and waits for all of it.
+    /// Hands everything to the log at once, and waits for all of it. Returns the throttle time.
     async fn send(
         &self,
         sent: Vec<(GroupId, Vec<Sent>, usize)>,
         (at_ms, timeout): (i64, Duration),
         topics: &mut [ProducedTopic],
-    ) {
+    ) -> i32 {
         let mut under_way: Vec<UnderWay<'_>> = self.admit(&sent, timeout);
         for (group, sent, _) in sent {
             let places = sent.iter().map(|sent| (sent.topic, sent.partition)).collect();
@@ -199,6 +199,9 @@ impl Dispatch {
             if is_done { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+        let is_overloaded = under_way
+            .iter()
+            .any(|item| matches!(item.outcome, Some(Err(RequestError::Overloaded))));
         for UnderWay { places, outcome, .. } in under_way {
             let appended = match outcome {
                 Some(Ok(Outcome::Appended(appended))) => appended,
@@ -224,6 +227,7 @@ impl Dispatch {
                 }
             }
         }
+        if is_overloaded { OVERLOAD_THROTTLE_MS } else { 0 }
     }
 }
 
