@@ -261,10 +261,7 @@ impl LogMachine {
             LogEvent::Connected(peer) => self.on_connected(peer, now),
             LogEvent::Disconnected(peer) => self.on_disconnected(peer, now),
             LogEvent::Disk(completion) => self.on_disk(completion, now, disk),
-            LogEvent::ShortOfSpace(shortage) => {
-                self.host_shortage = shortage;
-                self.check_space(disk);
-            }
+            LogEvent::ShortOfSpace(shortage) => self.on_host_shortage(shortage, disk),
             LogEvent::StoragePolicies(policies) => self.storage_policies = policies,
             LogEvent::Removed => self.on_removed(),
             LogEvent::RefusedAsRemoved => self.on_refused_as_removed(),

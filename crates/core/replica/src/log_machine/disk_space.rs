@@ -37,7 +37,12 @@ impl LogMachine {
         short.map(|(member, _)| *member)
     }
 
-    pub(super) fn check_space(&mut self, disk: &mut dyn Disk) {
+    pub(super) fn on_host_shortage(&mut self, shortage: Shortage, disk: &mut dyn Disk) {
+        self.host_shortage = shortage;
+        self.check_space(disk);
+    }
+
+    fn check_space(&mut self, disk: &mut dyn Disk) {
         let full = self.wal.is_full();
         let shortage = if full { Shortage::Keys } else { self.host_shortage };
         self.on_condition(self.config.node, shortage);
