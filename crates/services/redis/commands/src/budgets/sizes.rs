@@ -9,7 +9,7 @@
 use super::backfill::Frontier;
 use crate::failure::Result;
 use crate::limits::{DATABASES, KEY_OVERHEAD_BYTES, LOOKUP_BYTES, MEASURED_BYTES_MAX};
-use crate::records::Replaced;
+use crate::records::{Replaced, tombstones};
 use crate::state::State;
 use crate::value::{Counting, DatabaseRecord, Value, key_name};
 use bytes::Bytes;
@@ -188,9 +188,10 @@ fn data_of_call<'s>(state: &'s State<'_>) -> impl Iterator<Item = &'s Bytes> {
 /// Whether the current call has deleted a key or an element.
 pub(super) fn removes(state: &State<'_>) -> bool {
     data_of_call(state).any(|name| state.records.own(name).is_none())
+        || state.records.changed_by_call().any(|name| tombstones::is_tombstone(name))
 }
 
 /// The bytes of each key and element that the current call has written.
-pub(super) fn written_by_call<'s>(state: &'s State<'_>) -> impl Iterator<Item = u64> {
+pub(super) fn written_by_call(state: &State<'_>) -> impl Iterator<Item = u64> {
     data_of_call(state).map(|name| bytes_now(state, name) as u64)
 }

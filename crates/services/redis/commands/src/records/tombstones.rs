@@ -53,6 +53,12 @@ impl Tombstone {
     }
 }
 
+/// Whether the record with this name is a tombstone.
+pub(crate) fn is_tombstone(name: &[u8]) -> bool {
+    name.get(PREFIX_BYTES..).is_some_and(|rest| rest.starts_with(&TOMBSTONE))
+        && name[0] == Space::Order as u8
+}
+
 /// Whether this database can have tombstones, and lists with gaps.
 pub(crate) fn are_supported(state: &State<'_>) -> bool {
     !state.is_available && state.records.reader.feature_level() >= TOMBSTONES_FEATURE_LEVEL
