@@ -425,7 +425,9 @@ impl Connection {
         let is_other = run.calls.last().is_some_and(|last| {
             last.index() != call.index() || self.is_merged(last) != self.is_merged(&call)
         });
-        if !run.calls.is_empty() && (run.only_reads != only_reads || is_other) {
+        // Later writes must run under the `maxmemory` that it sets.
+        let follows_config = run.commands.last().is_some_and(|last| last.name == "config");
+        if !run.calls.is_empty() && (run.only_reads != only_reads || is_other || follows_config) {
             self.finish(run).await?;
         }
         run.only_reads = only_reads;

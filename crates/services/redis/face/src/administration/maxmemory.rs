@@ -13,7 +13,7 @@ use commands::{
 };
 use node::{Accounting, NodeHandle};
 use replica::RequestError;
-use store::{Budget, StoreFailure, Usage};
+use store::{Budget, EvictionPolicy, StoreFailure, Usage};
 use structures::Reader;
 use tasks::limits::CLUSTER_TIMEOUT;
 use tokio::time::{sleep, timeout};
@@ -74,23 +74,29 @@ impl Connection {
                 && budget_set_by(&call.arguments, Budget::default()).is_some()
                 && let Err(why) = self.set_budget(call).await
             {
-                *answer = Answer::Error(failed(&why));
+                *answer = Answer::Error(why);
             }
         }
     }
 
-    async fn set_budget(&self, call: &Call) -> Result<(), RequestError> {
+    async fn set_budget(&self, call: &Call) -> Result<(), String> {
+        let told = |why: RequestError| failed(&why);
         let (node, name) = (&self.node, self.shared.budget_name());
-        node.read_barrier(GroupId::CONSISTENT_CORE, CLUSTER_TIMEOUT).await?;
+        node.read_barrier(GroupId::CONSISTENT_CORE, CLUSTER_TIMEOUT).await.map_err(told)?;
         let before = node.budget(name);
         let mut budget = budget_set_by(&call.arguments, before).unwrap_or(before);
         if budget == before {
             return Ok(());
         }
+        self.session.login.check_root(node)?;
+        // CONFIG GET shows this limit as none, so the client cannot know that all keys would go.
+        if budget.limit == Some(0) && budget.policy != EvictionPolicy::NoEviction {
+            return Err("ERR eviction needs a budget above 0 bytes: set maxmemory too".to_owned());
+        }
         if budget.limit != before.limit {
             budget.is_per_group = self.shared.slots.is_some() && budget.limit.is_some();
         }
-        node.set_budget(name, budget).await?;
+        node.set_budget(name, budget).await.map_err(told)?;
         // It is stored, so a leader that is late enforces it a moment later.
         let _ = timeout(UPKEEP_TIMEOUT, self.enforced(budget)).await;
         Ok(())

@@ -94,6 +94,8 @@ fn users_have_the_rights_of_their_roles() {
         [eve.say("copy a b db 1"), eve.say("select 1"), eve.say("get b")],
         [":1", "+OK", "2"]
     );
+    assert!(eve.say("config set maxmemory 1gb").starts_with("-NOPERM"), "it is a budget");
+    assert_eq!(root.say("config set maxmemory 1gb"), "+OK");
     assert_eq!([eve.say("flushall"), root.say("dbsize")], ["+OK", ":0"]);
 }
 

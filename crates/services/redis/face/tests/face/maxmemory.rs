@@ -1,6 +1,6 @@
 //! `maxmemory`, as clients of both ports see it.
 
-use crate::client::{Client, Server};
+use crate::client::{Client, Server, typed};
 
 fn figure(client: &mut Client, name: &str) -> u64 {
     let info = client.say("info");
@@ -48,4 +48,29 @@ fn subscribers_watchers_and_trackers_notice_an_eviction() {
     assert_eq!(subscriber.answer(), "*[message __keyevent@0__:evicted a]");
     assert_eq!(tracker.answer(), ">[invalidate *[a]]");
     assert_eq!(["multi", "del a", "exec"].map(|line| client.say(line))[2], "*-1");
+}
+
+#[test]
+fn a_pipelined_write_follows_the_policy_before_it() {
+    let server = Server::start();
+    let (mut client, page) = (server.connect(), "v".repeat(1000));
+    assert_eq!(client.say("config set maxmemory 2kb maxmemory-policy allkeys-lru"), "+OK");
+    assert_eq!(client.say(&format!("set a {page}")), "+OK");
+    let lines = ["config set maxmemory-policy noeviction", &format!("set b {page}")];
+    client.write(&lines.map(typed).concat());
+    assert_eq!(client.answer(), "+OK");
+    assert!(client.answer().starts_with("-OOM"));
+    assert_eq!(client.say("exists a"), ":1");
+}
+
+#[test]
+fn a_full_port_takes_a_push_with_a_large_trim() {
+    let server = Server::start();
+    let mut client = server.connect();
+    for _ in 0..30 {
+        client.say(&format!("rpush jobs{}", " x".repeat(1000)));
+    }
+    assert_eq!(client.say("config set maxmemory 1kb"), "+OK");
+    drop(["multi", "ltrim jobs 15000 -1", "rpush jobs y", "exec"].map(|line| client.say(line)));
+    assert_eq!(client.say("llen jobs"), ":15001");
 }
