@@ -30,6 +30,8 @@ const LAST_AUTOMATIC_LEVEL: u32 = 5;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause before members are asked to register again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long finalization waits for the sizes of existing data.
+const COUNTING_TIME: Duration = Duration::from_secs(5);
 
 /// A call that asks a member for the highest level of its build.
 const ASK_LEVEL: u8 = 1;
@@ -152,6 +154,15 @@ impl NodeHandle {
     async fn keep_quota_as_budget(&self) {
         if !self.has_shared_quota() {
             return;
+        }
+        // A partial count would give a limit below what is stored already.
+        let give_up = Instant::now() + COUNTING_TIME;
+        self.refresh_usage(COUNTING_TIME).await;
+        while self.budget_reports().iter().any(|one| one.is_counting) {
+            if Instant::now() >= give_up {
+                return tracing::warn!("sizes are still being counted: set the budget {STATE}");
+            }
+            sleep(RETRY_INTERVAL).await;
         }
         // The quota counted compressed files. No larger share of the budget may be used.
         let services =

@@ -4,21 +4,21 @@
 //! A service's meter rests in proportion to the CPU time that it has taken. So accounting costs a
 //! bounded share of a core, and the figures of a service that is costly to count are older.
 
-use super::ledger::{Ledger, STATE, ServiceUsage};
+use super::ledger::{Ledger, ServiceUsage};
 use super::{Accounting, UsageMeter};
 use crate::leaderless_state::leaderless;
 use crate::runtime::supervisor;
 use crate::service::{KEYS, service_of_kind};
 use crate::{NodeHandle, Service, processor_time};
 use clocks::{GroupId, LogIndex};
-use cluster::{BUDGETS_LEVEL, BudgetTable};
+use cluster::BudgetTable;
 use keyspace::HistorySize;
 use replica::LogEvent;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use store::{Budget, Shortage, StateView, StoreFailure, Usage};
+use store::{Shortage, StateView, StoreFailure, Usage};
 use tasks::join::all;
 use tokio::time::sleep;
 
@@ -120,14 +120,7 @@ fn measure(
     refreshes: u64,
 ) -> Result<BudgetTable, StoreFailure> {
     let core = node.cluster()?;
-    let (mut budgets, founded, quota) = (core.budgets()?, core.groups()?, node.quota_bytes());
-    if core.feature_level() < BUDGETS_LEVEL
-        && node.has_shared_quota()
-        && node.engine_bytes() > quota
-    {
-        // In the previous release the quota covers all services. Finalization stores this budget.
-        budgets.insert(STATE.to_owned(), Budget { limit: Some(quota), ..Budget::default() });
-    }
+    let (budgets, founded, quota) = (core.budgets()?, core.groups()?, node.quota_bytes());
     let services = &node.shared.services;
     let mut groups = vec![(KEYS, GroupId::KEYSPACE)];
     groups.extend(founded.values().map(|one| (service_of_kind(services, one.kind), one.id)));
@@ -231,7 +224,7 @@ mod tests {
     fn a_small_resource_is_left_out_unless_it_has_a_budget() {
         let mut usage = Usage::default();
         (0..RESOURCES_MAX as u64 + 2).for_each(|bytes| usage.add(format!("topic:{bytes}"), bytes));
-        keep_largest(&mut usage, &[("topic:0".to_owned(), Budget::default())].into());
+        keep_largest(&mut usage, &[("topic:0".to_owned(), store::Budget::default())].into());
         let kept = ["topic:0", "topic:1", "topic:2"].map(|name| usage.named.contains_key(name));
         assert_eq!(kept, [true, false, true]);
     }

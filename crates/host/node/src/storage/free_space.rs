@@ -180,13 +180,18 @@ impl NodeHandle {
             let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
             !groups.is_empty() || !self.shared.member_list.borrow().available.is_empty()
         };
-        if quota.bytes() > 0 && !quota.is_shared() && has_others() {
+        // Until an upgrade is finalized, the quota covers all services, as in the previous release.
+        let covers_all = || {
+            self.cluster().is_ok_and(|core| core.feature_level() < cluster::BUDGETS_LEVEL)
+                && self.has_shared_quota()
+        };
+        if quota.bytes() > 0 && !quota.is_shared() && has_others() && !covers_all() {
             quota.note_shared();
         }
         let size = self.counted_bytes();
         let full = quota.is_exceeded(size, was_full && margin == Margin::Kept);
         if full != was_full {
-            tracing::warn!(full, "etcd keys take {size} bytes of their quota of {}", quota.bytes());
+            tracing::warn!(full, "{size} bytes count towards the quota of {}", quota.bytes());
         }
         full
     }
