@@ -17,7 +17,7 @@ use crate::workloads::roster::Roster;
 use crate::workloads::tallies::tally_violation;
 use crate::workloads::{Committed, Workload};
 use clocks::GroupId;
-use commands::Layout;
+use commands::{Answer, Layout};
 use mutants::Bug;
 use std::collections::{BTreeMap, BTreeSet};
 use store::Kind;
@@ -104,6 +104,11 @@ impl Workload for Redis {
         }
         Ok(())
     }
+}
+
+/// Whether the leader has rejected a call on a short disk. The other calls of its pipeline may run.
+pub(crate) fn is_rejected(answer: &Answer) -> bool {
+    matches!(answer, Answer::Error(why) if why.starts_with("OOM") && why.contains("short of disk"))
 }
 
 pub(crate) fn check_bytes(reader: &Reader, layout: Layout) -> Result<(), Violation> {

@@ -8,7 +8,7 @@ use crate::client::{Action, Client, Request, Response, Span, State};
 use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
-use crate::workloads::redis::RedisJudge;
+use crate::workloads::redis::{RedisJudge, is_rejected};
 use crate::workloads::tallies::tally_violation;
 use bytes::Bytes;
 use checkers::tally::Tally;
@@ -265,6 +265,7 @@ impl Client for CommandClient {
                 let judge = judges.of::<RedisJudge>().groups.entry(group).or_default();
                 tally_violation(group, judge.tally.counted(self.known, one - self.amount, one))?;
                 match (self.asked.take(), answers.get(2)) {
+                    (Some(Asked::Push(_) | Asked::Set(..)), Some(last)) if is_rejected(last) => {}
                     (Some(Asked::Push(element)), _) => drop(judge.put.insert(element)),
                     (Some(Asked::Set(key, life)), _) => {
                         // The leader's clock may be fast, and its time is counted in milliseconds.

@@ -7,8 +7,8 @@ use crate::client::{Action, Client, Request, Response, Span, State};
 use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
-use crate::workloads::redis::RedisJudge;
 use crate::workloads::redis::command_client::check_sound;
+use crate::workloads::redis::{RedisJudge, is_rejected};
 use crate::workloads::tallies::tally_violation;
 use bytes::Bytes;
 use clocks::GroupId;
@@ -45,6 +45,7 @@ impl WatchClient {
             check_sound(answers)?;
         }
         let sum = match (self.before, ending) {
+            (_, Ending::Done(answers)) if answers.iter().any(is_rejected) => return Ok(()),
             (Some(before), Ending::Done(_)) => before + self.amount,
             (None, Ending::Done(answers)) => {
                 let [Answer::Integer(sum)] = answers[..] else {

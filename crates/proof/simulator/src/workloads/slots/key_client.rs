@@ -10,6 +10,7 @@ use crate::cluster::task_host::Lifetime;
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
 use crate::mark::Mark;
+use crate::workloads::redis::is_rejected;
 use bytes::Bytes;
 use checkers::history::{History, Input, OperationId, Output};
 use checkers::linearizability::{self, Verdict};
@@ -190,6 +191,7 @@ impl KeyClient {
         let tally = judge.tallies.entry(tag).or_default();
         let wrong = || miscounted(format!("slot of {tag}: a client is answered {answers:?}"));
         match std::mem::replace(&mut self.asked, Asked::Churn) {
+            _ if answers.iter().any(is_rejected) => {}
             _ if answers.iter().any(|answer| matches!(answer, Answer::Error(_))) => {
                 return Err(wrong());
             }
