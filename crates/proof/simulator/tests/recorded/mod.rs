@@ -102,7 +102,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 21, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 17, INDEX;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -246,7 +246,7 @@ macro_rules! recorded {
             fn stamps_that_restart_in_another_group_are_caught() =
                 Mutant::Core(Bug::StampsRestart), 0, "a range has one owner, and moves whole";
             fn an_unsettled_write_that_follows_its_slot_is_caught() =
-                Mutant::Core(Bug::UnsettledWriteFollows), 2, "what is counted is counted once";
+                Mutant::Core(Bug::UnsettledWriteFollows), 3, "what is counted is counted once";
             fn a_part_of_an_old_attempt_at_a_move_is_caught() =
                 Mutant::Core(Bug::OldAttemptTaken), 0, "a range has one owner, and moves whole";
             fn a_source_that_deletes_its_slots_early_is_caught() =
