@@ -2,8 +2,7 @@
 //!
 //! Each group from the settings has the full limits. All groups that were created later share the
 //! same amount once more, in equal parts, so many groups need little more memory than few. A part
-//! always has room for a large command. It is also large enough that a busy leader does not seem to
-//! have a slow disk.
+//! always has room for a large command.
 
 use crate::CoreConfig;
 use clocks::GroupId;
@@ -16,7 +15,8 @@ const PART_LEAST: usize = 4 << 20;
 pub(crate) struct MemoryShare {
     /// Recent entries kept in memory.
     pub(crate) cache_bytes: usize,
-    /// Entries that a leader has appended but not committed, and as much again to decide.
+    /// Entries that a leader has appended but not committed, and as much again to decide. Groups do
+    /// not divide it: admission control keeps these few.
     pub(crate) uncommitted_bytes: usize,
     /// Entries that the applier has received but not applied.
     pub(crate) unapplied_bytes: usize,
@@ -30,7 +30,7 @@ impl CoreConfig {
         let part = |whole: usize| (whole / parts).max(whole.min(PART_LEAST));
         MemoryShare {
             cache_bytes: self.window.cache_bytes / parts,
-            uncommitted_bytes: part(self.window.uncommitted_bytes),
+            uncommitted_bytes: self.window.uncommitted_bytes,
             unapplied_bytes: part(self.limits.unapplied_bytes),
         }
     }
