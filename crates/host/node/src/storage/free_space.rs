@@ -181,11 +181,10 @@ impl NodeHandle {
             !groups.is_empty() || !self.shared.member_list.borrow().available.is_empty()
         };
         // Until an upgrade is finalized, the quota covers all services, as in the previous release.
-        let covers_all = || {
-            self.cluster().is_ok_and(|core| core.feature_level() < cluster::BUDGETS_LEVEL)
-                && self.has_shared_quota()
-        };
-        if quota.bytes() > 0 && !quota.is_shared() && has_others() && !covers_all() {
+        let is_old =
+            || self.cluster().is_ok_and(|core| core.feature_level() < cluster::BUDGETS_LEVEL);
+        quota.set_covers_all(quota.bytes() > 0 && is_old() && self.has_shared_quota());
+        if quota.bytes() > 0 && !quota.is_shared() && has_others() {
             quota.note_shared();
         }
         let size = self.counted_bytes();

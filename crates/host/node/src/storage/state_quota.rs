@@ -29,6 +29,8 @@ pub(crate) struct StateQuota {
     shortage: Mutex<Shortage>,
     /// Whether other services may have data in the state.
     is_shared: AtomicBool,
+    /// Whether their data counts too, as it does until an upgrade is finalized.
+    covers_all: AtomicBool,
     /// Whether the last check found the quota exceeded.
     is_full: AtomicBool,
 }
@@ -89,8 +91,13 @@ impl StateQuota {
         self.bytes
     }
 
+    /// Whether the state may hold data that does not count.
     pub(crate) fn is_shared(&self) -> bool {
-        self.is_shared.load(Ordering::Relaxed)
+        self.is_shared.load(Ordering::Relaxed) && !self.covers_all.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_covers_all(&self, covers_all: bool) {
+        self.covers_all.store(covers_all, Ordering::Relaxed);
     }
 
     pub(crate) fn note_shared(&self) {

@@ -267,6 +267,9 @@ fn a_full_redis_database_responds_with_oom_or_evicts() {
         assert_eq!(node.redis(1, &format!("set {key} {}", "x".repeat(1000))), "OK");
     }
     assert!(!node.row("database:1").ends_with(" 0"), "{}", node.row("database:1"));
+    node.terminal.done("budget set redis 0");
+    let refusal = node.redis(0, "config set maxmemory-policy allkeys-lru");
+    assert!(refusal.contains("a budget above 0 bytes"), "{refusal}");
 }
 
 #[test]
@@ -311,4 +314,21 @@ fn an_upgraded_cluster_keeps_its_quota_over_all_services_as_a_budget() {
     terminal.refused("put key value", NO_SPACE);
     terminal.done("budget remove state");
     terminal.done("put key value");
+}
+
+#[test]
+fn before_finalization_the_quota_covers_redis() {
+    const QUOTA: &str = "--quota-backend-bytes 100000";
+    let mut node = Node::start(9, &format!("{QUOTA} --test-feature-level 5"));
+    // The quota counts compressed files, and `defrag` writes them.
+    for key in 1..=10_u64 {
+        let page: String = (0..2_000_u64).map(|at| (key * at).pow(4).to_string()).collect();
+        assert_eq!(node.redis(0, &format!("set {key} {page}")), "OK");
+    }
+    node.terminal.done("defrag");
+    until(|| node.redis(0, "append log line").starts_with("OOM"));
+    node.restart("data", QUOTA);
+    node.terminal.eventually("upgrade finalize");
+    node.terminal.done("budget remove state");
+    until(|| node.redis(0, "set late value") == "OK");
 }
