@@ -2,7 +2,7 @@
 
 use crate::support::Group;
 use keyspace::HistorySize;
-use keyspace::limits::COUNTED_VERSIONS;
+use keyspace::limits::{COUNTED_BYTES, COUNTED_VERSIONS};
 
 /// A version of the key `k` with the value `value`.
 const VERSION_BYTES: u64 = 41 + 1 + 5;
@@ -29,4 +29,16 @@ fn a_count_continues_in_steps_and_starts_again_after_a_compaction_or_snapshot() 
     follower.install(&group);
     follower.sweep();
     assert_eq!(step(&follower), (2, false));
+}
+
+#[test]
+fn large_values_end_a_step_early() {
+    let (mut group, mut size) = (Group::keyspace(), HistorySize::default());
+    let value = "v".repeat(COUNTED_BYTES as usize / 4);
+    for _ in 0..6 {
+        group.put("k", &value);
+    }
+    let steps = [(); 2].map(|()| size.step(&group.machine.view()).expect("memory does not fail"));
+    let counted = steps.map(|usage| (usage.bytes / value.len() as u64, usage.is_counting));
+    assert_eq!(counted, [(4, true), (6, false)]);
 }

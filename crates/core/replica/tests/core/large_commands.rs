@@ -43,3 +43,23 @@ fn what_no_frame_would_hold_is_refused() {
     let refused = cluster.put(NodeId(1), "k", &"v".repeat(COMMAND_BYTES + 1));
     assert!(matches!(refused, Err(RequestError::TooLarge)), "{refused:?}");
 }
+
+#[test]
+fn a_large_forwarded_write_is_repeated_later_than_a_small_one() {
+    let sends = |bytes: usize| {
+        let mut cluster = Cluster::of(3);
+        cluster.run(3_000);
+        let follower = NodeId(if cluster.leader() == NodeId(1) { 2 } else { 1 });
+        cluster.put(follower, "session", "open").unwrap();
+        // The retry timer of that write runs out.
+        cluster.run(600);
+        cluster.stalled_appliers.insert(follower, Vec::new());
+        cluster.sent.clear();
+        assert_eq!(
+            cluster.put(follower, "k", &"v".repeat(bytes)).err(),
+            Some(RequestError::TimedOut)
+        );
+        cluster.sent.iter().filter(|(.., kind)| kind.starts_with("propose ")).count()
+    };
+    assert_eq!([10, 600 << 10].map(sends), [10, 4], "within five seconds");
+}
