@@ -30,6 +30,7 @@ use leaderless::Dot;
 use merging::limits::REMOVED_AT_ONCE;
 use merging::{Kind, Merger, Reader, Removal};
 use mutants::Threshold;
+use std::ops::Range;
 use store::StoreFailure;
 use structures::Pending;
 use structures::frame::{self, Budget, Clock, Stopped};
@@ -108,6 +109,8 @@ pub struct AvailableProgram {
     answers: Vec<Answer>,
     /// What is left to do for the next answer. Others run between its steps.
     open: Option<Open>,
+    /// Where the next call goes on, if it has run before.
+    unfinished: Option<UnfinishedRemoval>,
     /// What the remaining calls may take together.
     budget: Budget,
     /// The last change.
@@ -127,6 +130,14 @@ type Finished = (Vec<Answer>, Option<Dot>);
 struct Open {
     effect: Effect,
     answer: Answer,
+    unfinished: Option<UnfinishedRemoval>,
+}
+
+/// A removal from a sorted set that needs a further step.
+struct UnfinishedRemoval {
+    /// See `State::unremoved`.
+    names: Range<Bytes>,
+    removed: i64,
 }
 
 impl AvailableProgram {
@@ -136,6 +147,7 @@ impl AvailableProgram {
             calls,
             answers: Vec::new(),
             open: None,
+            unfinished: None,
             budget: Budget::of_write(None),
             last: None,
             marks: false,
@@ -215,6 +227,11 @@ impl AvailableProgram {
                     self.last = merger.end().or(self.last);
                     return Ok(None);
                 }
+                self.unfinished = open.unfinished;
+                if self.unfinished.is_some() {
+                    self.last = merger.end().or(self.last);
+                    return Ok(None);
+                }
                 self.answers.push(open.answer);
             }
             let Some(call) = self.calls.get(self.answers.len()) else { break };
@@ -223,13 +240,14 @@ impl AvailableProgram {
                 continue;
             }
             let conditions = self.conditions.get(usize::from(call.index())).copied();
-            match decide(merger, call, conditions.unwrap_or_default(), now, &mut self.budget) {
+            let (conditions, resumed) = (conditions.unwrap_or_default(), self.unfinished.take());
+            match decide(merger, call, conditions, now, &mut self.budget, resumed.as_ref()) {
                 Ok(mut open) => {
                     if self.marks {
                         let removals = open.effect.removals.into_iter();
                         open.effect.removals = removals.map(Removal::with_marks).collect();
                     }
-                    self.open = Some(open);
+                    (self.open, self.unfinished) = (Some(open), resumed);
                 }
                 Err(Failure::Refused(why)) => self.answers.push(Answer::Error(why)),
                 Err(Failure::TooLarge) => self.answers.push(Answer::Error(TOO_LARGE.to_owned())),
@@ -249,6 +267,7 @@ fn decide(
     conditions: Conditions,
     date: WallTime,
     budget: &mut Budget,
+    resumed: Option<&UnfinishedRemoval>,
 ) -> Result<Open> {
     let command = find(&call.arguments[0]).map_err(Failure::Refused)?;
     check_available(command, &call.arguments, call.index(), conditions)
@@ -258,22 +277,31 @@ fn decide(
     let records = Records::for_writes(&known, &pending);
     let mut state = State::new(records, (time_ms, date.0), 0);
     state.is_available = true;
+    state.unremoved = resumed.map(|removal| removal.names.clone());
+    // Each further step is small, and others run between them.
+    let mut of_step = resumed.map(|_| Budget::of_write(None));
     let answered = || -> Result<Answer> {
         let answer = call_in(&mut state, call)?;
         // It can name one value again and again, and no log entry limits it here.
         frame::burn(answer.weight() / COPIED_PER_BYTE)?;
         Ok(answer)
     };
-    let answer = match budget.run(answered) {
+    let mut answer = match of_step.as_mut().unwrap_or(budget).run(answered) {
         Err(Stopped::Panicked) => Err(Failure::Refused(BROKEN.to_owned())),
         ran => ran?,
     }?;
+    let mut unfinished = None;
+    if let Answer::Integer(count) = &mut answer {
+        *count += resumed.map_or(0, |removal| removal.removed);
+        unfinished =
+            state.unremoved.take().map(|names| UnfinishedRemoval { names, removed: *count });
+    }
     let cause = Cause { command, database: call.index(), time_ms, added: state.added };
     let effect = match command.only_reads(&call.arguments) {
         true => Effect::default(),
         false => cause.effect(&known, state.records.into_changes())?,
     };
-    Ok(Open { effect, answer })
+    Ok(Open { effect, answer, unfinished })
 }
 
 impl Open {

@@ -12,7 +12,7 @@ use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
-use crate::limits::RECORD_BYTES;
+use crate::limits::{CUT_AT_ONCE, DELETED_BYTES_MAX, RECORD_BYTES};
 use crate::notifications::events::End;
 use crate::numbers;
 use crate::records::tombstones;
@@ -181,16 +181,21 @@ fn remove_scored(state: &mut State<'_>, key: &[u8], found: &[Scored]) -> Result<
     edit.finish(state, key)
 }
 
-/// Removes the members with these names of the order, and returns how many they were.
+/// Removes the members with these names of the order, and returns how many they were. An available
+/// database has no tombstones, and removes a large range in steps.
 fn remove_range(
     state: &mut State<'_>,
     key: &[u8],
     set: Structure,
     names: Range<Bytes>,
 ) -> Result<usize> {
-    let (mut found, mut bytes, mut is_large) = (Vec::new(), 0, false);
+    let (mut found, mut bytes, mut is_large, mut rest) = (Vec::new(), 0, false, None);
     for pair in tombstones::scan(state, &set, &names.start, &names.end) {
         let name = pair?.0;
+        if state.is_available && (found.len() as u64 >= CUT_AT_ONCE || bytes > DELETED_BYTES_MAX) {
+            rest = Some(name..names.end.clone());
+            break;
+        }
         found.push(scored(state, &name)?);
         bytes += 2 * name.len();
         is_large = tombstones::is_needed(state, found.len(), bytes);
@@ -198,6 +203,7 @@ fn remove_range(
             break;
         }
     }
+    state.unremoved = rest;
     if !is_large {
         return remove_scored(state, key, &found).map(|()| found.len());
     }

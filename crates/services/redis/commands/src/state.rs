@@ -20,6 +20,7 @@ use crate::value::{
     Counting, DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
 };
 use bytes::{BufMut, Bytes, BytesMut};
+use std::ops::Range;
 use store::StoreFailure;
 use store::codec::get_u64;
 use structures::Space;
@@ -52,6 +53,9 @@ pub(crate) struct State<'a> {
     pub(crate) is_available: bool,
     /// What the call has added to a number. Scores have 10^17 parts.
     pub(crate) added: Option<i128>,
+    /// In an available database: the names of the order that a range removal has left for its next
+    /// step. The call then runs again.
+    pub(crate) unremoved: Option<Range<Bytes>>,
     /// Keys that this program has found expired, and removed or replaced.
     pub(crate) expired: u64,
     /// The number of this program's first message.
@@ -84,6 +88,7 @@ impl<'a> State<'a> {
             changed: None,
             is_available: false,
             added: None,
+            unremoved: None,
             expired: 0,
             first_message: None,
             scope: None,

@@ -380,8 +380,13 @@ fn count_by_name(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 
 fn remove(state: &mut State<'_>, call: &[Bytes], by: By) -> Result<Answer> {
     let range = range_of(by, &call[2], &call[3])?;
+    let resumed = state.unremoved.take();
     let Some(set) = sorted_set(state, &call[1])? else { return Ok(Answer::Integer(0)) };
-    if tombstones::are_supported(state) && is_contiguous(state, &set, &range)? {
+    if let Some(names) = resumed {
+        return remove_range(state, &call[1], set, names).map(Answer::count);
+    }
+    let takes_any_size = state.is_available || tombstones::are_supported(state);
+    if takes_any_size && is_contiguous(state, &set, &range)? {
         let (from, to) = span_of_removal(state, &set, &range)?;
         return frame::traversal(|| remove_range(state, &call[1], set, from..to))
             .map(Answer::count);

@@ -422,6 +422,25 @@ fn many_elements_are_removed_in_steps_and_stay_removed() {
 }
 
 #[test]
+fn a_large_range_of_a_sorted_set_is_removed_in_steps() {
+    let cases = [
+        (10_100, 1, "zremrangebyrank z 1 -2"),
+        (3_000, 1_000, "zremrangebyscore z 1 2998"),
+        (3_000, 1_000, "zremrangebyrank z 1 2998"),
+    ];
+    for (count, width, removal) in cases {
+        let mut member = Member::new(1);
+        let pair = |score: i64| [score.to_string(), format!("{score:0width$}")].map(Bytes::from);
+        let arguments = ["zadd".into(), "z".into()].into_iter().chain((0..count).flat_map(pair));
+        member.answer(Call { database: DATABASE, arguments: arguments.collect() });
+        let (answers, steps) = member.run(vec![call(removal), call("zcard z")]);
+        assert_eq!(answers, [Answer::Integer(count - 2), Answer::Integer(2)], "{removal}");
+        assert!(steps > 1, "others can run in between");
+        member.expect(&[(&format!("zcount z 1 {}", count - 2), "0")]);
+    }
+}
+
+#[test]
 fn additions_to_a_large_expired_key_do_not_remove_each_other() {
     let mut member = Member::new(1);
     let members = (0..5000).map(|number| Bytes::from(format!("old-{number}")));
