@@ -66,6 +66,7 @@ pub(crate) async fn run(node: NodeHandle) {
         let mut ledger = Ledger::new(meters.iter().map(|one| one.usage.clone()).collect(), budgets);
         ledger.is_keyspace_full |= node.shared.quota.is_full();
         ledger.refreshes = wanted;
+        ledger.remember_peaks(&shared.ledger(), Instant::now());
         let policies = ledger.policies();
         if policies != told {
             told.clone_from(&policies);

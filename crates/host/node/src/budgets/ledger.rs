@@ -11,6 +11,7 @@ use cluster::BudgetTable;
 use replica::StoragePolicy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use store::{Budget, EvictionPolicy, GroupBudget, Shortage, Usage};
 
 /// The budget over all services but those with [`crate::Service::is_outside_quota`].
@@ -20,6 +21,9 @@ pub(crate) const STATE: &str = "state";
 const LARGE_SHARE: u64 = 10;
 /// With less data than this, no service has filled the disk, and they give way by their kinds.
 const RANKED_BYTES_MIN: u64 = 1 << 20;
+/// Deleted data takes disk space until it is compacted. So a service is ranked by its largest size
+/// in the last two periods; otherwise its deletion would make small neighbours the largest.
+const PEAK_PERIOD: Duration = Duration::from_secs(120);
 /// One write may pass a limit by this much. So a budget fills up, and then rejects small and large
 /// writes alike.
 const OVERDRAFT_BYTES: u64 = 1 << 20;
@@ -87,6 +91,15 @@ pub(super) struct Ledger {
     pub(super) is_keyspace_full: bool,
     /// The requests for a measurement that it answers.
     pub(super) refreshes: u64,
+    peaks: BTreeMap<&'static str, Peak>,
+}
+
+/// The largest sizes of a service in the current period of [`PEAK_PERIOD`], and in the one before.
+#[derive(Clone, Copy)]
+struct Peak {
+    current: u64,
+    previous: u64,
+    since: Instant,
 }
 
 impl Ledger {
@@ -109,6 +122,18 @@ impl Ledger {
         (ledger.services, ledger.budgets) = (services, budgets);
         ledger.is_keyspace_full = ledger.tightest(KEYS, None).is_some_and(|one| one.room() == 0);
         ledger
+    }
+
+    pub(super) fn remember_peaks(&mut self, last: &Ledger, now: Instant) {
+        for service in &self.services {
+            let fresh = Peak { current: 0, previous: 0, since: now };
+            let mut peak = last.peaks.get(service.name).copied().unwrap_or(fresh);
+            if now.duration_since(peak.since) >= PEAK_PERIOD {
+                peak = Peak { previous: peak.current, ..fresh };
+            }
+            peak.current = peak.current.max(self.used(service.name));
+            self.peaks.insert(service.name, peak);
+        }
     }
 
     pub(super) fn used(&self, name: &str) -> u64 {
@@ -154,7 +179,10 @@ impl Ledger {
     pub(super) fn gives_way_at(&self, service: &str) -> Option<Shortage> {
         let others =
             self.services.iter().filter(|one| one.name != service && !one.groups.is_empty());
-        let (own, others) = (self.used(service), others.map(|other| self.used(other.name)));
+        let size = |name: &str| {
+            self.peaks.get(name).map_or(self.used(name), |peak| peak.current.max(peak.previous))
+        };
+        let (own, others) = (size(service), others.map(|other| size(other.name)));
         let total = others.clone().fold(own, u64::saturating_add);
         let is_largest = others.max().is_some_and(|next| own > next);
         (total >= RANKED_BYTES_MIN).then_some(match service {
@@ -230,6 +258,21 @@ mod tests {
         assert_eq!(order(98, &[1], &[1]), [Streams, Tables, Tables]);
         assert_eq!(order(98, &[], &[]), [Keys], "no other service needs the room");
         assert_eq!(order(0, &[0], &[0]), [], "the kinds decide");
+    }
+
+    #[test]
+    fn a_service_keeps_its_rank_while_its_deleted_data_may_be_on_disk() {
+        let (start, mut last) = (Instant::now(), Ledger::default());
+        let mut ranks = |topics, elapsed| {
+            let services = vec![service("topics", 2, &[topics]), service("redis", 9, &[2])];
+            let mut ledger = Ledger::new(services, BudgetTable::new());
+            ledger.remember_peaks(&last, start + elapsed);
+            last = ledger;
+            ["topics", "redis"].map(|name| last.gives_way_at(name).unwrap())
+        };
+        assert_eq!(ranks(900, Duration::ZERO), [Streams, Tables]);
+        assert_eq!(ranks(0, PEAK_PERIOD), [Streams, Tables]);
+        assert_eq!(ranks(0, 2 * PEAK_PERIOD), [Tables, Streams]);
     }
 
     #[test]
