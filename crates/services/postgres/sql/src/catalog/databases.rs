@@ -125,6 +125,16 @@ impl Databases {
     }
 }
 
+/// Permissions and budgets go by the name that a session has opened, so it must not outlive that.
+pub(crate) fn refuse_if_renamed(transaction: &mut Transaction, oid: u32, name: &str) -> Result<()> {
+    if oid == DEFAULT_DATABASE
+        || Databases::load(transaction, Check::Never)?.named(name) == Some(oid)
+    {
+        return Ok(());
+    }
+    refuse(state::INVALID_DATABASE, "the database was renamed")
+}
+
 /// Takes as many numbers as `wanted` has, and no smaller ones.
 pub(crate) fn take_numbers(
     transaction: &mut Transaction,

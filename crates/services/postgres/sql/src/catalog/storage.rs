@@ -73,6 +73,11 @@ impl Root {
 pub(crate) struct KnownRoot(Option<(Timestamp, Root)>);
 
 impl KnownRoot {
+    /// Whether no shared row has changed between the two reads.
+    pub(crate) fn is_as_old_as(self, other: KnownRoot) -> bool {
+        self.0.is_some() && self.0 == other.0
+    }
+
     /// The root as the transaction sees it. The database must be the same each time.
     pub(crate) fn read(&mut self, transaction: &mut Transaction, database: u32) -> Result<Root> {
         let is_own = transaction.writes(&shared_key(database, 0));

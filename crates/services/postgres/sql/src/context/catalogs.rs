@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use transactions::Check;
 
 use super::Context;
-use crate::catalog::databases::Databases;
+use crate::catalog::databases::{Databases, refuse_if_renamed};
 use crate::catalog::{self, Catalog, Relation};
 use crate::outcome::{Fail, Result};
 use crate::settings::Settings;
@@ -21,7 +21,12 @@ impl Context {
             self.transaction()?;
             let transaction = self.transaction.rows.as_mut().expect("it has a view");
             let (known, cache) = (&self.known_catalog, &mut self.catalog_cache);
-            let root = self.known_root.read(transaction, known.database)?;
+            let mut known_root = self.known_root;
+            let root = known_root.read(transaction, known.database)?;
+            if !known_root.is_as_old_as(self.known_root) {
+                refuse_if_renamed(transaction, known.database, &self.database)?;
+            }
+            self.known_root = known_root;
             self.known_catalog = catalog::reload(transaction, cache, root, known, has_temporary)?;
             self.transaction.catalog_is_current = true;
         }

@@ -44,3 +44,20 @@ fn a_dropped_database_is_gone_for_its_sessions() {
     let mut shop = host.connect_to("shop").expect("it exists again");
     assert!(shop.query("select * from t", "").starts_with("ERROR:  42P01"));
 }
+
+#[test]
+fn a_renamed_database_is_gone_for_the_sessions_of_its_old_name() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    client.query("create database shop", "");
+    let mut shop = host.connect_to("shop").expect("it exists");
+    shop.query("create table t(a int)", "");
+    assert_eq!(shop.query("select * from t", ""), "a\n");
+    client.query("alter database shop rename to archive", "");
+    client.query("create database shop", "");
+    for statement in ["select * from t", "insert into t values (1)", "drop table t"] {
+        assert_eq!(shop.query(statement, ""), "ERROR:  3D000: the database was renamed\n");
+    }
+    let mut archive = host.connect_to("archive").expect("it has the new name");
+    assert_eq!(archive.query("select * from t", ""), "a\n");
+}
