@@ -186,7 +186,8 @@ fn a_full_sql_database_takes_what_does_not_add_to_it() {
     assert_eq!(node.sql("shop", &insert("1, 6000")), "53100", "one transaction is too large");
     assert_eq!(node.sql("shop", &insert("1, 100")), "ok");
     for deletion in ["delete from t", "truncate t"] {
-        until(|| node.sql("shop", "update t set v = v || 'xx'") == "53100");
+        until(|| node.sql("shop", "update t set v = v || repeat('x', 70)") == "53100");
+        assert_eq!(node.sql("shop", "update t set v = v || 'claimed by worker 7'"), "ok");
         assert_eq!(node.sql("shop", "insert into t values (0, '')"), "53100");
         assert_eq!(node.sql("shop", "update t set v = upper(v)"), "ok");
         assert_eq!(node.sql("shop", deletion), "ok");

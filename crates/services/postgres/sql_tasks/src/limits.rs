@@ -23,6 +23,8 @@ pub(crate) const FREED_LOCKS: Duration = Duration::from_millis(500);
 /// How long a session waits for a lock before it looks again.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_millis(sql::limits::LOCK_WAIT_MILLIS);
 
-/// Bytes by which a transaction may lengthen existing rows although its budget is used up: enough
+/// Bytes by which a transaction may lengthen an existing row although its budget is used up: enough
 /// to mark a job as done.
 pub(crate) const BOOKKEEPING_BYTES: i64 = 64;
+/// It may do so for this many rows, since workers claim jobs in batches.
+pub(crate) const BOOKKEEPING_ROWS: i64 = 1000;

@@ -7,7 +7,7 @@
 use super::SessionRunner;
 use super::waits::Limits;
 use crate::client::Client;
-use crate::limits::BOOKKEEPING_BYTES;
+use crate::limits::{BOOKKEEPING_BYTES, BOOKKEEPING_ROWS};
 use bytes::Bytes;
 use rows::limits::FIXED_STORAGES;
 use rows::{Commit, Intent, Span, StagedKey, Write};
@@ -71,13 +71,15 @@ impl SessionRunner {
 
 /// A row that cannot be read now counts as new.
 fn net_growth(view: &dyn RowView, writes: impl Iterator<Item = Write>) -> u64 {
-    let (mut rows, mut bytes) = (0, 0);
+    let (mut rows, mut replaced, mut bytes) = (0, 0, 0);
     for write in writes {
         let old = view.get(&write.key).ok().flatten();
         rows += i64::from(write.value.is_some()) - i64::from(old.is_some());
+        replaced += i64::from(write.value.is_some() && old.is_some());
         bytes += new_bytes(&write) as i64 - old.map_or(0, |old| write.key.len() + old.len()) as i64;
     }
-    if rows <= 0 && bytes <= BOOKKEEPING_BYTES { 0 } else { bytes.max(0) as u64 }
+    let allowed = BOOKKEEPING_BYTES * replaced.clamp(1, BOOKKEEPING_ROWS);
+    if rows <= 0 && bytes <= allowed { 0 } else { bytes.max(0) as u64 }
 }
 
 fn new_bytes(write: &Write) -> u64 {
