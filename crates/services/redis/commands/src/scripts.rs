@@ -30,6 +30,7 @@ use crate::failure::{Failure, Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::SCRIPT_BYTES_MAX;
 use crate::notifications::events;
+use crate::program::Call;
 use crate::state::State;
 use crate::value::SCRIPTS;
 use budget::{Allowance, Budget};
@@ -291,6 +292,10 @@ fn run_command(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer
     let command = allowed(state, call, may)?;
     let (index, step) = (state.index, state.records.step());
     state.may_grow |= command.may_grow();
+    if let Some(budgets) = &mut state.budgets {
+        // Scripts also use keys that they do not declare.
+        budgets.note_call(&Call { database: index, arguments: call.to_vec() });
+    }
     let done = (command.run)(state, call).and_then(|answer| {
         events::tell_all(state, &command.events, call)?;
         Ok(answer)

@@ -78,7 +78,7 @@ impl KeyUses {
 }
 
 impl Budgets {
-    pub(super) fn note_call(&mut self, call: &Call) {
+    pub(crate) fn note_call(&mut self, call: &Call) {
         let mut covering = self.limits.iter().filter(|limit| limit.covers(call.index()));
         if covering.any(|limit| counts_uses(limit.budget.policy)) {
             self.note_uses(used_keys(call));
