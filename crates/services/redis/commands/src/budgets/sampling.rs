@@ -79,8 +79,11 @@ impl Budgets {
                 let Run { keys, next } = read_run(state, order, hand, policy)?;
                 *hand = next;
                 keys
-            } else if is_sparse || policy == VolatileTtl {
+            } else if policy == VolatileTtl {
                 read_run(state, Order::Deadlines, &[], policy)?.keys
+            } else if is_sparse {
+                let from = random_deadline(state)?;
+                read_run(state, Order::Deadlines, &from, policy)?.keys
             } else {
                 let place = random_place(state, index);
                 read_run(state, Order::Keys, &key_place(state.database.number, place), policy)?.keys
@@ -140,13 +143,29 @@ fn random_place(state: &mut State<'_>, index: u8) -> u64 {
     (u64::from(*slots.start()) << 32) + state.random((slots.len() as u64) << 32)
 }
 
-/// Reads candidates of the chosen database from a name on. Any other name stands for the start.
-fn read_run(state: &State<'_>, order: Order, from: &[u8], policy: EvictionPolicy) -> Result<Run> {
-    let prefix = match (order, &state.scope) {
+/// A name between the first deadline and the last. Hot keys grow old, and so collect at the start.
+fn random_deadline(state: &mut State<'_>) -> Result<Bytes> {
+    let prefix = prefix_of(state, Order::Deadlines);
+    let end = after_prefix(&prefix);
+    let time_in = |(name, _): Pair| name[prefix.len()..].first_chunk().copied();
+    let first = state.records.scan(&prefix, &end).next().transpose()?.and_then(time_in);
+    let last = state.records.scan_back(&prefix, &end).next().transpose()?.and_then(time_in);
+    let [first, last] = [first, last].map(|time| time.map_or(0, u64::from_be_bytes));
+    let time_ms = first + state.random(last.saturating_sub(first));
+    Ok(state.deadline_name(time_ms, b""))
+}
+
+fn prefix_of(state: &State<'_>, order: Order) -> Bytes {
+    match (order, &state.scope) {
         (Order::Keys, _) => key_place(state.database.number, 0).freeze().slice(..5),
         (Order::Deadlines, None) => state.deadline_name(0, b"").slice(..1),
         (Order::Deadlines, Some(_)) => state.deadline_name(0, b"").slice(..RANGE_DEADLINES_PREFIX),
-    };
+    }
+}
+
+/// Reads candidates of the chosen database from a name on. Any other name stands for the start.
+fn read_run(state: &State<'_>, order: Order, from: &[u8], policy: EvictionPolicy) -> Result<Run> {
+    let prefix = prefix_of(state, order);
     let from = if from.starts_with(&prefix) { from } else { &prefix };
     let takes_all = !is_volatile(policy) || planted(Bug::LastingKeyEvicted);
     let (mut run, fuel) = (Run::default(), frame::fuel_left());
