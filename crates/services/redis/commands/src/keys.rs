@@ -228,6 +228,8 @@ fn swap_databases(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     state.put_database(of_other);
     state.select(other)?;
     state.put_database(of_one);
+    // Each of the two may have a budget.
+    state.may_grow = true;
     if let Some(changed) = &mut state.changed {
         [one, other].into_iter().for_each(|index| changed.add_all(index));
     }
