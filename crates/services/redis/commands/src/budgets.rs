@@ -73,6 +73,7 @@ struct Limit {
     reduced_bytes: Option<u64>,
     /// What this group may hold.
     bytes: u64,
+    sweep: Option<eviction::RunningSweep>,
 }
 
 impl Limit {
@@ -114,11 +115,16 @@ impl Budgets {
         }
         let mut budgets = known.unwrap_or_default();
         let limit = |budget: &GroupBudget| {
-            let database = budget.resource().map(str::parse).transpose().ok()?;
+            let database: Option<u8> = budget.resource().map(str::parse).transpose().ok()?;
+            // `database:07` names a SQL database.
+            if database.map(|index| index.to_string()).as_deref() != budget.resource() {
+                return None;
+            }
             let known = budgets.limits.iter().find(|known| known.budget.name == budget.name);
             let reduced_bytes = known.filter(|_| allowance.is_disk_short);
             let reduced_bytes = reduced_bytes.and_then(|known| known.reduced_bytes);
-            Some(Limit { budget: budget.clone(), database, reduced_bytes, bytes: 0 })
+            let sweep = known.and_then(|known| known.sweep);
+            Some(Limit { budget: budget.clone(), database, reduced_bytes, bytes: 0, sweep })
         };
         budgets.limits = allowance.budgets.iter().filter_map(limit).collect();
         // What a database evicts for itself makes room in the port's budget too.

@@ -155,6 +155,10 @@ pub(crate) const EVICTION_FUEL_PER_BYTE: usize = 16;
 pub(crate) const EVICTION_MARGIN_BYTES: usize = 1 << 20;
 /// Eviction ends at the latest when one part in so many of a budget is free.
 pub(crate) const EVICTION_SLACK: u64 = 50;
+/// While eviction waits for a sweep, the data may grow by one part in so many of its budget.
+pub(crate) const SWEEP_OVERDRAFT: u64 = 4;
+/// A sweep that has taken no step for this long counts as ended.
+pub(crate) const SWEEP_PAUSE_MS: u64 = 1000;
 /// A sample for eviction ends with so many candidates, bytes or runs …
 pub(crate) const SAMPLE_KEYS: usize = 64;
 pub(crate) const SAMPLE_BYTES: usize = 4 << 20;

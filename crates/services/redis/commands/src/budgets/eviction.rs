@@ -8,7 +8,7 @@ use super::{Budgets, Limit, sizes};
 use crate::failure::Result;
 use crate::limits::{
     EVICTED_BYTES_MIN, EVICTION_FUEL_PER_BYTE, EVICTION_MARGIN_BYTES, EVICTION_SLACK,
-    SIZES_FEATURE_LEVEL,
+    SIZES_FEATURE_LEVEL, SWEEP_OVERDRAFT, SWEEP_PAUSE_MS,
 };
 use crate::notifications::events::{self, Events};
 use crate::state::State;
@@ -16,6 +16,15 @@ use structures::frame;
 use structures::limits::DECISION_BYTES;
 
 const EVICTED: Events = Events { removed: "evicted", ..Events::NONE };
+
+/// Removed elements count until they are swept. Eviction waits for that, or it would delete live
+/// keys in their place.
+#[derive(Clone, Copy)]
+pub(super) struct RunningSweep {
+    last_step_ms: u64,
+    /// Eviction does not wait above this size.
+    bytes_max: u64,
+}
 
 /// Ends a decision whose answer has so many bytes. It needs a frame without a limit of fuel.
 pub(crate) fn make_room(state: &mut State<'_>, answer_bytes: usize) -> Result<()> {
@@ -29,14 +38,37 @@ pub(crate) fn make_room(state: &mut State<'_>, answer_bytes: usize) -> Result<()
         }
         // The log and the journal of a moving range add their own bytes to each change.
         let changed_bytes_max = state.records.changed_bytes() + free / 4;
+        budgets.follow_sweeps();
         for limit in budgets.exceeded().cloned().collect::<Vec<_>>() {
-            budgets.evict(state, &limit, changed_bytes_max)?;
+            if limit.sweep.is_none_or(|sweep| limit.used(&budgets.databases) > sweep.bytes_max) {
+                budgets.evict(state, &limit, changed_bytes_max)?;
+            }
         }
         budgets.tallies.iter().try_for_each(|(name, tally)| tally.add_to(state, name))
     })
 }
 
 impl Budgets {
+    /// A sweep in this database needs a further step.
+    pub(crate) fn note_sweep(&mut self, index: u8) {
+        for limit in self.limits.iter_mut().filter(|limit| limit.covers(index)) {
+            let bytes_max = limit.sweep.map_or(u64::MAX, |sweep| sweep.bytes_max);
+            limit.sweep = Some(RunningSweep { last_step_ms: self.time_ms, bytes_max });
+        }
+    }
+
+    fn follow_sweeps(&mut self) {
+        for limit in &mut self.limits {
+            let is_running =
+                |sweep: &RunningSweep| self.time_ms < sweep.last_step_ms + SWEEP_PAUSE_MS;
+            limit.sweep = limit.sweep.filter(is_running).map(|sweep| {
+                let used = limit.used(&self.databases).max(limit.bytes);
+                let bytes_max = used.saturating_add(limit.bytes / SWEEP_OVERDRAFT);
+                RunningSweep { bytes_max: bytes_max.min(sweep.bytes_max), ..sweep }
+            });
+        }
+    }
+
     /// The budgets that have to evict, and can.
     pub(super) fn exceeded(&self) -> impl Iterator<Item = &Limit> {
         self.limits.iter().filter(|limit| self.must_evict(limit))

@@ -25,6 +25,9 @@ pub(crate) fn schedule(state: &mut State<'_>, key: &[u8], structure: &Structure)
     if structure.flags.has_tombstones {
         let name = state.deadline_name(state.time_ms + 1, &[&NO_HASH, key].concat());
         state.records.put(name, Bytes::from_static(DUE));
+        if let Some(budgets) = &mut state.budgets {
+            budgets.note_sweep(state.index);
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use super::sizes::count_some;
 use super::{GROUP, Server, call, text};
 use commands::{Call, END_OF_TRANSACTION, Ending, Layout, Program, Upkeep, used_keys};
 use std::ops::Range;
+use std::time::Duration;
 use store::EvictionPolicy::{self, *};
 use store::{Allowance, GroupBudget, Usage};
 use structures::Reader;
@@ -100,6 +101,52 @@ fn keys_that_any_member_reads_stay_also_under_hash_tags() {
 }
 
 #[test]
+fn hot_keys_stay_if_few_keys_have_a_ttl() {
+    let mut server = Server::cache(2_500, VolatileLru);
+    server.fill(0, "lasting", 0..2_000, "");
+    server.fill(0, "hot", 0..100, " ex 999");
+    for first in (0..2_000).step_by(20) {
+        server.pass(Duration::from_millis(10));
+        server.report("hot", 0..100);
+        server.fill(0, "cold", first..first + 20, " ex 999");
+    }
+    assert!(server.left(0, "hot") >= 95, "{}", server.left(0, "hot"));
+}
+
+#[test]
+fn a_key_that_a_script_reads_without_declaring_it_stays() {
+    let mut server = Server::cache(100, AllKeysLru);
+    server.fill(0, "hot", 0..1, "");
+    let arguments = ["eval", "return redis.call('strlen', 'hot0')", "0"].map(Into::into).to_vec();
+    let program = Program { calls: vec![Call { database: 0, arguments }], ..Program::default() };
+    for first in (0..300).step_by(10) {
+        server.run(&program);
+        server.fill(0, "cold", first..first + 10, "");
+    }
+    assert_eq!(server.left(0, "hot"), 1);
+}
+
+#[test]
+fn eviction_waits_for_the_sweep_of_removed_elements_within_a_bound() {
+    let _shrunk = super::removals::tiny_thresholds();
+    for (added, has_evicted) in [(10, false), (100, true)] {
+        let mut server = Server::counting();
+        server.fill(0, "page", 0..20, " ex 99");
+        server.call(&format!("rpush list{}", format!(" {}", "v".repeat(100)).repeat(200)));
+        let limit = server.usage().bytes;
+        server.limit(&[budget("redis", limit, VolatileLru)]);
+        server.expect(&[("ltrim list 0 49", "OK")]);
+        server.fill(0, "page", 20..20 + added, " ex 99");
+        assert_eq!(server.left(0, "page") < 20 + added as usize, has_evicted);
+        assert!(server.usage().bytes <= limit + limit / 4 + KEY_BYTES);
+        (0..200).for_each(|_| server.sweep_once());
+        server.pass(Duration::from_secs(2));
+        server.fill(0, "late", 0..150, " ex 99");
+        assert!(server.usage().bytes <= limit);
+    }
+}
+
+#[test]
 fn a_scan_displaces_old_keys_unless_the_policy_values_them() {
     for (policy, kept) in [(VolatileLru, 0), (VolatileLfu, 20), (AllKeysLfu, 20), (VolatileTtl, 20)]
     {
@@ -160,6 +207,14 @@ fn without_room_only_growth_is_rejected() {
         server.limit(&[]);
         assert_eq!(server.together(0, &transaction), "4 1 OK");
     }
+}
+
+#[test]
+fn swapped_databases_must_fit_their_budgets() {
+    let mut server = Server::counting();
+    server.fill(0, "page", 0..10, "");
+    server.limit(&["database:1", "database:02"].map(|name| budget(name, KEY_BYTES, NoEviction)));
+    server.expect(&[("swapdb 0 1", "-OOM"), ("dbsize", "10"), ("swapdb 0 2", "OK")]);
 }
 
 #[test]
