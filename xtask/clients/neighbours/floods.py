@@ -7,6 +7,7 @@ The disks or the links are the limit on any machine, and one node's have half th
 """
 
 import concurrent.futures
+import gc
 import json
 import multiprocessing
 import sys
@@ -27,13 +28,16 @@ LINK_BYTES_PER_SECOND = 25_000_000
 
 def repeat(clients, pause, meanwhile=lambda: None):
     """Runs each client in a thread. Returns the seconds and the results of each one's requests."""
-    end = time.monotonic() + SECONDS
+    # Python runs one thread at a time: a client that starts up would delay the others' requests.
+    ready = threading.Barrier(len(clients) + 1, timeout=60)
 
     def requests(connect):
         request, done = connect(), []
         if pause:
             # The first one also connects.
             request()
+        ready.wait()
+        end = time.monotonic() + SECONDS
         while (begun := time.monotonic()) < end or not done:
             result = request()
             done.append((time.monotonic() - begun, result))
@@ -42,6 +46,7 @@ def repeat(clients, pause, meanwhile=lambda: None):
 
     with concurrent.futures.ThreadPoolExecutor(len(clients)) as threads:
         running = [threads.submit(requests, connect) for connect in clients]
+        ready.wait()
         meanwhile()
         return [one.result() for one in running]
 
@@ -63,9 +68,10 @@ def p99_of_small_requests(nodes, flooded=None, meanwhile=lambda: None):
 
 
 def check_flood(cluster, nodes, idle, name, service):
-    beside, status = {}, []
+    beside, status, flooding = {}, [], []
 
-    def look():
+    def start_flood(process):
+        flooding.append(process.apply_async(flood, (service, nodes["fast"].at)))
         time.sleep(SECONDS / 2)
         lines = cluster.run("status", "--endpoints", cluster.all("etcd")).splitlines()
         status.extend(line for line in lines if line.startswith("throttled:"))
@@ -73,9 +79,8 @@ def check_flood(cluster, nodes, idle, name, service):
     def no_errors():
         with multiprocessing.get_context("spawn").Pool(1) as process:
             process.apply(time.monotonic)
-            flooding = process.apply_async(flood, (service, nodes["fast"].at))
-            beside.update(p99_of_small_requests(nodes, service, look))
-            print(f"{name}: {flooding.get(120) / 1e6:.1f} MB/s", *status, sep="\n  ")
+            beside.update(p99_of_small_requests(nodes, service, lambda: start_flood(process)))
+            print(f"{name}: {flooding[0].get(120) / 1e6:.1f} MB/s", *status, sep="\n  ")
         for client, p99 in beside.items():
             print(f"  {client}: p99 {p99 * 1000:.0f} ms, idle {idle[client] * 1000:.0f} ms")
 
@@ -129,6 +134,8 @@ def slow_down(cluster, links):
 
 
 def main():
+    # A collection stops all clients, and would count as latency.
+    gc.disable()
     binary, directory, first_port, limit, *services = sys.argv[1:]
     cluster, links = Cluster(binary, directory, int(first_port), 3, "--enable-faults"), None
     cluster.faces = (*PORTS, "s3")
