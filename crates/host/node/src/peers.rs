@@ -59,7 +59,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// member, or tells why it does not connect.
 const KNOCK_INTERVAL: Duration = Duration::from_secs(3);
 /// Unsent bytes that the kernel may hold. Urgent messages overtake only what is still in our queue.
-const UNSENT_BYTES: u32 = 128 << 10;
+const UNSENT_BYTES: u32 = 32 << 10;
 /// An idle connection is probed after this time, three times in this interval.
 const PROBE_AFTER: Duration = Duration::from_secs(3);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
