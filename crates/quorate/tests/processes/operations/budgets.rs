@@ -193,9 +193,11 @@ fn a_full_sql_database_takes_what_does_not_add_to_it() {
         assert_eq!(node.sql("shop", deletion), "ok");
         until(|| node.sql("shop", &insert("1, 100")) == "ok");
     }
-    assert_eq!(node.sql("postgres", &insert("1, 1")), "ok");
+    assert_eq!(node.sql("postgres", &insert("1, 1100")), "ok");
     node.terminal.done("budget set tables 50kB");
-    assert_eq!(node.sql("postgres", &insert("2, 2")), "53100");
+    assert_eq!(node.sql("postgres", &insert("0, 0")), "53100");
+    let claim = |rows| format!("update t set v = v || repeat('x', 64) where id <= {rows}");
+    assert_eq!([1001, 1000].map(|rows| node.sql("postgres", &claim(rows))), ["53100", "ok"]);
 }
 
 #[test]
