@@ -114,11 +114,19 @@ impl Notifications {
         }
     }
 
-    /// Passes on news, and returns the sessions that would miss some.
+    /// Passes on news, and returns the sessions that would miss some, or whose database was renamed.
     fn pass_on(&self, News { told, next, missed }: News, from: &FeedPosition) -> Vec<u64> {
         let state = &mut *self.state();
         let mut lost = Vec::new();
         for (position, notification) in told {
+            if notification.channel == sql::RENAME_CHANNEL {
+                let ended = state.listeners.extract_if(.., |_, listener| {
+                    listener.database == notification.database
+                        && listener.channels.values().any(|since| position.at > *since)
+                });
+                lost.extend(ended.map(|(session, _)| session));
+                continue;
+            }
             let notification = Arc::new(notification);
             for (session, listener) in &mut state.listeners {
                 if listener.wants(&position, &notification) {

@@ -85,6 +85,7 @@ mod write;
 pub use activity::{Activity, StatementCost};
 pub use effects::{Outside, StoredStart, WorkflowStart};
 pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
+pub use notifications::RENAME_CHANNEL;
 pub use outcome::spill_error;
 pub use related_tables::{Family, families};
 pub use session::{Login, Session, SharedCatalogs};

@@ -10,6 +10,7 @@ use outbox::Notification;
 use rows::Timestamp;
 use sql_types::error::state;
 
+use crate::catalog::databases::refuse_if_renamed;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 
@@ -17,6 +18,9 @@ use crate::outcome::{Result, refuse};
 const CHANNEL_BYTES_MAX: usize = 63;
 /// Bytes of a payload, as in PostgreSQL.
 const PAYLOAD_BYTES_MAX: usize = 7999;
+
+/// A notification on this channel ends the listeners of its database. No client can send one.
+pub const RENAME_CHANNEL: &str = "";
 
 #[derive(Default)]
 pub(crate) struct Notifications {
@@ -54,6 +58,8 @@ impl Context {
         if payload.len() > PAYLOAD_BYTES_MAX {
             return refuse(state::INVALID_PARAMETER_VALUE, "payload string too long");
         }
+        // It fails if the database was renamed or dropped.
+        let database = self.catalog()?.database;
         let content = (channel.to_owned(), payload.to_owned());
         if let Some(key) = self.notifications.sent.get(&content).cloned()
             // Otherwise a rollback to a savepoint took it back.
@@ -61,17 +67,23 @@ impl Context {
         {
             return Ok(());
         }
-        let notification = Notification {
-            database: self.known_catalog.database,
-            process_id: self.process_id,
-            channel: content.0.clone(),
-            payload: content.1.clone(),
-        };
+        let key = self.put_notification(database, channel, payload)?;
+        self.notifications.sent.insert(content, key);
+        Ok(())
+    }
+
+    /// Idle listeners run no statement, and would keep the permissions of the old name.
+    pub(crate) fn notify_of_rename(&mut self, database: u32) -> Result<()> {
+        self.put_notification(database, RENAME_CHANNEL, "").map(drop)
+    }
+
+    fn put_notification(&mut self, database: u32, channel: &str, payload: &str) -> Result<Bytes> {
+        let (channel, payload) = (channel.to_owned(), payload.to_owned());
+        let notification = Notification { database, process_id: self.process_id, channel, payload };
         self.effects_made += 1;
         let (key, value) = notification.row(self.session_number(), self.effects_made);
         self.transaction()?.put(key.clone(), value);
-        self.notifications.sent.insert(content, key);
-        Ok(())
+        Ok(key)
     }
 
     pub(crate) fn listen(&mut self, channel: String) {
@@ -95,6 +107,8 @@ impl Context {
     /// Learns what is committed before the transaction is. The session hears of what comes later.
     pub(crate) fn prepare_listens(&mut self) -> Result<()> {
         if !self.notifications.changes.is_empty() {
+            let (oid, name) = (self.known_catalog.database, self.database.clone());
+            refuse_if_renamed(self.transaction()?, oid, &name)?;
             self.notifications.since = self.transaction()?.timestamp();
         }
         Ok(())

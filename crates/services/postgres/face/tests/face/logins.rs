@@ -177,3 +177,18 @@ fn a_trigger_does_not_see_what_others_than_its_author_do() {
     let count = "select count(*) > 0, count(*) filter (where query ~ 'accounts|4711') from seen";
     assert_eq!(ann.query(count)[0], "t|0");
 }
+
+#[test]
+fn a_listener_hears_nothing_from_a_database_after_its_rename() {
+    let server = Server::start();
+    server.log_in().query("create database shop");
+    guard(&server, &[("ann", "database:shop"), ("bob", "database:*")]);
+    let open = |user, database| log_in(&server, user, database, user).expect("it is granted");
+    let mut ann = open("ann", "shop");
+    ann.query("listen c");
+    open("bob", "postgres").query("alter database shop rename to archive");
+    let mut bob = open("bob", "archive");
+    bob.query("listen c");
+    open("bob", "archive").query("notify c, 'secret'");
+    assert_eq!([bob.next().0, ann.next().0], *b"AE");
+}

@@ -132,7 +132,7 @@ pub(crate) fn refuse_if_renamed(transaction: &mut Transaction, oid: u32, name: &
     {
         return Ok(());
     }
-    refuse(state::INVALID_DATABASE, "the database was renamed")
+    refuse(state::INVALID_DATABASE, "the database was renamed or dropped")
 }
 
 /// Takes as many numbers as `wanted` has, and no smaller ones.

@@ -30,6 +30,7 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
             let oid = find(context, &databases, name)?;
             refuse_if_taken(&databases, to)?;
             databases.rename(oid, to);
+            context.notify_of_rename(oid)?;
         }
         DatabaseChange::Drop { name, if_exists } => {
             if *if_exists && databases.named(name).is_none() {

@@ -55,8 +55,13 @@ fn a_renamed_database_is_gone_for_the_sessions_of_its_old_name() {
     assert_eq!(shop.query("select * from t", ""), "a\n");
     client.query("alter database shop rename to archive", "");
     client.query("create database shop", "");
-    for statement in ["select * from t", "insert into t values (1)", "drop table t"] {
-        assert_eq!(shop.query(statement, ""), "ERROR:  3D000: the database was renamed\n");
+    for statement in
+        ["select * from t", "insert into t values (1)", "drop table t", "notify c", "listen c"]
+    {
+        assert!(
+            shop.query(statement, "").contains("3D000: the database was renamed"),
+            "{statement}"
+        );
     }
     let mut archive = host.connect_to("archive").expect("it has the new name");
     assert_eq!(archive.query("select * from t", ""), "a\n");
