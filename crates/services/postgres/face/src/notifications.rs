@@ -114,7 +114,7 @@ impl Notifications {
         }
     }
 
-    /// Passes on news, and returns the sessions that would miss some, or whose database was renamed.
+    /// Passes on news. Returns the sessions that would miss some, or whose database was renamed.
     fn pass_on(&self, News { told, next, missed }: News, from: &FeedPosition) -> Vec<u64> {
         let state = &mut *self.state();
         let mut lost = Vec::new();
