@@ -48,13 +48,15 @@ impl HighWaterMark {
 
 impl Raft {
     /// The position of the mark.
-    pub(crate) fn committed_position(&self) -> LogPosition {
+    #[must_use]
+    pub fn committed_position(&self) -> LogPosition {
         self.log.position_at(self.mark.committed).expect("the log holds the mark, or begins there")
     }
 
     /// Whether this leader has committed an entry of its own term. Before that, its mark may be
     /// lower than that of an earlier leader.
-    pub(crate) fn has_committed_own_term(&self) -> bool {
+    #[must_use]
+    pub fn has_committed_own_term(&self) -> bool {
         match &self.role {
             RoleState::Leader(_) if planted(Bug::ReadBeforeOwnTerm) => true,
             RoleState::Leader(leader) => self.mark.committed >= leader.first,
@@ -62,11 +64,26 @@ impl Raft {
         }
     }
 
+    /// The last index that the host has taken; see [`Raft::handed_over`].
+    #[must_use]
+    pub fn last_handed_over(&self) -> LogIndex {
+        self.mark.handed_over
+    }
+
+    /// Leader: commits nothing beyond `limit`, until the next call or the end of its leadership. It
+    /// goes on appending, replicating and serving reads. Leaders of several groups that do so at
+    /// the same instant give a backup a consistent cut.
+    pub fn limit_commits(&mut self, limit: Option<LogIndex>) {
+        if let RoleState::Leader(leader) = &mut self.role {
+            leader.commit_limit = limit.unwrap_or(LogIndex::MAX);
+        }
+    }
+
     /// Leader: moves the mark to the last entry that a quorum, which may include the leader, holds
     /// durably.
     pub(crate) fn advance_mark(&mut self, now: Monotonic) {
         while self.mark.committed < self.log.last().index
-            && let Some(index) = self.quorum_durable()
+            && let Some(index) = self.committable()
         {
             let of_own_term =
                 self.log.position_at(index).is_some_and(|at| at.term == self.outbox.term());
@@ -79,7 +96,7 @@ impl Raft {
         }
     }
 
-    fn quorum_durable(&self) -> Option<LogIndex> {
+    fn committable(&self) -> Option<LogIndex> {
         let RoleState::Leader(leader) = &self.role else { return None };
         let durable = |voter: NodeId| {
             if voter == self.config.node {
@@ -88,7 +105,7 @@ impl Raft {
                 leader.peers.get(&voter).map_or(0, |peer| peer.vouched)
             }
         };
-        self.log.membership().quorum_value(durable)
+        self.log.membership().quorum_value(durable).map(|index| index.min(leader.commit_limit))
     }
 
     /// Removes the proposals from the leader's budget that are committed and durable here.
@@ -120,8 +137,17 @@ impl Raft {
     }
 
     pub(crate) fn committed_entries(&self, max_bytes: usize) -> Committed {
-        let (from, to) = (self.mark.handed_over + 1, self.mark.committed);
-        if from > to || self.incoming.is_installing() {
+        if self.incoming.is_installing() {
+            return Committed::Nothing;
+        }
+        self.entries(self.mark.handed_over + 1, self.mark.committed, max_bytes)
+    }
+
+    /// The first entries from `from` through `to`, up to `max_bytes`, but at least one. The log must
+    /// hold them.
+    #[must_use]
+    pub fn entries(&self, from: LogIndex, to: LogIndex, max_bytes: usize) -> Committed {
+        if from > to {
             return Committed::Nothing;
         }
         match self.log.cached(from, to, max_bytes, usize::MAX) {

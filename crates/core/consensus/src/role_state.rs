@@ -56,6 +56,8 @@ pub(crate) struct Candidate {
 pub(crate) struct Leader {
     /// Index of the first entry that this leader appended.
     pub(crate) first: LogIndex,
+    /// See [`Raft::limit_commits`].
+    pub(crate) commit_limit: LogIndex,
     /// Every other member.
     pub(crate) peers: BTreeMap<NodeId, Peer>,
     pub(crate) rounds: HeartbeatRounds,
@@ -159,6 +161,7 @@ impl Raft {
         let first = self.log.last().index + 1;
         self.role = RoleState::Leader(Box::new(Leader {
             first,
+            commit_limit: LogIndex::MAX,
             peers: BTreeMap::new(),
             rounds: HeartbeatRounds::default(),
             lease: LeaderLease::new(&self.config),

@@ -280,6 +280,26 @@ pub enum Bug {
     BuildUnchecked,
     /// The horizon passes a snapshot that is held.
     HoldPassed,
+    /// A cut releases a member before all members hold.
+    CutReleasedEarly,
+    /// A cut counts although a group has committed beyond its hold.
+    CutPastHold,
+    /// A cut counts although a group was held and released in different terms.
+    CutTermUnchecked,
+    /// A leader names its mark for a cut without confirming that it still leads.
+    CutLeaderUnconfirmed,
+    /// A cut lacks a group that was founded just before it.
+    CutGroupsUnchecked,
+    /// The archive gets entries that are not committed.
+    UncommittedArchived,
+    /// A manifest of the archive names a piece whose upload has failed.
+    ManifestBeforePieces,
+    /// The log drops entries that the archive lacks, although the disk has room.
+    UnarchivedLogReleased,
+    /// A restore converts the state for the new cluster before it replays the log.
+    RefoundBeforeReplay,
+    /// Retention deletes a base that a kept cut needs.
+    NeededBaseExpired,
 }
 
 impl Bug {

@@ -16,7 +16,7 @@ mod distant_answers;
 use crate::log_record_codec;
 use crate::{
     AppliedState, ApplierEffect, ApplierEvent, CoreConfig, LogEvent, Passage, ReplicaLimits, Reply,
-    RequestError, RequestId,
+    RequestError, RequestId, StateAtCut,
 };
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId};
@@ -56,6 +56,8 @@ struct Group {
     awaiting: BTreeSet<(LogIndex, RequestId)>,
     snapshots: BTreeMap<NodeId, OpenSnapshot>,
     incoming: IncomingSize,
+    /// See [`StateAtCut::last_request`].
+    last_request: LogIndex,
 }
 
 /// The size of the snapshot that the group receives.
@@ -167,6 +169,7 @@ impl Applier {
     ) -> Result<(), StoreFailure> {
         let machine = StateMachine::open(Arc::clone(&self.engine), id, kind, self.store)?;
         let group = Group {
+            last_request: machine.applied().index,
             machine,
             initial_membership,
             expected: BTreeMap::new(),
@@ -270,6 +273,7 @@ impl Applier {
             }
             ApplierEvent::GiveUp { group } => self.give_up(group)?,
             ApplierEvent::Apply { group, entries } => self.apply(group, entries)?,
+            ApplierEvent::Inspect { group, request } => self.inspect(group, request)?,
             ApplierEvent::Decide { group, term, now, requests, allowance } => {
                 self.group(group).machine.allow(allowance);
                 let decisions = self.group(group).machine.decide(term, requests, now)?;
@@ -365,7 +369,9 @@ impl Applier {
         entries: Vec<ToApply>,
         mut weight: usize,
     ) -> Result<(), StoreFailure> {
-        let applied = self.group(group).machine.apply(entries)?;
+        let state = self.group(group);
+        let applied = state.machine.apply(entries)?;
+        state.last_request = applied.answers.last().map_or(state.last_request, |last| last.index);
         if !applied.rest.is_empty() {
             self.left = Some((group, applied.rest, std::mem::take(&mut weight)));
         }
@@ -445,6 +451,23 @@ impl Applier {
             }
         }
         (answered, sessions)
+    }
+
+    fn inspect(&mut self, group: GroupId, request: RequestId) -> Result<(), StoreFailure> {
+        let Group { machine, last_request, .. } = self.group(group);
+        let groups = match group {
+            GroupId::CONSISTENT_CORE => cluster::Reader::from(machine.view()).groups()?,
+            _ => GroupTable::new(),
+        };
+        let state = Box::new(StateAtCut {
+            position: machine.applied(),
+            chain_hash: machine.chain_hash(),
+            feature_level: machine.feature_level(),
+            last_request: *last_request,
+            groups: groups.into_keys().collect(),
+        });
+        self.tell_log(LogEvent::Inspected { group, request, state });
+        Ok(())
     }
 
     fn await_applied(&mut self, group: GroupId, index: LogIndex, requests: Vec<RequestId>) {
@@ -638,6 +661,7 @@ impl Applier {
             .map(|(&key, expected)| (key, expected.request))
             .collect();
         let (index, rules) = (machine.applied().index, machine.feature_level());
+        state.last_request = index;
         for (key, _) in &overtaken {
             state.expected.remove(key);
         }

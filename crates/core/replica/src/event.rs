@@ -8,7 +8,9 @@
 //! ```
 
 use crate::storage_policy::StoragePolicy;
-use crate::{DistantAnswers, Passage, PeerMessage, Reply, Request, RequestError, RequestId};
+use crate::{
+    DistantAnswers, Passage, PeerMessage, Reply, Request, RequestError, RequestId, StateAtCut,
+};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use cluster::{GroupTable, MemberTable};
@@ -69,6 +71,8 @@ pub enum LogEvent {
     Answered { group: GroupId, answers: DistantAnswers },
     /// From the applier, at the leader of `term`: what to log for the requests of a `Decide`.
     Decided { group: GroupId, term: Term, decisions: Vec<Bytes> },
+    /// From the applier: the answer to `ApplierEvent::Inspect`.
+    Inspected { group: GroupId, request: RequestId, state: Box<StateAtCut> },
     /// From the applier: the group's state is given up.
     GivenUp { group: GroupId },
     /// From the applier: the state up to here is durable in the engine.
@@ -218,6 +222,8 @@ pub enum ApplierEvent {
         /// Without gaps, following those of the event before.
         entries: Vec<Entry>,
     },
+    /// Describe the state after the entries so far, for a cut.
+    Inspect { group: GroupId, request: RequestId },
     /// This node leads in `term` and has applied everything before it: decide these requests.
     Decide {
         group: GroupId,
@@ -300,6 +306,7 @@ impl ApplierEvent {
             ApplierEvent::Open { group, .. }
             | ApplierEvent::GiveUp { group }
             | ApplierEvent::Apply { group, .. }
+            | ApplierEvent::Inspect { group, .. }
             | ApplierEvent::Decide { group, .. }
             | ApplierEvent::Expect { group, .. }
             | ApplierEvent::Forget { group, .. }

@@ -6,7 +6,7 @@ use crate::divergence::StateHashes;
 use crate::follower_reads::FollowerReads;
 use crate::forwarded_writes::ForwardedWrites;
 use crate::group_logs::Activity;
-use crate::log_machine::{Undecided, is_member};
+use crate::log_machine::{Cuts, Undecided, is_member};
 use crate::membership_reconciler::is_active;
 use crate::memory_share::MemoryShare;
 use crate::request_waiting_list::{Leadership, RequestWaitingList};
@@ -40,6 +40,7 @@ pub(crate) struct GroupLog {
     /// Followers that wait for a read index, with the number of their question.
     pub(crate) asking: BTreeMap<ReadToken, (NodeId, u64)>,
     pub(crate) hashes: StateHashes,
+    pub(crate) cuts: Cuts,
     pub(crate) next_read_token: u64,
     /// Weight of the entries that the applier has received but not applied.
     pub(crate) unapplied: usize,
@@ -105,6 +106,7 @@ impl GroupLog {
             reads: FollowerReads::new(incarnation, &config.limits),
             asking: BTreeMap::new(),
             hashes: StateHashes::new(config.node, config.limits.compared_hashes),
+            cuts: Cuts::default(),
             next_read_token: 1,
             unapplied: 0,
             applied: raft.committed(),
@@ -355,6 +357,7 @@ impl GroupLog {
     pub(crate) fn is_idle(&self) -> bool {
         let last = self.raft.last_position().index;
         let has_requests = self.waiting.len() + self.reads.len() + self.asking.len() > 0
+            || !self.cuts.is_idle()
             || self.admission.pacing.is_some()
             || self.undecided.as_ref().is_some_and(Undecided::has_work);
         let is_steady = self.raft.leader().is_some() && self.sending.is_empty() && self.has_copy();
@@ -363,7 +366,7 @@ impl GroupLog {
 
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
         let raft = self.raft.deadline().filter(|_| !self.is_leaving());
-        let own = [raft, self.waiting.deadline(), self.reads.deadline()];
+        let own = [raft, self.waiting.deadline(), self.reads.deadline(), self.cuts.deadline()];
         let leaders = self.leads().then(|| self.leader_side.deadline()).flatten();
         let flow_control = [self.admission.deadline(), self.reports.deadline()];
         own.into_iter().chain(flow_control).chain([leaders]).flatten().min()

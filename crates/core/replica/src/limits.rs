@@ -38,6 +38,11 @@ pub(crate) const PACING_LEVEL: u32 = 6;
 /// Each group may queue one of so many parts of `queued_bytes`, even if others have filled them.
 pub(crate) const QUEUE_SHARES: usize = 16;
 
+/// Holds and unanswered requests of backups in one group.
+pub(crate) const CUT_REQUESTS_MAX: usize = 256;
+/// No hold lasts longer, whatever its coordinator asks for.
+pub(crate) const HOLD_MAX: Duration = Duration::from_secs(2);
+
 /// Limits of one node core. The defaults are for production; simulation uses smaller ones to reach
 /// them.
 #[derive(Clone, Debug)]
@@ -63,6 +68,9 @@ pub struct ReplicaLimits {
     /// While a member is away, leaders keep all entries that it may need, until the log's files
     /// take this many bytes. The member then needs a snapshot.
     pub away_log_bytes: u64,
+    /// Every replica keeps the entries that the archive lacks, until the log takes this many bytes.
+    /// Zero without an archive.
+    pub archive_log_bytes: u64,
     /// The engine is flushed after this many applied bytes, so that the log can be cut.
     pub flush_bytes: u64,
     /// Time after which an unanswered forwarded request is sent again.
@@ -93,6 +101,7 @@ impl Default for ReplicaLimits {
             retained_bytes: 128 << 20,
             retained_log_bytes: 512 << 20,
             away_log_bytes: 0,
+            archive_log_bytes: 0,
             flush_bytes: 64 << 20,
             forward_retry: Duration::from_millis(500),
             condition_interval: Duration::from_secs(1),

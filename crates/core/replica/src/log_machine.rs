@@ -12,6 +12,7 @@
 
 mod admission;
 mod copies;
+mod cuts;
 mod decisions;
 mod disk_space;
 mod last_copies;
@@ -25,6 +26,7 @@ mod setbacks;
 mod visits;
 
 pub(crate) use copies::is_member;
+pub(crate) use cuts::Cuts;
 pub(crate) use decisions::Undecided;
 
 use crate::forwarded_writes::Ticket;
@@ -42,6 +44,7 @@ use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, WallTime};
 use consensus::{Committed, Effect, Entry, HardState, HeartbeatCoalescer, Persist, PersistToken};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use store::{Envelope, FrameCommand, SessionId, Shortage};
 use wal::{
     AppendToken, Damage, Disk, DiskCompletion, EntryRecord, Record, Recovered, Wal, WalError,
@@ -77,6 +80,8 @@ enum LogReader {
     Peer(NodeId, LogIndex),
     /// The applier, up to this index.
     Applier(LogIndex),
+    /// A backup that has asked for these entries.
+    Backup(RequestId, RangeInclusive<LogIndex>),
     /// The scrub, which only checks them.
     Scrub,
 }
@@ -256,7 +261,7 @@ impl LogMachine {
             self.groups.wake_all();
         }
         match event {
-            LogEvent::Request(request) => self.on_request(request, now),
+            LogEvent::Request(request) => self.on_request(request, now, disk),
             LogEvent::Peer { from, message } => self.on_peer_message(from, message, now),
             LogEvent::Connected(peer) => self.on_connected(peer, now),
             LogEvent::Disconnected(peer) => self.on_disconnected(peer, now),
@@ -282,6 +287,9 @@ impl LogMachine {
             LogEvent::Answered { group, answers } => self.send_answers(group, answers),
             LogEvent::Decided { group, term, decisions } => {
                 self.on_decided(group, term, decisions);
+            }
+            LogEvent::Inspected { group, request, state } => {
+                self.on_inspected(group, request, *state)
             }
             LogEvent::GivenUp { group } => self.on_copy_given_up(group, now),
             LogEvent::Flushed { group, position } => self.on_flushed(group, position, now),
@@ -613,6 +621,10 @@ impl LogMachine {
                 entries.retain(|entry| wanted.contains(&entry.position.index));
                 self.apply(group, entries);
             }
+            LogReader::Backup(request, wanted) => {
+                entries.retain(|entry| wanted.contains(&entry.position.index));
+                self.on_read_for_backup(request, group, entries);
+            }
             LogReader::Scrub => self.on_scrubbed(entries.last().map(|last| last.position.index)),
         }
     }
@@ -678,12 +690,14 @@ impl LogMachine {
         }
     }
 
-    fn apply(&mut self, group: GroupId, entries: Vec<Entry>) {
-        let Some(last) = entries.last().map(|entry| entry.position.index) else { return };
+    fn apply(&mut self, group: GroupId, mut entries: Vec<Entry>) {
         let log = self.log(group);
+        log.cuts.truncate(&mut entries);
+        let Some(last) = entries.last().map(|entry| entry.position.index) else { return };
         log.unapplied += entries.iter().map(consensus::Entry::weight).sum::<usize>();
         log.raft.handed_over(last);
         self.effects.push_back(LogEffect::Applier(ApplierEvent::Apply { group, entries }));
+        self.inspect_released_marks(group);
     }
 
     fn read_log(

@@ -1,6 +1,6 @@
 //! Requests from front ends, their replies, and the status of a node.
 
-use crate::AdmissionStatus;
+use crate::{AdmissionStatus, CutAsk, CutReply};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use consensus::{Membership, PeerProgress, Role};
 use std::fmt;
@@ -48,6 +48,8 @@ pub enum Ask {
     /// Make this node the only voter of the request's group, whose other voters are lost for good.
     /// What only they had is lost.
     BeginAnew,
+    /// A step of a backup.
+    Cut(Box<CutAsk>),
 }
 
 /// How a write was processed, for tracing and metrics.
@@ -88,6 +90,8 @@ pub enum Reply {
     LeadershipTransferred,
     /// The answer to [`Ask::BeginAnew`].
     Revival(GroupRevival),
+    /// The answer to [`Ask::Cut`].
+    Cut(Box<CutReply>),
 }
 
 /// Whether a group begins anew with the copy of this node, or why not.
@@ -135,7 +139,7 @@ pub enum RequestError {
     OutcomeUnknown,
     /// The node is stopping. The outcome of a write is unknown.
     Stopping,
-    /// Only the leader can transfer leadership.
+    /// Only the leader can transfer leadership, or take part in a cut.
     NotLeader,
     /// Leadership can be transferred only to another voter.
     BadLeaderTransferee,

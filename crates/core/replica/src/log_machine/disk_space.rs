@@ -161,7 +161,7 @@ impl LogMachine {
     /// that were away, and all entries that answering members still need, as long as the disk has
     /// room. A member that receives a snapshot needs only the entries after it. Without them it
     /// would need another one, and might never catch up while clients write. What members need that
-    /// are away is kept up to a limit.
+    /// are away is kept up to a limit, and so is what the archive lacks.
     pub(super) fn on_flushed(&mut self, group: GroupId, position: LogPosition, now: Monotonic) {
         let has_room = self.host_shortage == Shortage::None && !self.wal.is_full();
         let keeps_none = group == GroupId::CONSISTENT_CORE || self.log_is_too_large() || !has_room;
@@ -169,10 +169,13 @@ impl LogMachine {
         let (silence_max, absent) = (self.config.election_timeout, &self.absent);
         let (logged, retained_bytes) = (self.logged_bytes, self.config.limits.retained_bytes);
         let waits = self.wal.disk_bytes() <= self.config.limits.away_log_bytes;
+        let keeps_unarchived = self.wal.live_bytes() < self.config.limits.archive_log_bytes
+            && !planted(Bug::UnarchivedLogReleased);
         let log = self.groups.get_mut(&group).expect("the group is one of ours");
         let keeps_lacking = has_room && !planted(Bug::LackingDropped);
         let lacking = log.lacking_from(now, silence_max, absent, waits);
-        let lacking = lacking.filter(|_| keeps_lacking);
+        let archived = keeps_unarchived.then_some(log.cuts.archived);
+        let lacking = lacking.into_iter().chain(archived).min().filter(|_| keeps_lacking);
         log.flushed.push_back((position, log.written_at));
         let mut through = None;
         while log.flushed.front().is_some_and(|(flushed, written_at)| {

@@ -91,6 +91,9 @@ impl LogMachine {
     }
 
     pub(super) fn on_read_ready(&mut self, group: GroupId, token: ReadToken, index: LogIndex) {
+        if self.confirm_release(group, token) {
+            return;
+        }
         let log = self.log(group);
         if let Some((to, round)) = log.asking.remove(&token) {
             let message = PeerMessage::ReadIndexReply { group, round, index: Some(index) };

@@ -12,9 +12,10 @@ use crate::{ApplierEvent, Ask, LogEffect, PeerMessage, Reply, Request, RequestEr
 use clocks::{GroupId, Monotonic, WallTime};
 use mutants::{Bug, planted};
 use store::{Caller, Proposal, Refusal};
+use wal::Disk;
 
 impl LogMachine {
-    pub(super) fn on_request(&mut self, request: Request, now: Monotonic) {
+    pub(super) fn on_request(&mut self, request: Request, now: Monotonic, disk: &mut dyn Disk) {
         let Request { id, flow, group, deadline, caller, ask } = request;
         if deadline <= now {
             return self.reply(id, Err(RequestError::TimedOut));
@@ -28,6 +29,7 @@ impl LogMachine {
                 self.on_transfer_leadership(id, group, deadline, to, now);
             }
             Ask::BeginAnew => self.on_begin_anew(id, group, now),
+            Ask::Cut(ask) => self.on_cut_request(id, group, *ask, deadline, now, disk),
             Ask::ReadBarrier => {
                 let read = WaitingRead { reader: Reader::Request(id), deadline };
                 let admitted = match self.groups.get_mut(&group) {

@@ -14,6 +14,7 @@ pub(super) fn concerns_all_groups(event: &LogEvent) -> bool {
         LogEvent::Request(_)
         | LogEvent::Disk(_)
         | LogEvent::Decided { .. }
+        | LogEvent::Inspected { .. }
         | LogEvent::Applied { .. }
         | LogEvent::Answered { .. } => false,
         LogEvent::Peer { message, .. } => !matches!(
@@ -49,6 +50,7 @@ impl LogMachine {
 
     fn visit(&mut self, group: GroupId, now: Monotonic, wall: WallTime, disk: &mut dyn Disk) {
         self.expire(group, now);
+        self.expire_cuts(group, now);
         self.admit_queued(group, now);
         self.report_progress(group, now);
         if self.log(group).is_leaving() {

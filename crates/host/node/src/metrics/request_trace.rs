@@ -188,9 +188,11 @@ impl Subject {
             Ask::Write(proposal) => {
                 Some(proposal.of().map_or(Subject::Other("write"), Subject::of_command))
             }
-            Ask::ReadBarrier | Ask::Status | Ask::TransferLeadership { .. } | Ask::BeginAnew => {
-                None
-            }
+            Ask::ReadBarrier
+            | Ask::Status
+            | Ask::TransferLeadership { .. }
+            | Ask::BeginAnew
+            | Ask::Cut(_) => None,
         }
     }
 

@@ -68,7 +68,7 @@ pub(crate) fn of_ending(result: &Result<Reply, RequestError>) -> Option<Mark> {
         Ok(Reply::Written(_)) => Mark::Written,
         Ok(Reply::ReadReady) => Mark::ReadReleased,
         Ok(Reply::LeadershipTransferred) => Mark::HandedOver,
-        Ok(Reply::Status(_) | Reply::Revival(_)) => return None,
+        Ok(Reply::Status(_) | Reply::Revival(_) | Reply::Cut(_)) => return None,
         Err(error) => match error {
             RequestError::Refused(refusal) => return of_refusal(*refusal),
             RequestError::Overloaded => Mark::Overloaded,
@@ -162,6 +162,7 @@ pub(crate) fn of_applier_event(event: &ApplierEvent) -> Option<Mark> {
         ApplierEvent::GiveUp { .. } => Mark::CopyGivenUp,
         // Each entry has a mark of its own; the others come with every request.
         ApplierEvent::Apply { .. }
+        | ApplierEvent::Inspect { .. }
         | ApplierEvent::Decide { .. }
         | ApplierEvent::Expect { .. }
         | ApplierEvent::AwaitApplied { .. } => return None,

@@ -209,6 +209,7 @@ impl Machines {
                 Ok(Reply::ReadReady)
             }
             (None, Ask::TransferLeadership { .. }) => Ok(Reply::LeadershipTransferred),
+            (None, Ask::Cut(_)) => Err(RequestError::NotLeader),
             (None, Ask::BeginAnew) => Ok(Reply::Revival(GroupRevival::Unknown)),
         };
         let left = deadline.since(node::monotonic_now());
