@@ -31,7 +31,7 @@ pub use member::{FaceAddress, Member, RACK, REGION};
 pub use member_table::{ListedMember, MemberTable, MembershipCommand, MembershipRefusal};
 pub use partition_moves::{MoveCommand, PartitionMove};
 pub use reader::Reader;
-pub use refounding::refound;
+pub use refounding::{Placements, refound, refound_placed};
 pub use slot_map::{
     RANGES, RangeMove, RangePlace, RangeWork, SLOTS_KIND, SLOTS_LEVEL, Settled, SlotCommand,
     SlotMap,

@@ -2,14 +2,14 @@
 //! one's data.
 //!
 //! The founded groups and the topics stay. The old members go, and the new cluster's founders
-//! become the voters of every group.
+//! become the voters of every group that gets no placement.
 
 use crate::consistent_core::{OWN_RECORD, kind, put};
 use crate::key_layout::{ADDRESSES, DRAINED, MEMBERS, META_CLUSTER, META_TOPICS, REMOVED_MEMBERS};
 use crate::{Member, Reader, available_databases, group_table, slot_map};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::codec::get_u64;
 use store::{
@@ -21,10 +21,14 @@ use store::{
 /// core had not heard of yet, and no other partition may get that id.
 const SKIPPED_PARTITIONS: u64 = 1 << 16;
 
+/// The replicas of some founded groups, each beginning with the member that is to lead.
+pub type Placements = BTreeMap<GroupId, Vec<NodeId>>;
+
 /// The parameter of `Machine::refound` for the consistent core.
 #[derive(Clone, Debug)]
 pub(crate) struct NewBeginning {
     founders: Vec<Member>,
+    placements: Placements,
     feature_level: u32,
 }
 
@@ -39,9 +43,22 @@ pub fn refound(
     feature_level: u32,
     founders: &[Member],
 ) -> Result<(), StoreFailure> {
+    refound_placed(engine, feature_level, founders, Placements::new())
+}
+
+/// The same, for a cluster in which only some founders begin with these groups.
+///
+/// # Errors
+/// If the engine fails.
+pub fn refound_placed(
+    engine: &Arc<dyn Engine>,
+    feature_level: u32,
+    founders: &[Member],
+    placements: Placements,
+) -> Result<(), StoreFailure> {
     let core = GroupId::CONSISTENT_CORE;
     if Reader::open(engine)?.applied().index > 0 {
-        let how = NewBeginning { founders: founders.to_vec(), feature_level };
+        let how = NewBeginning { founders: founders.to_vec(), placements, feature_level };
         let limits = StoreLimits::default();
         let mut machine = StateMachine::open(Arc::clone(engine), core, kind(), limits)?;
         return machine.refound(&Parcel::new(how));
@@ -67,8 +84,11 @@ impl NewBeginning {
         self.founders.iter().for_each(|founder| put(batch, founder));
         let voters: BTreeSet<NodeId> = self.founders.iter().map(|founder| founder.id).collect();
         for mut group in group_table::read(&batch.overlay, batch.layout)?.into_values() {
-            group.voters.clone_from(&voters);
-            group.placement.clear();
+            group.placement = self.placements.get(&group.id).cloned().unwrap_or_default();
+            group.voters = match group.placement.is_empty() {
+                true => voters.clone(),
+                false => group.placement.iter().copied().collect(),
+            };
             group_table::put(batch, &group);
         }
         available_databases::refound(batch, &voters)?;
