@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
-use leaderless::Question;
+use leaderless::{Question, Vector};
 use merging::ChangedKey;
 use std::collections::BTreeSet;
 use store::{BudgetExceeded, Shortage, StoreFailure};
@@ -32,6 +32,11 @@ pub trait Host {
     /// Checks that a database may grow. An error rejects only the client's calls.
     fn check_budgets(&self, _database: u8) -> Result<(), BudgetExceeded> {
         Ok(())
+    }
+
+    /// What the archive has; `None` without one. The log keeps all later changes.
+    fn archived(&self) -> Option<Vector> {
+        None
     }
 
     /// Whether a client listens for changed keys.

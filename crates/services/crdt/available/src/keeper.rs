@@ -239,6 +239,7 @@ impl<H: Host> Keeper<H> {
         {
             self.merger.end_interrupted(others);
         }
+        self.merger.archived = self.host.archived();
         let members = &self.electorate.members;
         self.is_tidying = self.merger.tidy(members, vectors.as_deref(), self.host.wall())?;
         Ok(())

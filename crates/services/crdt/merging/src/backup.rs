@@ -8,6 +8,7 @@ use crate::comparison::read_memory;
 use crate::key_layout::{AHEAD, DECIDED, LAYOUT, LOG, META_STATE, ORIGINS};
 use crate::records::{Past, StateRecord, corrupt, read_origins, vector_of};
 use bytes::{BufMut, Bytes, BytesMut};
+use clocks::Monotonic;
 use leaderless::Vector;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -24,11 +25,14 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// The spaces that backups have, each with the first one after them.
 const KEPT: [(u8, u8); 3] = [(ORIGINS, LOG), (LOG + 1, AHEAD), (DECIDED + 1, LONG_VALUES)];
+/// Those of a base in the archive. Changes can still arrive there, so it remembers their removals.
+const KEPT_IN_BASES: [(u8, u8); 3] = [KEPT[0], (LOG + 1, AHEAD + 1), KEPT[2]];
 
 /// Reads the keys as of one moment. Holds a snapshot of the engine, so drop it when done.
 pub struct Backup {
     snapshot: Box<dyn EngineSnapshot>,
     record: StateRecord,
+    spaces: [(u8, u8); 3],
 }
 
 /// Records of a backup.
@@ -46,7 +50,19 @@ impl Backup {
     pub fn open(engine: &Arc<dyn Engine>) -> Result<Option<Backup>, StoreFailure> {
         let snapshot = engine.snapshot();
         let record = StateRecord::read(&*snapshot)?;
-        Ok(record.map(|record| Backup { snapshot, record }))
+        Ok(record.map(|record| Backup { snapshot, record, spaces: KEPT }))
+    }
+
+    /// The same moment, as a base on which archived changes are replayed.
+    #[must_use]
+    pub fn into_base(self) -> Backup {
+        Backup { spaces: KEPT_IN_BASES, ..self }
+    }
+
+    /// For how long the clock has run since it had the reading in this backup.
+    #[must_use]
+    pub fn clock_age_ms(&self, now: Monotonic) -> u64 {
+        self.record.clock.read(now) - self.record.clock.read_ms
     }
 
     /// Counts what this member has changed and merged.
@@ -81,7 +97,7 @@ impl Backup {
             let log = StateRecord { first: 1, next: 1, log_bytes: 0, ..self.record };
             put(&mut records, &LAYOUT.meta(META_STATE), &log.encode());
         }
-        for (first, end) in KEPT {
+        for (first, end) in self.spaces {
             let (first, end) = (LAYOUT.key(first, &[]), LAYOUT.key(end, &[]));
             let from = first.max(from.clone());
             if from >= end {
@@ -122,7 +138,8 @@ pub fn restored(mut records: Bytes) -> Result<WriteBatch, DecodeError> {
     let mut batch = WriteBatch::default();
     while !records.is_empty() {
         let (name, record) = (get_bytes(&mut records)?, get_bytes(&mut records)?);
-        let is_kept = |space| KEPT.iter().any(|(first, end)| (*first..*end).contains(&space));
+        let is_kept =
+            |space| KEPT_IN_BASES.iter().any(|(first, end)| (*first..*end).contains(&space));
         match name.split_first() {
             Some((space, name)) if is_kept(*space) || (*space, name) == (META, &[META_STATE]) => {
                 let mut key = LAYOUT.prefix(*space, name.len());
@@ -139,7 +156,7 @@ pub fn restored(mut records: Bytes) -> Result<WriteBatch, DecodeError> {
 mod tests {
     use super::*;
     use crate::{Action, Deadline, KeyWrite, Kind, Merger, Reader, Start, answer};
-    use clocks::{Monotonic, NodeId, WallTime};
+    use clocks::{NodeId, WallTime};
     use leaderless::{Answer, Exchange, Origin, Question, ReadUpTo};
     use proptest::prelude::*;
     use store::MemEngine;

@@ -30,6 +30,7 @@ impl Merger {
         self.expire()?;
         let mut everywhere = if others.is_some() { self.seen.clone() } else { Vector::default() };
         others.unwrap_or_default().iter().for_each(|other| everywhere.meet(other));
+        self.archived.iter().for_each(|archived| everywhere.meet(archived));
         let mut has_more = self.trim_to_limit(&everywhere)?;
         let names = self.settled_names()?;
         let is_full = names.len() == HOUSEKEEPING_STEP;

@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 mod answering;
+mod archived_changes;
 mod backup;
 mod change;
 mod changed_keys;
@@ -39,6 +40,7 @@ mod steady_clock;
 mod time_left;
 
 pub use answering::{answer, answer_within};
+pub use archived_changes::{ChangeReader, end_replay, replay_page};
 pub use backup::{Backup, CODE, Page, restored};
 pub use changed_keys::ChangedKey;
 pub use database_sizes::DatabaseSizes;

@@ -50,6 +50,8 @@ pub struct Merger {
     pub(crate) touched: BTreeSet<Origin>,
     /// The log keeps so many bytes for members that are away.
     pub log_bytes_max: u64,
+    /// What the archive has, if there is one. The log keeps the rest as for a member that is away.
+    pub archived: Option<Vector>,
     /// Own elements that are compared at once with those of another member.
     pub compared_at_once: usize,
     /// What is merged, the current batch included.
@@ -117,6 +119,7 @@ impl Merger {
             expiries: Expiries::among(vector_of(&origins)),
             origins,
             log_bytes_max: LOG_BYTES_MAX,
+            archived: None,
             compared_at_once: COMPARED_AT_ONCE,
             touched: BTreeSet::new(),
             open: None,
@@ -314,7 +317,7 @@ impl Merger {
     }
 
     /// Merges an entry of another member. Returns false if it cannot be the next one of its origin.
-    fn merge(&mut self, bytes: Bytes) -> Checked<bool> {
+    pub(crate) fn merge(&mut self, bytes: Bytes) -> Checked<bool> {
         let Ok(entry) = Entry::decode(bytes.clone()) else { return Ok(false) };
         let Dot { origin, number } = entry.first;
         let next = self.seen.of(origin) + 1;
