@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod answering;
+mod archiving;
 mod databases;
 mod electorate;
 mod gossip;
@@ -19,6 +20,7 @@ mod reach;
 mod release;
 
 pub use answering::{HELD, answer};
+pub use archiving::Archiving;
 pub use databases::{Databases, Notice, Words, check_answers};
 pub use electorate::electorate;
 pub use gossip::{ask_at_once, gossip};

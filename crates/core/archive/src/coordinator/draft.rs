@@ -1,0 +1,126 @@
+//! Draft: the next manifest, while uploads, bases and cuts are added to it.
+//!
+//! Invariant: it takes a cut only if each group has a base and an unbroken log up to the cut.
+
+use super::bases::WrittenBase;
+use super::cutting::QueuedCut;
+use crate::limits::{CLOCK_RESET_MS, GAPS_KEPT, milliseconds};
+use crate::{Base, Cut, Gap, GroupAtCut, Limits, Manifest, Position, Span, Stream};
+use bytes::BytesMut;
+use std::time::Duration;
+
+pub(super) struct Draft {
+    pub(super) manifest: Manifest,
+    /// The entries of the spans without a piece.
+    pub(super) inline: BytesMut,
+}
+
+impl Draft {
+    pub(super) fn after(head: &Manifest, elapsed: Duration) -> Draft {
+        let manifest = Manifest {
+            number: head.number + 1,
+            uptime_ms: head.uptime_ms + milliseconds(elapsed),
+            spans: Vec::new(),
+            cuts: Vec::new(),
+            ..head.clone()
+        };
+        Draft { manifest, inline: BytesMut::new() }
+    }
+
+    /// Begins a stream with the group's first entry, so that a new group causes no gap. Groups that
+    /// are older than the archive need a base: after a restore, their first state is in no log.
+    pub(super) fn add_group(&mut self, group: u32, at: &GroupAtCut, key: u64, time_ms: u64) {
+        let Manifest { number, streams, .. } = &mut self.manifest;
+        let stream = Stream { kind: at.kind, epoch: *number, ..Stream::default() };
+        let empty = Base { ordered: *number - 1, key, time_ms, ..Base::default() };
+        streams.entry(group).or_insert(match number {
+            1 => Stream { end: at.position, ..stream },
+            _ => Stream { base: Some(empty), ..stream },
+        });
+    }
+
+    pub(super) fn stream(&mut self, group: u32) -> &mut Stream {
+        self.manifest.streams.get_mut(&group).expect("the group was added")
+    }
+
+    pub(super) fn add_spans(&mut self, spans: Vec<Span>, inline: &[u8]) {
+        let (number, uptime_ms) = (self.manifest.number, self.manifest.uptime_ms);
+        for span in spans {
+            let stream = self.stream(span.group);
+            assert_eq!(span.after, stream.end, "spans follow each other");
+            if stream.log_since.is_none() {
+                (stream.log_since, stream.log_since_ms) = (Some(number), uptime_ms);
+            }
+            stream.end = span.through;
+            stream.log_bytes += span.bytes as u64;
+            stream.log_spans += 1;
+            self.manifest.spans.push(span);
+        }
+        self.inline.extend_from_slice(inline);
+    }
+
+    /// The log up to `end` is lost. The stream goes on there, and waits for a new base.
+    pub(super) fn restart(&mut self, group: u32, end: Position) {
+        let (epoch, stream) = (self.manifest.number, self.stream(group));
+        if stream.base.is_some() {
+            tracing::warn!("archive: group {group} needs a new base, since its log has moved on");
+        }
+        *stream = Stream { kind: stream.kind, epoch, end, ..Stream::default() };
+        self.manifest.is_in_gap = true;
+    }
+
+    /// Ignores a base that does not belong to the stream's log.
+    pub(super) fn add_base(&mut self, group: u32, written: WrittenBase) {
+        let stream = self.manifest.streams.get_mut(&group).filter(|stream| written.fits(stream));
+        let Some(stream) = stream else { return };
+        let WrittenBase { base, stream: then, uptime_ms, .. } = written;
+        stream.log_since = stream.log_since.filter(|_| base.position < stream.end);
+        if stream.log_since.is_some_and(|since| since <= base.ordered) {
+            (stream.log_since, stream.log_since_ms) = (Some(base.ordered + 1), uptime_ms);
+        }
+        stream.log_bytes -= then.log_bytes;
+        stream.log_spans -= then.log_spans;
+        stream.base = Some(base);
+    }
+
+    /// Whether the logs are uploaded up to a cut.
+    pub(super) fn reaches(&self, queued: &QueuedCut) -> bool {
+        let reaches = |(group, at): (&u32, &GroupAtCut)| {
+            self.manifest.streams.get(group).is_some_and(|stream| stream.end >= at.position)
+        };
+        queued.version.is_none() && queued.cut.groups.iter().all(reaches)
+    }
+
+    /// Adds a cut that the logs reach, if it can be restored. Returns whether it can.
+    pub(super) fn add_cut(&mut self, queued: QueuedCut, limits: &Limits) -> bool {
+        let manifest = &mut self.manifest;
+        // An earlier entry of the same term is in the same log (Raft, section 5.3).
+        let is_restorable = queued.cut.groups.iter().all(|(group, at)| {
+            let Stream { base, end, .. } = &manifest.streams[group];
+            end.term == at.position.term
+                && base.as_ref().is_some_and(|base| base.position <= at.position)
+        });
+        if !is_restorable {
+            return false;
+        }
+        let (feature_level, groups) = (queued.cut.feature_level, queued.cut.groups);
+        let time_ms = queued.time_ms;
+        let mut cut = Cut { number: 1, time_ms, feature_level, follows_gap: false, groups };
+        if let Some(last) = manifest.last_cut {
+            if time_ms + CLOCK_RESET_MS < last.time_ms && manifest.cuts.is_empty() {
+                manifest.era = manifest.number;
+            } else {
+                cut.time_ms = time_ms.max(last.time_ms);
+            }
+            let is_late = cut.time_ms > last.time_ms + milliseconds(limits.idle_interval * 3 / 2);
+            (cut.number, cut.follows_gap) = (last.number + 1, manifest.is_in_gap || is_late);
+            if cut.follows_gap {
+                manifest.gaps.push(Gap { from_ms: last.time_ms, until_ms: cut.time_ms });
+                manifest.gaps.drain(..manifest.gaps.len().saturating_sub(GAPS_KEPT));
+            }
+        }
+        (manifest.last_cut, manifest.is_in_gap) = (Some(manifest.name_of(&cut)), false);
+        manifest.cuts.push(cut);
+        true
+    }
+}

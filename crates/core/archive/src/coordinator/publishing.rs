@@ -1,0 +1,309 @@
+//! Has the logs uploaded up to the queued cuts, and then creates the manifest that names them.
+//!
+//! Several cuts share a manifest if the store is slow or was away. Without cuts the uploads go on,
+//! so that a group without a majority does not make the others lose their logs.
+
+use super::cutting::QueuedCut;
+use super::draft::Draft;
+use super::{Activity, Coordinator, Head, TOLERATED_INTERVALS};
+use crate::archiver::Identity;
+use crate::calls::{Answer, Call, call, leader_of, members, unexpected};
+use crate::entries::Run;
+use crate::limits::{UPLOAD_TIMEOUT, UPLOADING_GROUPS};
+use crate::manifest::encode;
+use crate::uploads::{LogOrder, work};
+use crate::{Error, GroupAtCut, Leaderless, Manifest, Position, Span, layout};
+use bytes::Bytes;
+use clocks::{GroupId, Monotonic};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use store::{Content, ToApply};
+use tasks::join::{UnderWay, first_of};
+
+/// Cuts with the same groups in the same terms, the oldest first.
+type Batch = VecDeque<QueuedCut>;
+
+/// Spans and their inline bytes. `None`: no member has the entries.
+type Uploaded = Option<(Vec<Span>, Bytes)>;
+
+impl Coordinator<'_> {
+    pub(super) async fn publish(&self) {
+        loop {
+            let loaded = self.load_head().await;
+            if let Some(head) = self.outcome(Activity::Publishing, loaded) {
+                self.continue_from(Arc::new(head)).await;
+                self.want_cut();
+            }
+            self.host.pause(self.limits.cut_interval).await;
+        }
+    }
+
+    async fn load_head(&self) -> Result<Head, Error> {
+        let archive = self.archiver.archive();
+        let (id, keys) = (archive.prepare(self.host.random()).await?, archive.keys.ids());
+        let (identity, manifest) = (Identity { archive: id, keys }, archive.head().await?);
+        Ok(Head { identity, manifest, since: self.host.now() })
+    }
+
+    /// Returns once the archive has another head: a second coordinator was faster, or the store has
+    /// lost its content.
+    async fn continue_from(&self, first: Arc<Head>) {
+        let (mut head, mut batch, mut checked) = (Arc::clone(&first), Batch::new(), first.since);
+        let before = self.state().head.replace(Arc::clone(&head));
+        if before.is_some_and(|before| before.identity != head.identity) {
+            self.state().bases.retain(|_, written| written.is_none());
+        }
+        loop {
+            if batch.is_empty() {
+                batch = self.next_batch(&first.manifest).await;
+            }
+            let since = self.host.now();
+            if since.since(checked) >= self.limits.upload_time {
+                if self.is_replaced(&head).await {
+                    return;
+                }
+                checked = since;
+            }
+            let mut draft = Draft::after(&head.manifest, since.since(head.since));
+            let uploaded = self.upload(&head.identity, &mut draft, &mut batch).await;
+            let is_uploaded = self.outcome(Activity::Uploading, uploaded).is_some();
+            let newest = self.add_bases_and_cuts(&mut draft, &mut batch);
+            if newest.is_some() || draft.manifest.streams != head.manifest.streams {
+                if !self.create(&head, &draft).await {
+                    return;
+                }
+                let (identity, manifest) = (head.identity.clone(), draft.manifest);
+                head = Arc::new(Head { identity, manifest, since });
+                self.on_published(&head, newest);
+            }
+            if !is_uploaded {
+                self.host.pause(self.limits.cut_interval).await;
+            }
+        }
+    }
+
+    /// Waits for cuts that are not older than `first`. Returns none while no cut can be taken.
+    async fn next_batch(&self, first: &Manifest) -> Batch {
+        let is_old = |queued: &mut QueuedCut| {
+            let end = |group| first.streams.get(group).map(|stream| stream.end);
+            queued.cut.groups.iter().any(|(group, at)| Some(at.position) < end(group))
+        };
+        loop {
+            let mut batch = Batch::new();
+            while self.state().queue.pop_front_if(is_old).is_some() {
+                self.want_cut();
+            }
+            while batch.len() < self.limits.manifest_cuts {
+                let fits =
+                    |next: &mut QueuedCut| batch.back().is_none_or(|it| it.has_terms_of(next));
+                let Some(cut) = self.state().queue.pop_front_if(fits) else { break };
+                batch.push_back(cut);
+            }
+            if !batch.is_empty() {
+                return batch;
+            }
+            let patience = self.limits.cut_interval * TOLERATED_INTERVALS;
+            let is_late = self.host.within(patience, self.has_cuts.notified()).await.is_none();
+            if is_late && self.state().failures.contains_key(&Activity::Cutting) {
+                return batch;
+            }
+        }
+    }
+
+    /// Adds what gets uploaded in time to the draft, also if some group fails.
+    async fn upload(
+        &self,
+        identity: &Identity,
+        draft: &mut Draft,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
+        let until = self.host.now().after(self.limits.upload_time);
+        let mut orders = self.log_orders(identity, draft, batch.back());
+        let (mut uploads, mut result) = (UnderWay::new(), Ok(()));
+        loop {
+            while uploads.len() < UPLOADING_GROUPS
+                && let Some(order) = orders.pop_front()
+            {
+                uploads.push(async move { (self.order_log(&order).await, order) });
+            }
+            let Some((uploaded, order)) = uploads.next().await else { break };
+            match uploaded {
+                Ok(Some((spans, inline))) => {
+                    let has_pieces = spans.iter().any(|span| span.piece.is_some());
+                    draft.add_spans(spans, &inline);
+                    let after = draft.stream(order.group).end;
+                    if has_pieces && Some(after) != order.through && self.host.now() < until {
+                        orders.push_back(LogOrder { after, ..order });
+                    }
+                }
+                Ok(None) => {
+                    order.through.into_iter().for_each(|end| draft.restart(order.group, end))
+                }
+                Err(error) if order.through.is_some() => result = Err(error),
+                // The failure of the cuts says the same.
+                Err(_) => {}
+            }
+        }
+        if let Some(state) = &self.archiver.settings.leaderless {
+            let until = self.host.now().after(self.limits.upload_time);
+            for queued in batch.iter_mut() {
+                if self.host.now() >= until {
+                    break;
+                }
+                self.upload_changes(identity, state, draft, queued).await?;
+            }
+        }
+        result
+    }
+
+    /// Gives the draft the groups of the target, and orders what their logs lack.
+    fn log_orders(
+        &self,
+        identity: &Identity,
+        draft: &mut Draft,
+        target: Option<&QueuedCut>,
+    ) -> VecDeque<LogOrder> {
+        let left_out = &self.archiver.settings.left_out;
+        draft.manifest.streams.retain(|_, stream| !left_out.contains(&stream.kind));
+        for (group, at) in target.iter().flat_map(|target| &target.cut.groups) {
+            draft.add_group(*group, at, identity.keys[0], 0);
+        }
+        let (manifest, mut orders) = (draft.manifest.number, VecDeque::new());
+        for (&group, stream) in &draft.manifest.streams {
+            let at = |target: &QueuedCut| target.cut.groups.get(&group).copied();
+            let through = target.map(|target| at(target).unwrap_or_default().position);
+            let is_behind = through.is_none_or(|through| stream.end < through);
+            if is_behind && self.archiver.leaderless(group).is_none() {
+                let (identity, after) = (identity.clone(), stream.end);
+                orders.push_back(LogOrder { identity, manifest, group, after, through });
+            }
+        }
+        orders
+    }
+
+    /// Asks the group's leader, and then the others: a new leader's log may begin too late.
+    async fn order_log(&self, order: &LogOrder) -> Result<Uploaded, Error> {
+        let leader = leader_of(self.host, order.group);
+        let mut candidates = members(self.host)?;
+        candidates.sort_by_key(|member| Ok(*member) != leader);
+        candidates.retain(|member| order.through.is_some() || Ok(*member) == leader);
+        let (upload, mut result) = (Call::UploadLog(order.clone()), leader.clone().map(|_| None));
+        for member in candidates {
+            let calling = call(self.host, member, &upload, UPLOAD_TIMEOUT);
+            match first_of(calling, async { Err(self.unreachable(member).await) }).await {
+                Ok((Answer::Uploaded(spans), inline)) if continues(order, &spans, &inline) => {
+                    return Ok(Some((spans, inline)));
+                }
+                Ok((Answer::EntriesLost, _)) => {}
+                Ok((Answer::UploadFailed(why), _)) => result = Err(Error::Unavailable(why)),
+                Ok(_) => result = result.and(Err(unexpected())),
+                // A member that is down or behind must not keep the group from getting a new base.
+                Err(_) if Ok(member) != leader => {}
+                Err(error) => result = result.and(Err(error)),
+            }
+        }
+        result
+    }
+
+    /// Uploads the changes of the leaderless state up to a cut, and gives it a position there.
+    async fn upload_changes(
+        &self,
+        identity: &Identity,
+        state: &Arc<dyn Leaderless>,
+        draft: &mut Draft,
+        queued: &mut QueuedCut,
+    ) -> Result<(), Error> {
+        let Some(version) = queued.version.clone() else { return Ok(()) };
+        let (GroupId(group), manifest) = (state.group(), draft.manifest.number);
+        let at = GroupAtCut { kind: state.kind(), ..GroupAtCut::default() };
+        draft.add_group(group, &at, identity.keys[0], queued.time_ms);
+        while draft.stream(group).version != version {
+            let (stream, bytes) = (draft.stream(group).clone(), self.limits.piece_bytes);
+            let (state, through, after) = (Arc::clone(state), version.clone(), stream.end);
+            // After a restart, the base covers the rest of this manifest.
+            let is_restarted = stream.epoch == manifest && stream.base.is_none();
+            let read = move |engine: &_| state.changes(engine, &stream.version, &through, bytes);
+            let page = if is_restarted { None } else { work(self.host, read).await? };
+            let Some(page) = page else {
+                draft.restart(group, after);
+                draft.stream(group).version.clone_from(&version);
+                break;
+            };
+            let entry = [&queued.time_ms.to_be_bytes()[..], &page.changes].concat();
+            let position = Position { term: 0, index: after.index + 1 }.into();
+            let mut run = Run::after(after);
+            run.push(&ToApply { position, content: Content::Command(entry.into()) });
+            let order =
+                LogOrder { identity: identity.clone(), manifest, group, after, through: None };
+            let (spans, inline) = self.archiver.store_runs(self.host, &order, vec![run]).await?;
+            draft.add_spans(spans, &inline);
+            draft.stream(group).version = page.version;
+        }
+        queued.cut.groups.insert(group, GroupAtCut { position: draft.stream(group).end, ..at });
+        queued.version = None;
+        Ok(())
+    }
+
+    /// Returns when the newest cut began that the draft has taken.
+    fn add_bases_and_cuts(&self, draft: &mut Draft, batch: &mut Batch) -> Option<Monotonic> {
+        // A base serves only the cuts that began after it, since those have all of its entries.
+        let begun = batch.front().filter(|first| draft.reaches(first))?.begun;
+        for (group, written) in self.bases_before(begun) {
+            draft.add_base(group, written);
+        }
+        let mut newest = None;
+        while let Some(queued) = batch.pop_front_if(|queued| draft.reaches(queued)) {
+            let begun = queued.begun;
+            if draft.add_cut(queued, &self.limits) {
+                newest = Some(begun);
+            } else if draft.manifest.streams.values().all(|stream| stream.base.is_some()) {
+                self.want_cut();
+            }
+        }
+        newest
+    }
+
+    /// Tries until the manifest exists. Returns whether it is this draft.
+    async fn create(&self, head: &Head, draft: &Draft) -> bool {
+        let name = layout::MANIFESTS.name(draft.manifest.number);
+        let content = encode(&draft.manifest, &draft.inline);
+        let Ok(sealed) = self.archiver.seal(self.host, &name, content).await else { return false };
+        loop {
+            let created = self.archiver.archive().create(&name, sealed.clone()).await;
+            match self.outcome(Activity::Publishing, created) {
+                Some(is_ours) => return is_ours,
+                None if self.is_replaced(head).await => return false,
+                None => self.host.pause(self.limits.cut_interval).await,
+            }
+        }
+    }
+
+    async fn is_replaced(&self, head: &Head) -> bool {
+        let id = self.archiver.archive().id().await;
+        let is_replaced = id.is_ok_and(|id| id != Some(head.identity.archive));
+        if is_replaced {
+            tracing::warn!("archive: its objects were deleted or replaced");
+        }
+        is_replaced
+    }
+
+    fn on_published(&self, head: &Arc<Head>, newest: Option<Monotonic>) {
+        if let Some(published) = newest.zip(head.manifest.last_cut) {
+            self.archiver.state().published = Some(published);
+        }
+        let mut state = self.state();
+        state.complete_until = state.complete_until.max(newest);
+        state.head = Some(Arc::clone(head));
+    }
+}
+
+/// Whether a member's answer fits the order.
+fn continues(order: &LogOrder, spans: &[Span], inline: &[u8]) -> bool {
+    let afters = std::iter::once(order.after).chain(spans.iter().map(|span| span.through));
+    let attached = spans.iter().find(|span| span.piece.is_none()).map_or(0, |span| span.bytes);
+    attached == inline.len()
+        && spans
+            .iter()
+            .zip(afters)
+            .all(|(span, after)| (span.group, span.after) == (order.group, after))
+}

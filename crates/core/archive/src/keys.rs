@@ -1,0 +1,104 @@
+//! The keys of an archive. The first one writes, and all read. They never enter the log.
+
+use crate::Error;
+use data_encoding::HEXLOWER_PERMISSIVE;
+use ring::hmac;
+use std::fmt;
+
+/// The id of the key `none`, which encrypts nothing.
+pub(crate) const NO_KEY: u64 = 0;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub(crate) id: u64,
+    pub(crate) secret: Option<[u8; 32]>,
+}
+
+impl Key {
+    const NONE: Key = Key { id: NO_KEY, secret: None };
+
+    fn of(secret: [u8; 32]) -> Key {
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), b"archive key id");
+        let id = u64::from_be_bytes(*tag.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
+        Key { id: id.max(NO_KEY + 1), secret: Some(secret) }
+    }
+}
+
+/// Invariant: there is at least one.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Keys(Vec<Key>);
+
+impl Keys {
+    /// For an archive that is not encrypted.
+    #[must_use]
+    pub fn none() -> Keys {
+        Keys(vec![Key::NONE])
+    }
+
+    /// The content of a key file with this random secret.
+    #[must_use]
+    pub fn file_with(secret: [u8; 32]) -> String {
+        let (id, secret) = (Key::of(secret).id, HEXLOWER_PERMISSIVE.encode(&secret));
+        format!("# Quorate archive key {id:016x}\n{secret}\n")
+    }
+
+    /// Reads a key file: one key or `none` on each line, and comments after `#`.
+    pub fn parse(text: &str) -> Result<Keys, Error> {
+        let mut keys = Vec::new();
+        for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
+            match line.split('#').next().unwrap_or_default().trim() {
+                "" => {}
+                "none" => keys.push(Key::NONE),
+                digits => {
+                    let secret = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).unwrap_or_default();
+                    keys.push(Key::of(secret.try_into().map_err(|_| {
+                        Error::Failed(format!("line {number} is not 64 hexadecimal digits"))
+                    })?));
+                }
+            }
+        }
+        if keys.is_empty() {
+            Err(Error::Failed("it has no key".to_owned()))
+        } else {
+            Ok(Keys(keys))
+        }
+    }
+
+    pub(crate) fn writing(&self) -> Key {
+        self.0[0]
+    }
+
+    pub(crate) fn find(&self, id: u64) -> Option<Key> {
+        self.0.iter().copied().find(|key| key.id == id)
+    }
+
+    pub(crate) fn ids(&self) -> Vec<u64> {
+        self.0.iter().map(|key| key.id).collect()
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Keys({:016x?})", self.ids())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_files_can_be_joined_and_saved_by_any_editor() {
+        let (new, old) = (Keys::file_with([1; 32]), Keys::file_with([0xab; 32]).to_uppercase());
+        let text = format!("\u{feff}{new}\n  {old}none # from before").replace('\n', "\r\n");
+        let ids = [Key::of([1; 32]).id, Key::of([0xab; 32]).id, NO_KEY];
+        assert_eq!(Keys::parse(&text).unwrap().ids(), ids);
+    }
+
+    #[test]
+    fn errors_name_the_line_and_not_its_content() {
+        let error = |text| Keys::parse(text).unwrap_err().to_string();
+        assert_eq!(error("# key\nabcd"), "line 2 is not 64 hexadecimal digits");
+        assert_eq!(error("# nothing"), "it has no key");
+    }
+}
