@@ -5,7 +5,7 @@ use protox::Compiler;
 use std::path::Path;
 
 /// Files that import all others: of etcd, of gRPC's health checks, and our own.
-const ROOTS: [&str; 10] = [
+const ROOTS: [&str; 11] = [
     "rpc.proto",
     "lock.proto",
     "election.proto",
@@ -16,6 +16,7 @@ const ROOTS: [&str; 10] = [
     "shards.proto",
     "workflows.proto",
     "budgets.proto",
+    "archive.proto",
 ];
 
 pub(crate) fn generate(proto: &Path, folder: &Path) -> Outcome {

@@ -33,6 +33,8 @@ pub enum Problem {
     Behind,
     /// A background task has panicked lately.
     TaskPanic,
+    /// The continuous backup fails or lags.
+    Archive,
     /// A new member does not vote everywhere yet.
     Joining,
     /// A member runs and gives no report.
@@ -57,6 +59,7 @@ pub(crate) fn of(members: &[Member], groups: &[GroupState]) -> Vec<Finding> {
         findings.extend(behind(member, groups));
         findings.extend(members[place + 1..].iter().filter_map(|other| link(member, other)));
     }
+    findings.extend(crate::archive::finding(members));
     findings.extend(unreported(members));
     findings.sort_by_key(|finding| finding.problem);
     findings

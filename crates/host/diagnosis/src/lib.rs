@@ -10,6 +10,7 @@
 //! Not here: asking the members, and laying out the result.
 #![forbid(unsafe_code)]
 
+mod archive;
 mod findings;
 mod groups;
 mod hold;
@@ -21,6 +22,7 @@ mod throttles;
 mod upgrade;
 mod verdict;
 
+pub use archive::ArchiveReport;
 pub use findings::{Finding, Problem};
 pub use groups::{AVAILABLE, GroupState, Lag};
 pub use hold::{HeldSnapshot, OldestHold};
@@ -53,6 +55,9 @@ pub struct Diagnosis {
     /// The services whose bulk writes wait for admission.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub throttles: Vec<ServiceThrottle>,
+    /// `None` without a continuous backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveReport>,
 }
 
 impl Diagnosis {
@@ -64,7 +69,7 @@ impl Diagnosis {
         let restarts = members.iter().map(|member| restart::of(member, members, &groups)).collect();
         let verdict = verdict::of(members, &findings);
         let (upgrade, hold) = (upgrade::of(members), hold::of(members));
-        let throttles = throttles::of(members);
-        Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles }
+        let (throttles, archive) = (throttles::of(members), archive::of(members).cloned());
+        Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles, archive }
     }
 }

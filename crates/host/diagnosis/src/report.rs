@@ -1,6 +1,7 @@
 //! Report: what one member says about itself. Members of different versions exchange it as JSON,
 //! so fields are only added. It holds no data of clients. Ids are hexadecimal.
 
+use crate::archive::ArchiveReport;
 use crate::hold::HeldSnapshot;
 use crate::panics::Panics;
 use crate::throttles::GroupThrottle;
@@ -32,6 +33,8 @@ pub struct Report {
     pub held_snapshot: Option<HeldSnapshot>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub throttles: Vec<GroupThrottle>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveReport>,
 }
 
 /// The versions of formats that a member uses and could use.

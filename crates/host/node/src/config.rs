@@ -7,6 +7,7 @@
 //! To add a setting: add a field to [`Settings`], its name to `Settings::or`, and a flag to the
 //! crate `quorate`. If etcd has the setting too, add a row to `etcd_flags`.
 
+mod archive_settings;
 mod environment;
 mod etcd_file;
 mod etcd_flags;
@@ -24,6 +25,7 @@ mod tls_settings;
 mod web_settings;
 mod yaml;
 
+pub use archive_settings::{ArchiveConfig, archive_keys, long_duration};
 pub use etcd_flags::{Translated, translate};
 pub use face_listeners::{FaceListen, FaceSettings, Protocol};
 pub use file_settings::FileConfig;
@@ -105,6 +107,16 @@ pub struct Settings {
     pub files_window_mib: Option<u32>,
     /// Whether backups that are taken at this node hold the files.
     pub backup_files: Option<bool>,
+    /// Where the continuous backup goes: `s3://BUCKET/PREFIX` or a shared directory.
+    pub archive: Option<String>,
+    /// The file with its encryption keys, or `none`.
+    pub archive_key: Option<PathBuf>,
+    /// Its retention time: a duration, or `forever`.
+    pub archive_keep: Option<String>,
+    /// The URL of its S3 store.
+    pub archive_endpoint: Option<String>,
+    /// Where its S3 credentials come from: `environment` or `instance`.
+    pub archive_credentials: Option<String>,
     /// Hosts of the endpoints of S3's clients, separated by commas.
     pub s3_domains: Option<String>,
     /// More addresses for clients; etcd serves only HTTP at these.
@@ -255,6 +267,7 @@ pub struct NodeConfig {
     pub faces: Vec<FaceListen>,
     pub web: WebConfig,
     pub files: FileConfig,
+    pub archive: Option<ArchiveConfig>,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
     /// How long this node holds a snapshot of tables; `None` for the default.
@@ -397,6 +410,7 @@ impl Settings {
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             web_serves web_origins
             files_window_mib backup_files s3_domains
+            archive archive_key archive_keep archive_endpoint archive_credentials
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level
@@ -447,6 +461,7 @@ impl Settings {
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
             files: FileConfig::of(&self)?,
+            archive: ArchiveConfig::of(&self)?,
             rack: self.rack,
             region: self.region,
             data_dir: data_dir(self.data_dir, &name)?,

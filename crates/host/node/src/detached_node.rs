@@ -59,6 +59,7 @@ impl DetachedNode {
             state: engine,
             engine: copies.engine(),
             copies,
+            archiver: None,
             answering: OnceLock::new(),
             reports: OnceLock::new(),
             started: crate::wall_now(),

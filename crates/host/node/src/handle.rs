@@ -106,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) copies: DistantCopies,
     /// Answers the calls of other members' tasks.
     pub(crate) answering: OnceLock<Answering>,
+    pub(crate) archiver: Option<Arc<archive::Archiver>>,
     pub(crate) reports: ReportQueue,
     pub(crate) started: WallTime,
     /// Those of the ports with TLS.
@@ -363,8 +364,8 @@ impl NodeHandle {
             return Ok(Reply::ReadReady);
         }
         let shared = &*self.shared;
-        // Status requests are not counted as client requests.
-        let is_counted = !matches!(ask, Ask::Status);
+        // Status requests and backups are not counted as client requests.
+        let is_counted = !matches!(ask, Ask::Status | Ask::Cut(_));
         shared.meters.requests.add(u64::from(is_counted));
         self.reject_if_parked(group, &ask).await?;
         let (received, subject) = (monotonic_now(), Subject::of(&ask));

@@ -86,6 +86,9 @@ pub trait LeaderlessState: Send + Sync {
     /// The engine failed.
     fn date_restored(&self, engine: &dyn Engine, date: WallTime) -> Result<(), StoreFailure>;
 
+    /// Its part in the continuous backup.
+    fn archiving(&self) -> Arc<dyn archive::Leaderless>;
+
     /// Looks for damage in its journals, which are in use, and gets rid of it.
     fn scrub(&self, journals: &Journals);
 

@@ -26,12 +26,15 @@ mod storage;
 mod task_host;
 mod upgrade;
 
+pub use archive;
+pub use backup::archiving::ArchiveOverview;
 pub use backup::backup_file::{
     BackupDescription, BackupFile, BackupLabel, BackupWriter, GroupSnapshot, Opening,
     ServiceContents,
 };
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
-pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster, restore};
+pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster};
+pub use backup::restoration::{OnProgress, Replay, Restoration, restore};
 pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
@@ -46,10 +49,10 @@ pub use clients::tls::{
 };
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
 pub use config::{
-    ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig, InitialMember, Listen,
-    LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig, Protocol,
-    REQUEST_BYTES_MOST, RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig,
-    Translated, Transport, WebConfig, WebPart, translate,
+    ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
+    InitialMember, Listen, LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig,
+    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig,
+    Translated, Transport, WebConfig, WebPart, archive_keys, long_duration, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{
@@ -75,7 +78,7 @@ pub use peers::member_list::MemberList;
 pub use runtime::auto_compaction::{Retention, go_duration};
 pub use runtime::boot_clock::{monotonic_now, processor_time, wall_now};
 pub use runtime::{Addresses, BLOCKING_THREADS, Node, NodeSeat, Stopper};
-pub use service::{Metrics, Service};
+pub use service::{Metrics, Service, all_kinds};
 pub use storage::damage::tells_of_damage;
 pub use storage::data_directory::{DataDirectory, Unfinished, random_bytes};
 pub use storage::directory_identity::{DirectoryIdentity, KnownMember};

@@ -14,7 +14,7 @@ pub(crate) mod applier_queues;
 mod appliers;
 pub(crate) mod auto_compaction;
 pub(crate) mod boot_clock;
-mod buffer_sizes;
+pub(crate) mod buffer_sizes;
 mod core_setup;
 mod core_threads;
 mod first_start;
@@ -31,6 +31,7 @@ mod tests;
 pub(crate) mod update_queue;
 mod urgency;
 
+use crate::backup::archiving::{self, ArchiveStore};
 use crate::backup::disaster_recovery::force_new_cluster;
 use crate::budgets::accountant;
 use crate::clients::client_port::ClientPort;
@@ -127,6 +128,7 @@ pub struct NodeSeat {
     listeners: Listeners,
     ports: TlsPorts,
     faces: BTreeMap<&'static str, BoundFace>,
+    archive: Option<ArchiveStore>,
 }
 
 impl NodeSeat {
@@ -137,9 +139,12 @@ impl NodeSeat {
     pub fn take(config: &NodeConfig, services: &[Service]) -> Result<NodeSeat, String> {
         config.validate()?;
         config.notes.iter().for_each(|note| tracing::info!("{note}"));
+        let archive = config.archive.as_ref().map(ArchiveStore::open).transpose()?;
         let mut directory = DataDirectory::open(&config.data_dir)?;
         match NodeSeat::prepare(config, services, &mut directory) {
-            Ok((listeners, ports, faces)) => Ok(NodeSeat { directory, listeners, ports, faces }),
+            Ok((listeners, ports, faces)) => {
+                Ok(NodeSeat { directory, listeners, ports, faces, archive })
+            }
             Err(refusal) => {
                 directory.give_back();
                 Err(refusal)
@@ -232,7 +237,7 @@ impl Node {
     fn run(
         config: &NodeConfig,
         (identity, standing): (&DirectoryIdentity, Standing),
-        NodeSeat { directory, listeners, ports, faces: bound }: NodeSeat,
+        NodeSeat { directory, listeners, ports, faces: bound, archive }: NodeSeat,
         mut services: Vec<Service>,
     ) -> Result<Node, String> {
         let reporters = Reporters::of(&services);
@@ -251,6 +256,7 @@ impl Node {
             )?;
         let exporter = shared.begin_traces(config)?;
         shared.certificates = ports.certificates;
+        shared.archiver = archive.map(|it| it.into_archiver(identity.cluster, &shared.services));
         let shared = Arc::new(shared);
         shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         shared.note_members();
@@ -508,6 +514,18 @@ impl Node {
             node.stopping().await;
             tasks.iter().for_each(|task| task.abort());
             delivering.abort();
+            Ok(())
+        })?);
+        self.start_archive()
+    }
+
+    /// Leaders hold their commits while they wait for this thread, so it does nothing else.
+    fn start_archive(&mut self) -> Result<(), String> {
+        let Some(archiver) = self.handle.shared.archiver.clone() else { return Ok(()) };
+        let node = self.handle.clone();
+        self.outer.push(self.runtime("archive", async move {
+            spawn_own(&node, move |node| archiving::run(node, Arc::clone(&archiver)));
+            node.stopping().await;
             Ok(())
         })?);
         Ok(())

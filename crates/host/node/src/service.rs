@@ -74,13 +74,24 @@ pub(crate) fn founded_kinds(services: &[Service]) -> Vec<Kind> {
     services.iter().flat_map(|service| &service.kinds).cloned().collect()
 }
 
+/// The kinds of all groups.
+#[must_use]
+pub fn all_kinds(services: &[Service]) -> Vec<Kind> {
+    fixed_groups().into_iter().map(|(_, kind)| kind).chain(founded_kinds(services)).collect()
+}
+
+/// The numbers of the kinds that backups leave out.
+pub(crate) fn left_out_kinds(services: &[Service]) -> Vec<u8> {
+    let is_left_out = |one: &&Service| one.backup.as_ref().is_some_and(|rules| rules.is_left_out());
+    services.iter().filter(is_left_out).flat_map(|one| &one.kinds).map(|kind| kind.code()).collect()
+}
+
 /// The kind with this number.
 ///
 /// # Errors
 /// A part of a sentence: this build does not have the kind.
 pub(crate) fn kind_of(services: &[Service], code: u8) -> Result<Kind, String> {
-    let mut known = fixed_groups().into_iter().map(|(_, kind)| kind).chain(founded_kinds(services));
-    known.find(|kind| kind.code() == code).ok_or_else(|| {
+    all_kinds(services).into_iter().find(|kind| kind.code() == code).ok_or_else(|| {
         format!("it has a group of kind {code}, which needs a newer version of quorate")
     })
 }

@@ -28,6 +28,8 @@ pub(crate) enum CallKind {
     Upgrade = 129,
     /// What a group stores.
     Usage = 130,
+    /// A step of a cut or of the archive.
+    Backup = archive::CALL,
 }
 
 impl NodeHandle {
@@ -49,6 +51,9 @@ impl NodeHandle {
             }
             (Some((kind, rest)), _) if *kind == CallKind::Usage as u8 => {
                 Box::pin(std::future::ready(self.on_usage_call(rest)))
+            }
+            (Some((kind, _)), _) if *kind == CallKind::Backup as u8 => {
+                archive::answer(Arc::new(self.clone()), self.shared.archiver.clone(), content)
             }
             (_, Some(answering)) => answering(Arc::new(self.clone()), content),
             (_, None) => Box::pin(async { None }),

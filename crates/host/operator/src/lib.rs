@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod access_key_service;
+mod archive_service;
 mod auth_requests;
 mod auth_service;
 mod bucket_service;

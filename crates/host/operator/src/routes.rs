@@ -1,6 +1,7 @@
 //! The services of this crate, boxed for etcd's face.
 
 use crate::access_key_service::AccessKeyService;
+use crate::archive_service::ArchiveService;
 use crate::auth_service::AuthService;
 use crate::bucket_service::BucketService;
 use crate::budget_service::BudgetService;
@@ -13,6 +14,7 @@ use etcd_api::DESCRIPTORS;
 use etcd_api::etcdserverpb::auth_server::AuthServer;
 use etcd_api::etcdserverpb::cluster_server::ClusterServer;
 use etcd_api::quorate::access_keys_server::AccessKeysServer;
+use etcd_api::quorate::archive_server::ArchiveServer;
 use etcd_api::quorate::buckets_server::BucketsServer;
 use etcd_api::quorate::budgets_server::BudgetsServer;
 use etcd_api::quorate::grants_server::GrantsServer;
@@ -43,6 +45,7 @@ pub fn routes(handle: &NodeHandle, login: Login) -> Routes {
         route(with_port_settings!(TopicsServer::new(TopicService::new(handle.clone())))),
         route(with_port_settings!(BucketsServer::new(BucketService::new(handle.clone())))),
         route(with_port_settings!(BudgetsServer::new(BudgetService::new(handle.clone())))),
+        route(with_port_settings!(ArchiveServer::new(ArchiveService::new(handle.clone())))),
         route(reflection().build_v1().expect(sound)),
         route(reflection().build_v1alpha().expect(sound)),
     ])

@@ -5,7 +5,7 @@
 //! which the caller checks.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -22,6 +22,9 @@ use crate::target_cluster::TargetCluster;
 
 /// How long a majority may take to confirm that the member is part of it.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(5);
+/// How often a backup begins again, since a member has stopped that sent it or a part of it.
+const RETRIES: u32 = 3;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What becomes of a backup that is stale, or whose groups do not fit together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,12 +34,9 @@ pub enum Flawed {
     Refused,
 }
 
-/// A backup that was saved.
+/// The member that has sent a backup.
 #[derive(Debug)]
-pub struct Saved<T> {
-    /// What the check has found.
-    pub content: T,
-    /// The endpoint that sent it.
+pub struct Sender {
     pub endpoint: String,
     /// Without a majority, a backup has only what this member knows.
     pub had_majority: bool,
@@ -71,31 +71,49 @@ impl std::fmt::Display for SaveError {
     }
 }
 
-/// Saves a backup from the first member that answers. `check` reads the whole file before it gets
-/// its name.
-pub async fn save<T: Send + 'static>(
+/// Writes a backup from the first member that answers to `out`, which errors call `name`.
+pub async fn download(
     cluster: TargetCluster<'_>,
-    path: &Path,
     flawed: Flawed,
+    name: &Path,
+    out: &mut dyn Write,
+) -> Result<Sender, SaveError> {
+    let member = cluster.contact().await.map_err(SaveError::Cluster)?;
+    let confirmed = tokio::time::timeout(MAJORITY_WITHIN, member.client.members_now()).await;
+    let had_majority = matches!(confirmed, Ok(Ok(_) | Err(CallError::Refused(_))));
+    let copied = cluster.at_length(&member, async |channel| copy(channel, flawed, out).await).await;
+    let unwritable = |error| SaveError::File { path: name.to_owned(), error };
+    copied.map_err(SaveError::Cluster)?.map_err(unwritable)?;
+    Ok(Sender { endpoint: member.endpoint, had_majority })
+}
+
+/// Saves what `download` writes. `check` reads the whole file before it gets its name.
+pub async fn save<T: Send + 'static>(
+    path: &Path,
+    download: impl AsyncFn(&mut dyn Write) -> Result<Sender, SaveError>,
     check: impl FnOnce(&Path) -> Result<T, String> + Send + 'static,
-) -> Result<Saved<T>, SaveError> {
+) -> Result<(T, Sender), SaveError> {
     let unwritable = |error| SaveError::File { path: path.to_owned(), error };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(unwritable)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(unwritable)?;
     let mut partial = PartialFile::beside(path).map_err(unwritable)?;
     let fill = async {
-        let member = cluster.contact().await.map_err(SaveError::Cluster)?;
-        let confirmed = tokio::time::timeout(MAJORITY_WITHIN, member.client.members_now()).await;
-        let had_majority = matches!(confirmed, Ok(Ok(_) | Err(CallError::Refused(_))));
-        let copied = cluster
-            .at_length(&member, async |channel| copy(channel, flawed, &mut partial.file).await);
-        copied.await.map_err(SaveError::Cluster)?.map_err(unwritable)?;
+        let mut sent = download(&mut partial.file).await;
+        for _ in 0..RETRIES {
+            let Err(SaveError::Cluster(CommandError::Unknown(why))) = &sent else { break };
+            eprintln!("quorate: the backup begins again: {why}");
+            tokio::time::sleep(RETRY_PAUSE).await;
+            partial.file.set_len(0).and_then(|()| partial.file.rewind()).map_err(unwritable)?;
+            sent = download(&mut partial.file).await;
+        }
+        let sent = sent?;
+        partial.file.sync_all().map_err(unwritable)?;
         // On another thread, so that signals are heard meanwhile.
         let ((sender, checked), written) = (oneshot::channel(), partial.path.clone());
         std::thread::spawn(move || drop(sender.send(check(&written))));
         let checked = checked.await.unwrap_or_else(|_| Err("its check has failed".to_owned()));
         let content = checked.map_err(SaveError::Unsound)?;
-        Ok(Saved { content, endpoint: member.endpoint, had_majority })
+        Ok((content, sent))
     };
     let saved = tokio::select! {
         saved = fill => saved,
@@ -110,11 +128,11 @@ pub async fn save<T: Send + 'static>(
     saved
 }
 
-/// Copies the stream into the file, and syncs it. The inner error is the file's.
+/// Copies the stream into the file. The inner error is the file's.
 async fn copy(
     channel: Transport,
     flawed: Flawed,
-    file: &mut File,
+    file: &mut dyn Write,
 ) -> Result<io::Result<()>, CommandError> {
     let mut client = MaintenanceClient::new(channel).max_decoding_message_size(usize::MAX);
     let mut request = tonic::Request::new(SnapshotRequest {});
@@ -127,7 +145,7 @@ async fn copy(
             return Ok(Err(error));
         }
     }
-    Ok(file.sync_all())
+    Ok(file.flush())
 }
 
 /// A new private file in the directory of the one that it will replace.

@@ -6,6 +6,7 @@
 
 pub mod accounts;
 pub mod advertised;
+pub mod archives;
 pub mod backups;
 pub mod buckets;
 pub mod budgets;

@@ -314,12 +314,23 @@ impl StatusReport {
             hold: Option<diagnosis::OldestHold>,
             #[serde(skip_serializing_if = "Vec::is_empty")]
             throttles: Vec<diagnosis::ServiceThrottle>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            archive: Option<diagnosis::ArchiveReport>,
         }
-        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles } =
+        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles, archive } =
             self.diagnosis();
         let members = &self.members;
-        let whole =
-            Whole { members, verdict, groups, findings, restarts, upgrade, hold, throttles };
+        let whole = Whole {
+            members,
+            verdict,
+            groups,
+            findings,
+            restarts,
+            upgrade,
+            hold,
+            throttles,
+            archive,
+        };
         serde_json::to_string(&whole).expect("numbers and strings are always JSON")
     }
 }
@@ -342,6 +353,9 @@ impl fmt::Display for StatusReport {
         }
         if let Some(hold) = &diagnosis.hold {
             writeln!(f, "hold: {hold}")?;
+        }
+        if let Some(archive) = &diagnosis.archive {
+            writeln!(f, "archive: {archive}")?;
         }
         for throttle in &diagnosis.throttles {
             writeln!(f, "throttled: {throttle}")?;

@@ -4,6 +4,7 @@
 //! each).
 
 mod access_options;
+mod archive_options;
 mod backup_options;
 mod batch_options;
 mod bench_options;
@@ -29,6 +30,10 @@ mod user_options;
 mod workflow_options;
 
 pub use access_options::{AccessOptions, Contact};
+pub use archive_options::{
+    ArchiveAccess, ArchiveChoice, ArchiveOptions, ArchiveSettings, ArchiveTask, ArchiveView,
+    RestoreSource,
+};
 pub use backup_options::{RestoreOptions, SnapshotOptions, SnapshotTask};
 pub use batch_options::{
     BatchContact, BatchOptions, BatchTask, MapReduceOptions, RunOptions, WorkerOptions,
@@ -97,8 +102,10 @@ pub enum Task {
     Member(MemberOptions),
     /// Save a backup, or check one.
     Snapshot(SnapshotOptions),
-    /// Restore a backup into the data directory of a node of a new cluster. Run it once for each
-    /// node, with the same backup and options.
+    /// Inspect, mark and verify the continuous backup (point-in-time recovery).
+    Archive(ArchiveOptions),
+    /// Restore a backup or an archive into the data directory of a node of a new cluster. Run it
+    /// once for each node, with the same backup and options.
     Restore(RestoreOptions),
     /// Drop old revisions of etcd keys.
     #[command(alias = "compaction")]

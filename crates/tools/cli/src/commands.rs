@@ -3,6 +3,8 @@
 //! Exit codes: 0 success, 1 failure, 2 wrong usage, 3 a node that was removed from its cluster. One
 //! sentence says what is wrong.
 
+mod archive;
+mod archive_source;
 mod batch_jobs;
 mod bench;
 mod buckets;
@@ -18,6 +20,7 @@ mod keys;
 mod lab;
 mod member;
 mod restore;
+mod restore_progress;
 mod role;
 mod sequence;
 mod server;
@@ -127,6 +130,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Watch(options) => keys::watch(&options),
         Task::Status(options) => status::run(&options),
         Task::Snapshot(options) => snapshot::run(binary, options),
+        Task::Archive(options) => archive::run(binary, options.task),
         Task::Restore(options) => restore::run(binary, options),
         Task::Member(options) => member::run(options),
         Task::Compact(options) => key_history::compact(&options),

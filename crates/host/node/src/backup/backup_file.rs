@@ -3,10 +3,11 @@
 //!
 //! `etcdctl snapshot save` writes the stream to a file. It requires only that the length modulo 512
 //! is 32, and that the last 32 bytes are the SHA-256 of the rest. The content is snapshots in the
-//! form that members send to each other, with a checksum for each chunk.
+//! form that members send to each other, with a checksum for each chunk. Behind them are the
+//! entries up to a consistent cut. The command that saves the file may encrypt all of it.
 //!
-//! Invariants: writing needs the memory of one chunk, and one snapshot of the engine. Reading
-//! checks the whole file before any of it is used.
+//! Invariants: writing needs the memory of one chunk and those entries, and one snapshot of the
+//! engine. Reading checks the whole file before any of it is used.
 
 mod description;
 mod label;
@@ -14,12 +15,14 @@ mod opening;
 
 pub use description::{BackupDescription, GroupSnapshot};
 pub use label::BackupLabel;
+pub(crate) use opening::GroupLog;
 pub use opening::Opening;
 
 use crate::leaderless_state::{BackupPart, leaderless};
 use crate::metrics::meters::Meters;
 use crate::service::{Service, kind_of, service_of_kind};
 use crate::{NodeHandle, wall_now};
+use archive::{Keys, SEALED_MAGIC, Unsealer, entries};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use description::{MAGIC, PREAMBLE, VERSION};
@@ -27,10 +30,11 @@ use keyspace::{SnapshotInspector, SnapshotSummary};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufReader, Read, Seek};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use store::{SnapshotChecker, SnapshotChunk, SnapshotReader, StoreFailure};
 
 const DIGEST: usize = 32;
@@ -56,6 +60,7 @@ pub struct BackupWriter {
 enum Part {
     Group(Box<SnapshotReader>),
     Leaderless(Box<dyn BackupPart>),
+    Log(Vec<Bytes>),
 }
 
 impl Part {
@@ -63,6 +68,10 @@ impl Part {
         match self {
             Part::Group(snapshot) => snapshot.chunk(number),
             Part::Leaderless(part) => part.chunk(number),
+            Part::Log(runs) => {
+                let done = number + 1 == runs.len() as u64;
+                Ok(runs.get(number as usize).map(|run| SnapshotChunk { data: run.clone(), done }))
+            }
         }
     }
 }
@@ -86,18 +95,19 @@ impl BackupWriter {
         BackupWriter { snapshots, description, next, digest, sent: 0, meters: None }
     }
 
-    /// Adds the label, with the date of now. Unless it is stale, the backup counts as this member's
-    /// last one once all of it is read.
+    /// Adds the label, with the date of now. Unless it has a flaw, the backup counts as this
+    /// member's last one once all of it is read.
     pub(super) fn labelled(self, node: &NodeHandle, mut label: BackupLabel) -> BackupWriter {
         for (snapshot, part) in self.description.snapshots().zip(&self.snapshots) {
             let idle = match part {
                 Part::Group(_) => node.since_applied(snapshot.group, snapshot.position.index),
                 Part::Leaderless(part) => Some(part.idle()),
+                Part::Log(_) => Some(Duration::ZERO),
             };
             label.idle_ms.extend(idle.map(|idle| (snapshot.group.0, idle.as_millis() as u64)));
         }
         label.taken_ms = wall_now().0;
-        let meters = label.stale.is_empty().then(|| Arc::clone(&node.shared.meters));
+        let meters = label.warnings().is_empty().then(|| Arc::clone(&node.shared.meters));
         let description = BackupDescription { label: Some(label), ..self.description };
         BackupWriter { meters, ..BackupWriter::new(self.snapshots, description) }
     }
@@ -191,6 +201,7 @@ impl BackupWriter {
 #[derive(Debug)]
 pub struct BackupFile {
     path: PathBuf,
+    keys: Keys,
     description: BackupDescription,
     summary: SnapshotSummary,
     topics: u64,
@@ -208,19 +219,38 @@ pub struct ServiceContents {
 }
 
 impl BackupFile {
+    /// The name under which a file is sealed.
+    pub const SEALED_NAME: &str = "the backup";
+
     /// Reads and checks the whole file.
     ///
     /// # Errors
     /// One sentence that names the file.
     pub fn check(path: &Path, services: &[Service]) -> Result<BackupFile, String> {
-        let mut chunks = ChunkStream::open(path)?;
+        BackupFile::check_with(path, services, Keys::none())
+    }
+
+    /// The same for a file that may be encrypted with one of these keys.
+    ///
+    /// # Errors
+    /// See [`BackupFile::check`].
+    pub fn check_with(path: &Path, services: &[Service], keys: Keys) -> Result<BackupFile, String> {
+        let mut chunks = ChunkStream::open(path, &keys, None)?;
         // First, because another format may have another kind of digest.
         chunks.preamble()?;
         let digest = check_digest(&mut chunks)?;
         let description = chunks.description()?;
         let mut keyspace = SnapshotInspector::new(description.position);
         let (mut checker, mut topics, mut contents) = (None, 0, BTreeMap::new());
+        let mut ends = BTreeMap::new();
         chunks.each(&description, |snapshot, number, chunk, done| {
+            if snapshot.is_log() {
+                let end = ends.get_mut(&snapshot.group).ok_or("its snapshot is missing")?;
+                entries::decode(Bytes::copy_from_slice(chunk), end).map_err(|error| error.0)?;
+                let is_whole = !done || *end == snapshot.position;
+                return is_whole.then_some(()).ok_or_else(|| "entries are missing".to_owned());
+            }
+            ends.insert(snapshot.group, snapshot.position);
             if snapshot.group == GroupId::KEYSPACE {
                 return keyspace.take(chunk, done).map_err(str::to_owned);
             }
@@ -246,7 +276,15 @@ impl BackupFile {
             checker.take(chunk, done, &mut count).map_err(str::to_owned)
         })?;
         let summary = keyspace.summary();
-        Ok(BackupFile { path: path.to_owned(), description, summary, topics, contents, digest })
+        Ok(BackupFile {
+            path: path.to_owned(),
+            keys,
+            description,
+            summary,
+            topics,
+            contents,
+            digest,
+        })
     }
 
     #[must_use]
@@ -254,7 +292,7 @@ impl BackupFile {
         &self.description
     }
 
-    /// Summary of the keyspace.
+    /// Summary of the keyspace's snapshot. The cut may be a few revisions later.
     #[must_use]
     pub fn summary(&self) -> SnapshotSummary {
         self.summary
@@ -287,7 +325,7 @@ impl BackupFile {
         &self,
         take: impl FnMut(&GroupSnapshot, u64, &[u8], bool) -> Result<(), String>,
     ) -> Result<(), String> {
-        let mut chunks = ChunkStream::open(&self.path)?;
+        let mut chunks = ChunkStream::open(&self.path, &self.keys, Some(self.description.bytes))?;
         let description = chunks.description()?;
         if description != self.description {
             return Err(chunks.wrong("changed while it was read"));
@@ -298,16 +336,33 @@ impl BackupFile {
 
 struct ChunkStream {
     path: PathBuf,
+    keys: Keys,
+    /// After decryption.
     length: u64,
-    file: BufReader<File>,
+    file: Box<dyn Read>,
 }
 
 impl ChunkStream {
-    fn open(path: &Path) -> Result<ChunkStream, String> {
-        let cannot = |error| format!("cannot read {}: {error}", path.display());
-        let file = File::open(path).map_err(cannot)?;
-        let length = file.metadata().map_err(cannot)?.len();
-        Ok(ChunkStream { path: path.to_owned(), length, file: BufReader::new(file) })
+    /// An encrypted file is read once to find its length, unless that is known.
+    fn open(path: &Path, keys: &Keys, known_length: Option<u64>) -> Result<ChunkStream, String> {
+        let open = || {
+            let mut file = BufReader::new(File::open(path)?);
+            if !file.fill_buf()?.starts_with(SEALED_MAGIC) {
+                return Ok((file.get_ref().metadata()?.len(), Box::new(file) as Box<dyn Read>));
+            }
+            let unsealer = Unsealer::new(keys, BackupFile::SEALED_NAME, Box::new(file));
+            let mut file = unsealer.map_err(std::io::Error::other)?;
+            let count = || std::io::copy(&mut file, &mut std::io::sink());
+            std::io::Result::Ok((known_length.map_or_else(count, Ok)?, Box::new(file)))
+        };
+        let (length, file) =
+            open().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        Ok(ChunkStream { path: path.to_owned(), keys: keys.clone(), length, file })
+    }
+
+    fn rewind(&mut self) -> Result<(), String> {
+        self.file = ChunkStream::open(&self.path, &self.keys, Some(self.length))?.file;
+        Ok(())
     }
 
     fn wrong(&self, what: &str) -> String {
@@ -333,8 +388,7 @@ impl ChunkStream {
     /// Reads the preamble from the start of the file. Returns it with the length of the
     /// description.
     fn preamble(&mut self) -> Result<(Vec<u8>, u32), String> {
-        let rewound = self.file.rewind();
-        rewound.map_err(|error| format!("cannot read {}: {error}", self.path.display()))?;
+        self.rewind()?;
         let preamble = self.read(PREAMBLE)?;
         if !preamble.starts_with(MAGIC) {
             return Err(self.wrong("is not one that quorate wrote"));
@@ -401,8 +455,7 @@ fn check_digest(chunks: &mut ChunkStream) -> Result<String, String> {
     if chunks.length % BLOCK != DIGEST as u64 {
         return Err(chunks.wrong("is not whole: its length is not that of a snapshot"));
     }
-    let rewound = chunks.file.rewind();
-    rewound.map_err(|error| format!("cannot read {}: {error}", chunks.path.display()))?;
+    chunks.rewind()?;
     let mut digest = Sha256::new();
     let mut left = chunks.length - DIGEST as u64;
     while left > 0 {

@@ -1,11 +1,12 @@
 //! Backup Moment: finds a moment at which the groups of this member agree, for a backup.
 //!
 //! A member that was away may have all keys and none of the last rows. So it first gets what it
-//! lacks, and then each service prepares its groups (`backup_rules`).
+//! lacks, and then takes a consistent cut (`backup_cut`). Without one, each service prepares its
+//! groups (`backup_rules`).
 
 use crate::NodeHandle;
 use crate::backup::backup_file::{BackupLabel, BackupWriter, Opening};
-use crate::service::backup_rules;
+use crate::service::{backup_rules, left_out_kinds};
 use clocks::GroupId;
 use replica::RequestError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(3);
 const ATTEMPTS_MIN: u32 = 3;
 
 /// Works on another thread, since groups without a copy here are read from other members.
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreFailure> + Send + 'static,
 ) -> Result<T, StoreFailure> {
     let done = spawn_blocking(work).await;
@@ -52,34 +53,48 @@ impl NodeHandle {
         let silent: BTreeSet<_> = &(&known | &new) - &heard;
         let named = |group: &GroupId| (group.0, self.service_of(*group, founded.get(group)).into());
         let mut stale: BTreeMap<u32, String> = silent.iter().map(named).collect();
-        for (rules, groups) in backup_rules(&self.shared.services, &founded) {
-            if rules.is_left_out() {
-                stale.retain(|group, _| !groups.contains(&GroupId(*group)));
-            }
-            rules.prepare(self.clone(), groups).await?;
-        }
+        let left_out = left_out_kinds(&self.shared.services);
+        stale.retain(|id, _| {
+            founded.get(&GroupId(*id)).is_none_or(|it| !left_out.contains(&it.kind))
+        });
+        let tries_cut =
+            stale.is_empty() && self.cluster()?.feature_level() >= archive::FEATURE_LEVEL;
+        let at_cut = if tries_cut { self.open_at_cut(&heard, patience).await } else { None };
         if let Some(state) = self.leaderless()
             && !state.clone().gather(self.clone(), patience).await?
         {
             stale.insert(state.place().group.0, state.place().name.to_owned());
         }
+        let (writer, label) = if let Some((opening, cut)) = at_cut {
+            let (cluster, member) = (self.cluster_id(), self.member_id());
+            let (writer, _) = blocking(move || opening.end(cluster, member)).await?;
+            (writer, BackupLabel { stale, ..BackupLabel::of_cut(&cut.groups) })
+        } else {
+            for (rules, groups) in backup_rules(&self.shared.services, &founded) {
+                rules.prepare(self.clone(), groups).await?;
+            }
+            let (writer, agrees) = self.search_agreement(&silent, patience).await?;
+            let is_consistent = agrees && !tries_cut;
+            (writer, BackupLabel { stale, is_consistent, ..BackupLabel::default() })
+        };
+        label.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(writer.labelled(self, label))
+    }
+
+    /// Opens the snapshots again and again, for a while. Returns whether the last ones agree.
+    async fn search_agreement(
+        &self,
+        silent: &BTreeSet<GroupId>,
+        patience: Duration,
+    ) -> Result<(BackupWriter, bool), StoreFailure> {
         let (begun, mut attempts) = (Instant::now(), 0);
         loop {
             attempts += 1;
-            let opened = self.open_backup(&silent, patience).await;
+            // A service may refuse these snapshots, and accept later ones.
+            let opened = self.open_backup(silent, patience).await;
             let is_last = begun.elapsed() >= SEARCH && attempts >= ATTEMPTS_MIN;
-            let (writer, agrees) = match opened {
-                // A service may refuse these snapshots, and accept later ones.
-                Err(_) if !is_last => {
-                    tokio::time::sleep(SEARCH_INTERVAL).await;
-                    continue;
-                }
-                opened => opened?,
-            };
-            if agrees || is_last {
-                let label = BackupLabel { stale, is_consistent: agrees, ..BackupLabel::default() };
-                label.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
-                return Ok(writer.labelled(self, label));
+            if is_last || matches!(opened, Ok((_, true))) {
+                return opened;
             }
             tokio::time::sleep(SEARCH_INTERVAL).await;
         }
@@ -110,7 +125,11 @@ impl NodeHandle {
 
     /// Waits until this member has applied what the groups had committed before the call. Returns
     /// the groups that answered.
-    async fn catch_up(&self, groups: BTreeSet<GroupId>, patience: Duration) -> BTreeSet<GroupId> {
+    pub(super) async fn catch_up(
+        &self,
+        groups: BTreeSet<GroupId>,
+        patience: Duration,
+    ) -> BTreeSet<GroupId> {
         let mut asking = JoinSet::new();
         for group in groups {
             let node = self.clone();

@@ -1,12 +1,14 @@
 //! Backup Rules: what a service adds to backups and restores, if its groups refer to each other or
 //! to those of other services.
 //!
-//! A backup takes the snapshots of its groups one after another. A group that refers to others
-//! comes before them, and the member catches up in between. Then each service checks whether the
-//! snapshots agree; if not, the backup begins again.
+//! A consistent cut needs no rules of a service but `refounding`. Below feature level 6 and without
+//! a majority there is none, and a backup takes the snapshots one after another. A group that
+//! refers to others comes before them, and the member catches up in between. Then each service
+//! checks whether the snapshots agree; if not, the backup begins again.
 
 use crate::{BackupLabel, NodeHandle};
-use clocks::GroupId;
+use clocks::{GroupId, NodeId};
+use cluster::Placements;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{Engine, Parcel, SnapshotReader, StoreFailure};
@@ -79,8 +81,19 @@ pub enum Turn {
 #[derive(Clone, Copy, Debug)]
 pub struct NewCluster<'a> {
     pub id: u64,
+    pub member: NodeId,
+    /// The groups that only some members begin with. Rules see only those of this member.
+    pub placements: &'a Placements,
     /// The groups that only lost members had. They go on empty.
     pub missing: &'a BTreeSet<GroupId>,
     /// That of the backup, if the cluster begins with one that has a label.
     pub label: Option<&'a BackupLabel>,
+}
+
+impl NewCluster<'_> {
+    /// Whether the groups are from one instant, so that they need not be compared.
+    #[must_use]
+    pub fn is_cut(&self) -> bool {
+        self.label.is_some_and(BackupLabel::is_cut)
+    }
 }

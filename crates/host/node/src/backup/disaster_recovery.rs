@@ -15,19 +15,19 @@
 //! Invariant: a mark is in the directory while the operation runs, and no node starts while it
 //! exists.
 //!
-//! Not here: what a kind of group changes in its state for a new cluster (`Machine::refound`,
-//! `backup_rules`).
+//! Not here: reading a backup (`restoration`), and what a kind of group changes in its state for a
+//! new cluster (`Machine::refound`, `backup_rules`).
 
+use crate::BackupLabel;
 use crate::backup::backup_rules::NewCluster;
-use crate::config::{ClusterIdentity, FEATURE_LEVEL, NodeConfig};
-use crate::leaderless_state::leaderless;
+use crate::config::ClusterIdentity;
 use crate::metrics::meters::Meters;
+use crate::runtime::buffer_sizes::BufferSizes;
 use crate::service::{Service, backup_rules, fixed_groups, kind_of};
 use crate::storage::data_directory::{DataDirectory, Unfinished, random_bytes};
 use crate::storage::directory_identity::{DirectoryIdentity, KnownMember};
 use crate::storage::log_disk::{LogDisk, OnCompletion, disk_sentence};
 use crate::storage::lsm_engine::{EngineLimits, LsmEngine};
-use crate::{BackupFile, BackupLabel};
 use clocks::{GroupId, NodeId, Term, WallTime};
 use cluster::{FoundedGroup, Member};
 use keyspace::command::TokenSecret;
@@ -38,9 +38,7 @@ use ring::hmac;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use store::{
-    Engine, Kind, Parcel, SnapshotRefusal, SnapshotWrite, StateMachine, StoreFailure, StoreLimits,
-};
+use store::{Engine, Kind, Parcel, StateMachine, StoreFailure, StoreLimits};
 
 /// The result of a restore or of a forced new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,59 +56,6 @@ pub struct Refounded {
     pub label: Option<BackupLabel>,
 }
 
-/// Restores the backup in `file` into this member's data directory, as part of a new cluster.
-/// `config` lists the members. The whole file is checked before anything is written.
-///
-/// # Errors
-/// One sentence: the file, the settings or the directory cannot be used.
-pub fn restore(
-    file: &Path,
-    config: &NodeConfig,
-    services: &[Service],
-    refounding: Refounding,
-) -> Result<Refounded, String> {
-    let backup = BackupFile::check(file, services)?;
-    let (description, summary) = (backup.description(), backup.summary());
-    if description.feature_level > FEATURE_LEVEL {
-        return Err(format!(
-            "the backup {} needs feature level {}, and this version of quorate speaks up to \
-             {FEATURE_LEVEL}: restore it with a newer one",
-            file.display(),
-            description.feature_level
-        ));
-    }
-    let revision = refounding.revision_after(summary.revision).ok_or_else(|| {
-        format!("bump-revision is too large: the backup's revision is {}", summary.revision)
-    })?;
-    // Restoring the same file with the same options gives the same ids; any difference gives
-    // others.
-    let digest = backup.digest();
-    let salt = format!("{digest} {} {}", refounding.bump_revision, refounding.mark_compacted);
-    let cluster = config.cluster.salted(&config.name, &salt)?;
-    DataDirectory::refuse_if_not_empty(&config.data_dir)?;
-    let mut directory = DataDirectory::open(&config.data_dir)?;
-    directory.begin(Unfinished::Restore)?;
-    let topics = {
-        let engine = engine(&directory)?;
-        install(&backup, &engine, services)?;
-        let mut machine = open_machine(&engine, (GroupId::KEYSPACE, keyspace::kind()))?;
-        let accounts = Keyspace::of(&machine).accounts();
-        let secret = token_secret(accounts.secret(), digest, cluster.id);
-        keyspace::refound(&mut machine, refounding, secret).map_err(sentence)?;
-        let level = description.feature_level;
-        let label = description.label.as_ref();
-        if let Some((state, label)) = leaderless(services).zip(label) {
-            state.date_restored(&*engine, label.date_of(state.place().group)).map_err(sentence)?;
-        }
-        let new = NewCluster { id: cluster.id, missing: &BTreeSet::new(), label };
-        refound_others(&engine, services, &new, level, &founders(&cluster))?
-    };
-    directory.record(cluster.id, cluster.node, founders(&cluster))?;
-    directory.finish()?;
-    let (keys, label) = (summary.keys, description.label.clone());
-    Ok(Refounded { cluster: cluster.id, member: cluster.node, revision, keys, topics, label })
-}
-
 /// The first term of groups that begin with the state of an older cluster. Kafka's clients ignore
 /// leaders of an earlier term than the last one that they have heard of. That can be a term of a
 /// cluster that was restored from the same backup before, so only a clock gives a later one.
@@ -122,46 +67,6 @@ pub fn first_inherited_term(now: WallTime) -> Term {
     /// Kafka's leader epochs have 31 bits. A wrong clock must leave room for later terms.
     const LAST: u64 = 1 << 30;
     Term((now.0.saturating_sub(YEAR_2026_MS) / TERM_MS).clamp(1, LAST))
-}
-
-/// Writes the snapshots of a backup into an empty engine.
-fn install(
-    backup: &BackupFile,
-    engine: &Arc<dyn Engine>,
-    services: &[Service],
-) -> Result<(), String> {
-    let mut machine = None;
-    let mut installed = true;
-    backup.chunks(|snapshot, number, chunk, done| {
-        if let Some(state) = leaderless(services).filter(|one| one.place().code == snapshot.kind) {
-            let written = engine.write(state.restored(number, chunk)?);
-            let flushed = written.and_then(|()| if done { engine.flush() } else { Ok(()) });
-            return flushed.map_err(|error| error.to_string());
-        }
-        if number == 0 {
-            assert!(installed, "the last chunk installs a snapshot");
-            let kind = kind_of(services, snapshot.kind)?;
-            machine = Some(open_machine(engine, (snapshot.group, kind))?);
-        }
-        let machine = machine.as_mut().expect("each snapshot begins with its first chunk");
-        let written = machine.write_snapshot_chunk(snapshot.position, number, chunk, done);
-        let written = written.map_err(sentence)?;
-        installed = written == SnapshotWrite::Installed;
-        match written {
-            SnapshotWrite::Written | SnapshotWrite::Installed => Ok(()),
-            SnapshotWrite::Refused(refusal) => Err(chunk_refusal(&refusal).to_owned()),
-        }
-    })?;
-    assert!(installed, "the last chunk installs a snapshot");
-    Ok(())
-}
-
-fn chunk_refusal(refusal: &SnapshotRefusal) -> &'static str {
-    match refusal {
-        SnapshotRefusal::Damaged => "the chunk is damaged",
-        SnapshotRefusal::Foreign(why) => why,
-        _ => "the chunk is out of order",
-    }
 }
 
 /// Makes the member that owns this directory the only one of a new cluster, with new ids. It keeps
@@ -203,7 +108,7 @@ pub fn force_new_cluster(
     let address = own_address.to_owned();
     let known = vec![KnownMember { id: member, address, is_founder: true }];
     let (revision, topics) = {
-        let engine = engine(directory)?;
+        let engine = engine_in(&directory.state())?;
         // Everything that can fail comes before the mark, so that a member whose log cannot be read
         // stays unchanged. After an interruption the log may be gone already, and then counts as
         // empty.
@@ -230,7 +135,8 @@ pub fn force_new_cluster(
         let mut machine = open_machine(&engine, (GroupId::KEYSPACE, keyspace::kind()))?;
         let secret = TokenSecret(drawn()?);
         keyspace::refound(&mut machine, Refounding::default(), secret).map_err(sentence)?;
-        let new = NewCluster { id: cluster, missing: &missing, label: None };
+        let (placements, missing) = (&BTreeMap::new(), &missing);
+        let new = NewCluster { id: cluster, member, placements, missing, label: None };
         let topics = refound_others(&engine, services, &new, level, &known)?;
         (Keyspace::of(&machine).revision(), topics)
     };
@@ -278,18 +184,18 @@ fn drawn<const N: usize>() -> Result<[u8; N], String> {
 
 /// The secret that signs tokens in the restored cluster. It cannot be derived without the old
 /// secret. Members that are restored from the same file with the same options derive the same one.
-fn token_secret(old: &TokenSecret, digest: &str, cluster: u64) -> TokenSecret {
+pub(super) fn token_secret(old: &TokenSecret, digest: &str, cluster: u64) -> TokenSecret {
     let key = hmac::Key::new(hmac::HMAC_SHA256, &old.0);
     let tag = hmac::sign(&key, format!("restored {digest} {cluster:016x}").as_bytes());
     TokenSecret(tag.as_ref().try_into().expect("SHA-256 has 32 bytes"))
 }
 
-fn engine(directory: &DataDirectory) -> Result<Arc<dyn Engine>, String> {
-    let engine = LsmEngine::open(&directory.state(), EngineLimits::default());
-    Ok(Arc::new(engine.map_err(|error| error.to_string())?))
+pub(super) fn engine_in(state: &Path) -> Result<Arc<dyn Engine>, String> {
+    let limits = BufferSizes::within(memory::available_bytes()).engine(EngineLimits::default());
+    Ok(Arc::new(LsmEngine::open(state, limits).map_err(|error| error.to_string())?))
 }
 
-fn open_machine(
+pub(super) fn open_machine(
     engine: &Arc<dyn Engine>,
     (group, kind): (GroupId, Kind),
 ) -> Result<StateMachine, String> {
@@ -298,7 +204,7 @@ fn open_machine(
 
 /// Converts all groups but the keyspace for a new cluster with this id and these founders. Returns
 /// the number of topics.
-fn refound_others(
+pub(super) fn refound_others(
     engine: &Arc<dyn Engine>,
     services: &[Service],
     new: &NewCluster<'_>,
@@ -306,12 +212,16 @@ fn refound_others(
     founders: &[KnownMember],
 ) -> Result<usize, String> {
     let core = cluster::Reader::open(engine).and_then(|core| Ok((core.groups()?, core.topics()?)));
-    let (table, topics) = core.map_err(sentence)?;
+    let (mut table, topics) = core.map_err(sentence)?;
+    table.retain(|group, _| new.placements.get(group).is_none_or(|at| at.contains(&new.member)));
     let mut changes = BTreeMap::new();
     for (rules, groups) in backup_rules(services, &table) {
         changes.append(&mut rules.refounding(engine, &groups, new).map_err(sentence)?);
     }
     for (group, kind) in founded(engine, services)? {
+        if !table.contains_key(&group) {
+            continue;
+        }
         let how = changes.remove(&group).unwrap_or_else(|| Parcel::new(()));
         open_machine(engine, (group, kind))?.refound(&how).map_err(sentence)?;
     }
@@ -320,7 +230,8 @@ fn refound_others(
         Member { id: founder.id, peer_addresses, ..Member::default() }
     };
     let founders: Vec<Member> = founders.iter().map(founder).collect();
-    cluster::refound(engine, feature_level, &founders).map_err(sentence)?;
+    cluster::refound_placed(engine, feature_level, &founders, new.placements.clone())
+        .map_err(sentence)?;
     Ok(topics.len())
 }
 
@@ -438,12 +349,12 @@ fn open_log(directory: &DataDirectory) -> Result<Option<LogDisk>, String> {
     disk.map(Some).map_err(|error| format!("cannot read the log: {}", disk_sentence(&error)))
 }
 
-fn founders(cluster: &ClusterIdentity) -> Vec<KnownMember> {
+pub(super) fn founders(cluster: &ClusterIdentity) -> Vec<KnownMember> {
     let founders = cluster.founders().into_iter();
     founders.map(|(id, address)| KnownMember { id, address, is_founder: true }).collect()
 }
 
-fn sentence(failure: StoreFailure) -> String {
+pub(super) fn sentence(failure: StoreFailure) -> String {
     failure.to_string()
 }
 

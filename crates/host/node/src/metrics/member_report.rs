@@ -92,6 +92,7 @@ impl NodeHandle {
         let in_force = self.shared.member_list.borrow().feature_level;
         let mut services = self.shared.services.iter();
         Ok(Report {
+            archive: self.archive_report(),
             held_snapshot: services.find_map(|service| service.held_snapshot.as_ref()?(self)),
             feature_levels: Some(FeatureLevels {
                 in_force,

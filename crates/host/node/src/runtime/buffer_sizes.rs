@@ -17,17 +17,17 @@ const LEAST_MIB: usize = 256;
 
 /// The sizes of the buffers for one amount of memory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BufferSizes {
+pub(crate) struct BufferSizes {
     /// Invariant: from [`LEAST_MIB`] to [`PLENTY_MIB`].
     memory_mib: usize,
 }
 
 impl BufferSizes {
-    pub(super) fn within(memory_bytes: usize) -> BufferSizes {
+    pub(crate) fn within(memory_bytes: usize) -> BufferSizes {
         BufferSizes { memory_mib: (memory_bytes >> 20).clamp(LEAST_MIB, PLENTY_MIB) }
     }
 
-    pub(super) fn engine(self, full: EngineLimits) -> EngineLimits {
+    pub(crate) fn engine(self, full: EngineLimits) -> EngineLimits {
         let part = |bytes: u64| bytes * self.memory_mib as u64 / PLENTY_MIB as u64;
         let (buffer_bytes, sealed_bytes) = (part(full.buffer_bytes), part(full.sealed_bytes));
         EngineLimits { buffer_bytes, sealed_bytes, ..full }

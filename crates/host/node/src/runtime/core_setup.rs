@@ -116,6 +116,7 @@ fn core_config(
     buffers: BufferSizes,
 ) -> CoreConfig {
     let away_log_bytes = free_space::away_log_bytes(&config.data_dir);
+    let archive_log_bytes = if config.archive.is_some() { away_log_bytes } else { 0 };
     let queued_bytes = super::buffer_sizes::request_limits(config.clients_bytes).bytes;
     CoreConfig {
         node: identity.node,
@@ -141,7 +142,12 @@ fn core_config(
         window: buffers.window(),
         wal: wal_config(away_log_bytes),
         store: StoreLimits::default(),
-        limits: ReplicaLimits { away_log_bytes, queued_bytes, ..buffers.replica() },
+        limits: ReplicaLimits {
+            away_log_bytes,
+            archive_log_bytes,
+            queued_bytes,
+            ..buffers.replica()
+        },
         feature_level: config.feature_level,
         first_inherited_term: first_inherited_term(wall_now()),
     }

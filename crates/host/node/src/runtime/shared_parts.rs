@@ -69,6 +69,7 @@ pub(super) fn shared(
         state: Arc::clone(engine),
         engine: copies.engine(),
         copies,
+        archiver: None,
         answering: OnceLock::new(),
         reports: OnceLock::new(),
         started: crate::wall_now(),

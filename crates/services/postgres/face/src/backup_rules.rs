@@ -37,6 +37,10 @@ impl BackupRules for TableRules {
         groups: &[GroupId],
         new: &NewCluster<'_>,
     ) -> Result<BTreeMap<GroupId, Parcel>, StoreFailure> {
+        if new.is_cut() {
+            let as_it_is = |group: &GroupId| (*group, Parcel::new(rows::Refounding::default()));
+            return Ok(groups.iter().map(as_it_is).collect());
+        }
         let (lost, kept): (Vec<_>, Vec<_>) =
             open(engine, groups)?.into_iter().partition(|(group, _)| new.missing.contains(group));
         let changes = rows::refounding(&kept, &lost)?.into_iter();

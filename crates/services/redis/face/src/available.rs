@@ -70,6 +70,7 @@ pub(crate) struct Available {
     urgent_waiting: tokio::sync::Mutex<mpsc::UnboundedReceiver<Urgent>>,
     /// Which other members answer.
     reach: Reach,
+    archiving: Arc<available_tasks::Archiving>,
 }
 
 /// What a client has written: its last change, which other members get after all earlier ones. A
@@ -103,6 +104,7 @@ impl Default for Available {
             urgent,
             urgent_waiting: tokio::sync::Mutex::new(urgent_waiting),
             reach: Reach::default(),
+            archiving: Arc::default(),
         }
     }
 }

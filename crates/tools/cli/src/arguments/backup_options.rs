@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::Contact;
+use super::{Contact, RestoreSource};
 
 /// Options of `snapshot`.
 #[derive(Debug, Args)]
@@ -20,8 +20,12 @@ pub enum SnapshotTask {
     /// Save a backup of all data and users. The file appears once it is complete and verified, and
     /// only its owner can read it.
     Save {
-        /// The backup file. An existing file is replaced.
+        /// The backup file. An existing file is replaced. With -, the backup goes to standard output:
+        /// that implies --strict, and verifies nothing.
         file: PathBuf,
+        /// Compress the file, and encrypt it with this key (see `archive keygen`).
+        #[arg(long, value_name = "FILE")]
+        archive_key: Option<PathBuf>,
         /// Fail and keep the old file, instead of warning, if the backup may lack acknowledged
         /// writes or its Raft groups are not consistent with each other.
         #[arg(long)]
@@ -36,6 +40,9 @@ pub enum SnapshotTask {
     Status {
         /// The backup file.
         file: PathBuf,
+        /// The key of an encrypted file.
+        #[arg(long, value_name = "FILE")]
+        archive_key: Option<PathBuf>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -45,8 +52,11 @@ pub enum SnapshotTask {
 /// Options of `restore`.
 #[derive(Debug, Args)]
 pub struct RestoreOptions {
-    /// The backup file.
+    /// A backup file, or an archive: s3://BUCKET/PREFIX or a directory.
+    #[arg(value_name = "BACKUP")]
     pub file: PathBuf,
+    #[command(flatten)]
+    pub source: RestoreSource,
     /// Data directory of this node. It must be empty or not exist.
     #[arg(long)]
     pub data_dir: PathBuf,

@@ -91,6 +91,8 @@ pub struct StartOptions {
     /// Include S3 objects in the backups that this node takes [default: true].
     #[arg(long, value_name = "BOOL")]
     pub backup_files: Option<bool>,
+    #[command(flatten)]
+    pub archive: super::ArchiveSettings,
     /// Hosts of the endpoints that S3's clients use, beside that of --advertise-s3, separated by
     /// commas. Each serves path style, and the names below it are buckets.
     #[arg(long, value_name = "HOSTS")]

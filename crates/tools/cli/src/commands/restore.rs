@@ -1,12 +1,17 @@
-//! `quorate restore`: creates a member's data directory from a backup, as part of a new cluster.
+//! `quorate restore`: creates a member's data directory from a backup file or an archive, as part of
+//! a new cluster.
 //!
-//! Not here: the restore itself (`node::restore`).
+//! Not here: the restore itself (`node::Restoration`).
 
-use node::{Refounding, Settings};
+use std::path::Path;
 
+use node::archive::{Target, format_time};
+use node::{BackupFile, NodeConfig, Refounded, Refounding, Restoration, Settings};
+
+use super::restore_progress::reporter;
 use super::snapshot::{date, quality, warn_of_flaws};
-use super::{Binary, Failure};
-use crate::arguments::RestoreOptions;
+use super::{Binary, Failure, archive_source, on_one_thread};
+use crate::arguments::{RestoreOptions, RestoreSource};
 
 /// Restores the backup, and prints the next steps.
 pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Failure> {
@@ -25,8 +30,7 @@ pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Fa
     };
     let has_token = settings.initial_cluster_token.is_some();
     let config = settings.resolve().map_err(Failure::Usage)?;
-    let restored = node::restore(&options.file, &config, &binary.backup_services(), refounding)
-        .map_err(Failure::Failed)?;
+    let restored = restore_into(binary, &options.file, &options.source, &config, refounding, &[])?;
     let topics = match restored.topics {
         0 => String::new(),
         topics => format!(" and {topics} topics"),
@@ -46,7 +50,7 @@ pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Fa
         None => "the backup has no date: Redis keys get the TTL that they had then".to_owned(),
     });
     warn_of_flaws(label);
-    if config.cluster.members.len() > 1 {
+    if config.cluster.members.len() > 1 && archive_at(&options.file).is_none() {
         super::say("restore every other member from the same file in the same way, then start all");
     }
     if !has_token {
@@ -56,4 +60,48 @@ pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Fa
         );
     }
     Ok(())
+}
+
+/// Fills the data directory of `config`. `only` names the wanted services; empty for all.
+pub(super) fn restore_into(
+    binary: &dyn Binary,
+    from: &Path,
+    source: &RestoreSource,
+    config: &NodeConfig,
+    refounding: Refounding,
+    only: &[String],
+) -> Result<Refounded, Failure> {
+    let services = &binary.backup_services();
+    let restoration = Restoration { config, services, refounding, only };
+    if let Some(location) = archive_at(from) {
+        return on_one_thread(async { Ok(restore_point(&restoration, location, source).await) })?;
+    }
+    if from.exists() && (source.at.is_some() || source.choice.cluster.is_some()) {
+        let why = format!("--at and --cluster need an archive, and {} is a file", from.display());
+        return Err(Failure::Usage(why));
+    }
+    let keys = archive_source::file_keys(source.choice.access.archive_key.clone())?;
+    let backup = BackupFile::check_with(from, services, keys).map_err(Failure::Failed)?;
+    restoration.restore_file(&backup, &mut reporter()).map_err(Failure::Failed)
+}
+
+/// The location of an archive, unless this is the path of a file.
+fn archive_at(from: &Path) -> Option<&str> {
+    from.to_str().filter(|text| from.is_dir() || text.contains("://") && !from.exists())
+}
+
+async fn restore_point(
+    restoration: &Restoration<'_>,
+    location: &str,
+    source: &RestoreSource,
+) -> Result<Refounded, Failure> {
+    let archive = archive_source::open(Some(location), &source.choice).await?;
+    let point = archive.find(source.at.as_ref().unwrap_or(&Target::Latest)).await?;
+    let (number, time) = (point.cut.number, format_time(point.cut.time_ms));
+    super::say(format!("restoring cut:{number} ({time}) of cluster {:016x}", archive.cluster()));
+    if restoration.config.cluster.members.len() > 1 {
+        super::say(format!("restore every other node with --at cut:{number}, then start all"));
+    }
+    let restored = restoration.restore_point(&archive, &point, &mut reporter()).await;
+    restored.map_err(|why| Failure::Failed(format!("nothing was restored: {why}")))
 }

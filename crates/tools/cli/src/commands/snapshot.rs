@@ -1,25 +1,45 @@
 //! `quorate snapshot`: saves a backup, or checks one and shows its content.
 
+use std::io::{IsTerminal, Write};
 use std::path::Path;
 
-use admin::backups::{self, Flawed};
+use admin::backups::{self, Flawed, SaveError, Sender};
+use admin::target_cluster::TargetCluster;
 use clients::utc_time::rfc_3339;
+use node::archive::{Keys, Sealer};
 use node::{BackupFile, BackupLabel, ServiceContents};
 
+use super::archive_source::file_keys;
 use super::{Binary, Failure, at_cluster, say};
 use crate::arguments::{SnapshotOptions, SnapshotTask};
 
 pub(super) fn run(binary: &'static dyn Binary, options: SnapshotOptions) -> Result<(), Failure> {
     match options.task {
-        SnapshotTask::Save { file, strict, json, contact } => {
+        SnapshotTask::Save { file, archive_key, strict, json, contact } => {
+            let keys = archive_key.map(|file| file_keys(Some(file))).transpose()?;
+            let failed = |error: SaveError| Failure::Failed(error.to_string());
+            if file.as_os_str() == "-" {
+                let mut out = std::io::stdout().lock();
+                if json || out.is_terminal() {
+                    return Err(Failure::Usage(
+                        "- needs a pipe or a file, and no --json".to_owned(),
+                    ));
+                }
+                return at_cluster(&contact, async |cluster| {
+                    let sent = download(cluster, Flawed::Refused, keys.as_ref(), &file, &mut out);
+                    sent.await.map(drop).map_err(failed)
+                });
+            }
             let flawed = if strict { Flawed::Refused } else { Flawed::Saved };
-            let saved = at_cluster(&contact, async |cluster| {
-                let saved =
-                    backups::save(cluster, &file, flawed, move |file| check(binary, file, flawed))
-                        .await;
-                saved.map_err(|error| Failure::Failed(error.to_string()))
+            let reading = keys.clone().unwrap_or_else(Keys::none);
+            let (backup, saved) = at_cluster(&contact, async |cluster| {
+                let fill = async |out: &mut dyn Write| {
+                    download(cluster, flawed, keys.as_ref(), &file, out).await
+                };
+                let check = move |file: &Path| check(binary, file, flawed, reading);
+                backups::save(&file, fill, check).await.map_err(failed)
             })?;
-            let label = saved.content.description().label.as_ref();
+            let label = backup.description().label.as_ref();
             warn_of_flaws(label);
             if label.is_none() && !saved.had_majority {
                 eprintln!(
@@ -28,21 +48,44 @@ pub(super) fn run(binary: &'static dyn Binary, options: SnapshotOptions) -> Resu
                 );
             }
             if json {
-                show_json(&saved.content);
+                show_json(&backup);
             } else {
                 say(format!("saved and checked {}", file.display()));
             }
         }
-        SnapshotTask::Status { file, json } => {
-            let backup = check(binary, &file, Flawed::Saved).map_err(Failure::Failed)?;
+        SnapshotTask::Status { file, archive_key, json } => {
+            let keys = file_keys(archive_key)?;
+            let backup = check(binary, &file, Flawed::Saved, keys).map_err(Failure::Failed)?;
             if json { show_json(&backup) } else { show(&backup) }
         }
     }
     Ok(())
 }
 
-fn check(binary: &dyn Binary, file: &Path, flawed: Flawed) -> Result<BackupFile, String> {
-    let backup = BackupFile::check(file, &binary.backup_services())?;
+/// With keys, only encrypted bytes reach `out`.
+async fn download(
+    cluster: TargetCluster<'_>,
+    flawed: Flawed,
+    keys: Option<&Keys>,
+    name: &Path,
+    out: &mut dyn Write,
+) -> Result<Sender, SaveError> {
+    let Some(keys) = keys else { return backups::download(cluster, flawed, name, out).await };
+    let unwritable = |error| SaveError::File { path: name.to_owned(), error };
+    let salt = u128::from_be_bytes(node::random_bytes().map_err(unwritable)?);
+    let mut sealer = Sealer::new(keys, BackupFile::SEALED_NAME, salt, out).map_err(unwritable)?;
+    let sender = backups::download(cluster, flawed, name, &mut sealer).await?;
+    sealer.finish().and_then(|()| out.flush()).map_err(unwritable)?;
+    Ok(sender)
+}
+
+fn check(
+    binary: &dyn Binary,
+    file: &Path,
+    flawed: Flawed,
+    keys: Keys,
+) -> Result<BackupFile, String> {
+    let backup = BackupFile::check_with(file, &binary.backup_services(), keys)?;
     if flawed == Flawed::Refused && backup.description().label.is_none() {
         return Err("the member runs an older release, which does not tell whether a backup is \
                     complete: upgrade it, or leave out --strict"
@@ -89,6 +132,8 @@ fn show(backup: &BackupFile) {
         "taken at  {}",
         label.map_or("unknown: an older release made it".to_owned(), date)
     ));
+    let is_cut = label.is_some_and(BackupLabel::is_cut);
+    say(format!("cut       {}", if is_cut { "yes, one instant of all services" } else { "no" }));
     say(format!("quality   {}", quality(label)));
     for warning in label.into_iter().flat_map(BackupLabel::warnings) {
         say(format!("warning   {warning}"));
@@ -105,6 +150,7 @@ fn show_json(backup: &BackupFile) {
     };
     let label = of.label.as_ref();
     let (quality, taken) = (quality(label), label.map(|label| format!("\"{}\"", date(label))));
+    let is_cut = label.is_some_and(BackupLabel::is_cut);
     let taken = taken.as_deref().unwrap_or("null");
     let stale = label.iter().flat_map(|label| label.stale.keys()).map(u32::to_string);
     let stale = stale.collect::<Vec<_>>().join(",");
@@ -117,7 +163,7 @@ fn show_json(backup: &BackupFile) {
         "{{\"hash\":{hash},\"revision\":{revision},\"totalKey\":{keys},\"totalSize\":{bytes},\
          \"compactRevision\":{},\"cluster\":\"{cluster:x}\",\"member\":\"{member}\",\
          \"featureLevel\":{}{topics},\"takenAt\":{taken},\"quality\":\"{quality}\",\
-         \"staleGroups\":[{stale}],\"services\":{{{services}}}}}",
+         \"staleGroups\":[{stale}],\"isCut\":{is_cut},\"services\":{{{services}}}}}",
         summary.compacted, of.feature_level
     ));
 }

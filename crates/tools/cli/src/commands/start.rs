@@ -207,7 +207,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         test_no_sync: options.test_no_sync.then_some(true),
         test_free_space_file: options.test_free_space_file,
         enable_faults: options.enable_faults.then_some(true),
-        ..options.tls.settings()
+        ..options.tls.settings().or(options.archive.settings())
     };
     options.etcds.or(options.faces.settings(protocols).or(settings))
 }

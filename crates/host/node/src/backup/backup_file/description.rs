@@ -9,8 +9,12 @@ pub(super) const MAGIC: &[u8; 8] = b"QUOR-BAK";
 const KEYSPACE_ALONE: u16 = 1;
 /// A file with the consistent core and the groups that were founded while the cluster ran.
 const ALL_GROUPS: u16 = 2;
+/// A file that also has the entries between the snapshots and a consistent cut.
+const WITH_LOGS: u16 = 3;
+/// Stands in place of a kind for those entries.
+pub(super) const LOG: u8 = u8::MAX;
 /// The newest version of the file format.
-pub(super) const VERSION: u16 = ALL_GROUPS;
+pub(super) const VERSION: u16 = WITH_LOGS;
 /// Length of magic, version and the description's length.
 pub(super) const PREAMBLE: usize = 14;
 
@@ -38,7 +42,7 @@ pub struct BackupDescription {
     pub label: Option<BackupLabel>,
 }
 
-/// The snapshot of one group in a backup.
+/// The snapshot of one group in a backup, or the entries that follow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupSnapshot {
     pub group: GroupId,
@@ -49,9 +53,15 @@ pub struct GroupSnapshot {
     pub(super) chunks: u64,
 }
 
+impl GroupSnapshot {
+    pub(crate) fn is_log(&self) -> bool {
+        self.kind == LOG
+    }
+}
+
 impl BackupDescription {
     /// The snapshots in the order of the file.
-    pub(super) fn snapshots(&self) -> impl Iterator<Item = GroupSnapshot> {
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = GroupSnapshot> {
         let (group, kind) = (GroupId::KEYSPACE, keyspace::kind().code());
         let keyspace = GroupSnapshot { group, kind, position: self.position, chunks: self.chunks };
         std::iter::once(keyspace).chain(self.groups.iter().copied())
@@ -86,7 +96,11 @@ impl BackupDescription {
         }
         let mut out = BytesMut::with_capacity(PREAMBLE + body.len() + 4);
         out.put_slice(MAGIC);
-        out.put_u16(if self.groups.is_empty() { KEYSPACE_ALONE } else { ALL_GROUPS });
+        out.put_u16(match self.groups.last() {
+            None => KEYSPACE_ALONE,
+            Some(last) if last.is_log() => WITH_LOGS,
+            Some(_) => ALL_GROUPS,
+        });
         out.put_u32(u32::try_from(body.len()).expect("far fewer members"));
         out.put_slice(&body);
         let checksum = crc32c::crc32c(&out);
@@ -110,7 +124,7 @@ impl BackupDescription {
         let label = members.pop_if(|(name, _)| name == LABEL_NAME);
         let label = label.map(|(_, json)| serde_json::from_str(&json)).transpose().ok()?;
         let mut groups = Vec::new();
-        let count = if version == ALL_GROUPS { input.try_get_u32().ok()? } else { 0 };
+        let count = if version >= ALL_GROUPS { input.try_get_u32().ok()? } else { 0 };
         for _ in 0..count {
             groups.push(GroupSnapshot {
                 group: GroupId(input.try_get_u32().ok()?),

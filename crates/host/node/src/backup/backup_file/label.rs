@@ -3,6 +3,7 @@
 //! It is JSON in an extra entry of the description's list of members, which every release reads and
 //! none uses. So releases that know no label restore the file too.
 
+use archive::GroupAtCut;
 use clocks::{GroupId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,9 +22,28 @@ pub struct BackupLabel {
     pub is_consistent: bool,
     /// For how long the state of a group had not changed by then, where that is known.
     pub(crate) idle_ms: BTreeMap<u32, u64>,
+    /// The chain hash of each group at the consistent cut. Empty if the backup is none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) cut: BTreeMap<u32, u64>,
 }
 
 impl BackupLabel {
+    /// Without a date yet.
+    pub(crate) fn of_cut(groups: &BTreeMap<u32, GroupAtCut>) -> BackupLabel {
+        BackupLabel {
+            is_consistent: true,
+            idle_ms: groups.iter().map(|(group, at)| (*group, at.idle_ms)).collect(),
+            cut: groups.iter().map(|(group, at)| (*group, at.chain_hash)).collect(),
+            ..BackupLabel::default()
+        }
+    }
+
+    /// Whether the backup is one instant of all groups.
+    #[must_use]
+    pub fn is_cut(&self) -> bool {
+        !self.cut.is_empty()
+    }
+
     /// One sentence for each flaw of the backup.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {

@@ -1,16 +1,18 @@
-//! Opening: takes the snapshots of a backup in three steps, since groups refer to each other
-//! (`backup_rules`).
+//! Opening: takes the snapshots of a backup.
 //!
-//! Before each step but the first, this member has to catch up with all groups. Then what a group
-//! refers to is in the snapshots that are taken after its own.
+//! For a consistent cut they are taken at once, and entries bring them to one instant
+//! (`backup_cut`). Otherwise it takes three steps, since groups refer to each other
+//! (`backup_rules`). Before each step but the first, this member has to catch up with all groups.
+//! Then what a group refers to is in the snapshots that are taken after its own.
 
-use super::description::GroupSnapshot;
+use super::description::{GroupSnapshot, LOG};
 use super::{BackupDescription, BackupWriter, Part};
 use crate::backup::backup_rules::{Agreement, Snapshots};
 use crate::leaderless_state::{StatePlace, leaderless};
-use crate::service::{Service, backup_rules, kind_of};
-use clocks::{GroupId, NodeId};
-use cluster::Member;
+use crate::service::{Service, backup_rules, kind_of, left_out_kinds};
+use bytes::Bytes;
+use clocks::{GroupId, LogPosition, NodeId};
+use cluster::{GroupTable, Member};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Engine, Kind, SnapshotReader, StoreFailure, StoreLimits};
@@ -25,31 +27,69 @@ pub struct Opening {
     left_out: usize,
     snapshots: Snapshots,
     agreements: Vec<Agreement>,
+    logs: Vec<GroupLog>,
+    /// That of the cut, if there is one.
+    feature_level: u32,
+}
+
+/// The entries between a group's snapshot and a cut.
+pub(crate) struct GroupLog {
+    pub(crate) group: GroupId,
+    pub(crate) last: LogPosition,
+    pub(crate) runs: Vec<Bytes>,
 }
 
 impl Opening {
+    fn new(engine: &Arc<dyn Engine>, services: &Arc<[Service]>, table: &GroupTable) -> Opening {
+        let left_out = left_out_kinds(services);
+        let saved = table.values().filter(|group| !left_out.contains(&group.kind));
+        let founded: BTreeMap<_, _> = saved.map(|group| (group.id, group.kind)).collect();
+        Opening {
+            engine: Arc::clone(engine),
+            services: Arc::clone(services),
+            left_out: table.len() - founded.len(),
+            founded,
+            snapshots: Snapshots::new(),
+            agreements: Vec::new(),
+            logs: Vec::new(),
+            feature_level: 0,
+        }
+    }
+
+    /// Takes the snapshots of all groups, before a cut.
+    pub(crate) fn of_all(
+        engine: &Arc<dyn Engine>,
+        services: &Arc<[Service]>,
+    ) -> Result<Opening, StoreFailure> {
+        let mut opening = Opening::new(engine, services, &cluster::Reader::open(engine)?.groups()?);
+        opening.go_on()?;
+        opening.open(GroupId::CONSISTENT_CORE, &cluster::kind())?;
+        Ok(opening)
+    }
+
+    pub(crate) fn positions(&self) -> BTreeMap<GroupId, LogPosition> {
+        self.snapshots.iter().map(|(group, snapshot)| (*group, snapshot.position())).collect()
+    }
+
+    /// Adds the entries that lead from the snapshots to a cut.
+    pub(crate) fn continue_with(&mut self, mut logs: Vec<GroupLog>, feature_level: u32) {
+        logs.retain(|log| !log.runs.is_empty());
+        (self.logs, self.feature_level) = (logs, feature_level);
+    }
+
     /// Takes the snapshots that refer to others.
     pub fn begin(
         engine: &Arc<dyn Engine>,
         services: &Arc<[Service]>,
     ) -> Result<Opening, StoreFailure> {
         let table = cluster::Reader::open(engine)?.groups()?;
-        let (left_out, rules): (Vec<_>, Vec<_>) =
-            backup_rules(services, &table).into_iter().partition(|(rules, _)| rules.is_left_out());
-        let left_out: Vec<GroupId> = left_out.into_iter().flat_map(|(_, groups)| groups).collect();
-        let saved = table.values().filter(|group| !left_out.contains(&group.id));
+        let mut rules = backup_rules(services, &table);
+        rules.retain(|(rules, _)| !rules.is_left_out());
         let agreements = rules.into_iter().map(|(rules, groups)| rules.begin(engine, &groups));
         let mut agreements = agreements.collect::<Result<Vec<_>, _>>()?;
         agreements.sort_by_key(|agreement| agreement.turn);
         let early: Vec<GroupId> = agreements.iter().flat_map(|one| one.early.clone()).collect();
-        let mut opening = Opening {
-            engine: Arc::clone(engine),
-            services: Arc::clone(services),
-            founded: saved.map(|group| (group.id, group.kind)).collect(),
-            left_out: left_out.len(),
-            snapshots: Snapshots::new(),
-            agreements,
-        };
+        let mut opening = Opening { agreements, ..Opening::new(engine, services, &table) };
         early.into_iter().try_for_each(|group| opening.open_founded(group))?;
         Ok(opening)
     }
@@ -77,7 +117,9 @@ impl Opening {
             Some(state) => state.snapshot(&self.engine)?.map(|part| (state.place(), part)),
             None => None,
         };
-        self.open(GroupId::CONSISTENT_CORE, &cluster::kind())?;
+        if !self.snapshots.contains_key(&GroupId::CONSISTENT_CORE) {
+            self.open(GroupId::CONSISTENT_CORE, &cluster::kind())?;
+        }
         let agrees = self.agree()?;
         let mut take = |group| self.snapshots.remove(&group).expect("all groups were opened");
         let keyspace = take(GroupId::KEYSPACE);
@@ -97,6 +139,10 @@ impl Opening {
             groups.push(GroupSnapshot { group, kind, position: part.position(), chunks: 0 });
             snapshots.push(Part::Leaderless(part));
         }
+        for GroupLog { group, last: position, runs } in self.logs {
+            groups.push(GroupSnapshot { group, kind: LOG, position, chunks: 0 });
+            snapshots.push(Part::Log(runs));
+        }
         // Read after the groups. The feature level never falls, so it covers everything in them.
         let core = cluster::Reader::open(&self.engine)?;
         if groups.len() == 1 && self.left_out == 0 && core.budgets()?.is_empty() {
@@ -111,7 +157,7 @@ impl Opening {
         let description = BackupDescription {
             cluster,
             member,
-            feature_level: core.feature_level(),
+            feature_level: core.feature_level().max(self.feature_level),
             position,
             chunks: 0,
             bytes: 0,

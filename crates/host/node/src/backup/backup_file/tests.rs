@@ -183,10 +183,10 @@ fn what_is_wrong_is_said_in_plain_words() {
     let file = backup(&engine(5, b"value"));
     let scratch = Scratch::new();
     let mut newer = file.clone();
-    newer[9] = 3;
+    newer[9] = 4;
     let sentence = scratch.check(&newer).expect_err("unknown");
     assert!(
-        sentence.contains("format 3, and this version of quorate knows only 1 to 2"),
+        sentence.contains("format 4, and this version of quorate knows only 1 to 3"),
         "{sentence}"
     );
     let sentence = scratch.check(&[0; 1024 + DIGEST]).expect_err("of another program");
@@ -231,7 +231,7 @@ fn golden_descriptions() {
 fn a_label_is_one_more_entry_in_the_list_of_members() {
     let plain = measured(&engine(1, b"value")).description().clone();
     let (stale, idle_ms) = ([(17, "tables".to_owned())].into(), [(16, 300)].into());
-    let label = BackupLabel { taken_ms: 5000, stale, is_consistent: false, idle_ms };
+    let label = BackupLabel { taken_ms: 5000, stale, idle_ms, ..BackupLabel::default() };
     let labelled = BackupDescription { label: Some(label.clone()), ..plain.clone() };
     let json =
         r#"{"taken_ms":5000,"stale":{"17":"tables"},"is_consistent":false,"idle_ms":{"16":300}}"#;

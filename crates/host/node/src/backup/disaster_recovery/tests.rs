@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::backup::backup_file::opened;
-use crate::{Node, Settings};
+use crate::config::FEATURE_LEVEL;
+use crate::{Node, NodeConfig, Settings, restore};
 use bytes::Bytes;
 use clocks::{LogPosition, Term};
 use keyspace::command::{Command, Put};

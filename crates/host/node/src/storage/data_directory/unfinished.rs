@@ -91,6 +91,14 @@ impl DataDirectory {
         }
     }
 
+    /// Removes what a failed restore has written. If that fails too, the mark stays.
+    pub(crate) fn undo_restore(self) {
+        if std::fs::remove_dir_all(self.state()).is_ok() || !self.state().exists() {
+            drop(std::fs::remove_file(self.path.join(UNFINISHED)));
+            self.give_back();
+        }
+    }
+
     /// Records durably that the operation is complete.
     pub(crate) fn finish(&self) -> Result<(), String> {
         let mark = self.path.join(UNFINISHED);

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 72] = [
+pub(crate) const GUARDS: [(&str, Guard); 75] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -72,6 +72,9 @@ pub(crate) const GUARDS: [(&str, Guard); 72] = [
     ("/quorate.AccessKeys/AddKey", Guard::Root),
     ("/quorate.AccessKeys/RemoveKey", Guard::Root),
     ("/quorate.AccessKeys/ListKeys", Guard::User),
+    ("/quorate.Archive/ArchiveStatus", Guard::Root),
+    ("/quorate.Archive/ListEvents", Guard::Root),
+    ("/quorate.Archive/MarkArchive", Guard::Root),
     ("/quorate.Budgets/ListBudgets", Guard::Root),
     ("/quorate.Budgets/SetBudget", Guard::Root),
     ("/quorate.Buckets/ListBuckets", Guard::User),

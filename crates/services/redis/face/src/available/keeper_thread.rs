@@ -6,7 +6,7 @@ use super::{Available, Input, Message};
 use available::{Electorate, Host, Keeper, KeyChanges, Limits, Urgent};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
-use leaderless::Origin;
+use leaderless::{Origin, Vector};
 use merging::Start;
 use node::{Journal, Journals, MemberList, NodeHandle, monotonic_now, random_bytes, wall_now};
 use std::collections::BTreeSet;
@@ -187,6 +187,10 @@ impl Host for NodeHost {
 
     fn check_budgets(&self, database: u8) -> Result<(), BudgetExceeded> {
         self.node.check_budgets(SERVICE, Some(&database.to_string()))
+    }
+
+    fn archived(&self) -> Option<Vector> {
+        self.available.archiving.archived()
     }
 
     fn has_listeners(&self) -> bool {

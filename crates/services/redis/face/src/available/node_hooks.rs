@@ -124,6 +124,10 @@ impl LeaderlessState for Available {
         merging::date_restored(engine, date)
     }
 
+    fn archiving(&self) -> Arc<dyn node::archive::Leaderless> {
+        self.archiving.clone()
+    }
+
     fn scrub(&self, journals: &Journals) {
         if journals.scrub(may_be_batch) {
             // Otherwise the next start deals with the damage.

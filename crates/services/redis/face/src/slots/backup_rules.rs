@@ -28,7 +28,7 @@ impl BackupRules for SlotRules {
         groups: &[GroupId],
         new: &NewCluster<'_>,
     ) -> Result<BTreeMap<GroupId, Parcel>, StoreFailure> {
-        if let Some(map) = cluster::Reader::open(engine)?.slot_map()? {
+        if let Some(map) = cluster::Reader::open(engine)?.slot_map()?.filter(|_| !new.is_cut()) {
             let readers = groups.iter().map(|group| Reader::open(engine, *group));
             let lost = listed(without_copy(&map, &readers.collect::<Result<Vec<_>, _>>()?)?);
             if !lost.is_empty() {

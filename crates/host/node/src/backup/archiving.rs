@@ -1,0 +1,132 @@
+//! The archive at a node: its task, its health, and the destructive events that faces report.
+//!
+//! Not here: what is uploaded and when (`archive`).
+
+use crate::leaderless_state::leaderless;
+use crate::service::{Service, all_kinds, left_out_kinds};
+use crate::{ArchiveConfig, LabelledGauge, NodeHandle, monotonic_now};
+use archive::{Archive, Archiver, Error, Extent, Keys, Limits, Note, ObjectStore, Settings};
+use archive_store::Location;
+use clocks::WallTime;
+use diagnosis::ArchiveReport;
+use serde::{Deserialize, Serialize};
+use std::os::unix::fs::DirBuilderExt;
+use std::sync::Arc;
+use std::time::Duration;
+use store::StoreLimits;
+use tasks::Pending;
+
+/// How long a cut waits for a member's changes of the leaderless state.
+const GATHER_PATIENCE: Duration = Duration::from_millis(500);
+/// The newest marks that an overview lists.
+const SHOWN_MARKS: usize = 20;
+/// Characters of an event in the log.
+const LOGGED_CHARS_MAX: usize = 500;
+
+/// A store whose settings are checked, before the node knows its cluster.
+pub(crate) struct ArchiveStore {
+    objects: Arc<dyn ObjectStore>,
+    keys: Keys,
+    keep: Option<Duration>,
+}
+
+/// What an archive holds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ArchiveOverview {
+    /// Hexadecimal.
+    pub cluster: String,
+    /// `None` before the first cut, or if the store cannot be read.
+    pub restorable: Option<Extent>,
+    pub marks: Vec<Note>,
+    /// `None` unless a running node tells it.
+    pub health: Option<ArchiveReport>,
+}
+
+impl ArchiveStore {
+    /// Succeeds also while the store is away.
+    pub(crate) fn open(config: &ArchiveConfig) -> Result<ArchiveStore, String> {
+        // Not its parents: they may be a file system that is not mounted.
+        if let Location::Directory(path) = &config.location
+            && let Err(error) = std::fs::DirBuilder::new().mode(0o700).create(path)
+            && !path.is_dir()
+        {
+            tracing::warn!("archive: cannot create {}: {error}", path.display());
+        }
+        let objects = config.location.open().map_err(|error| error.to_string())?;
+        tracing::info!("archiving to {}", config.location);
+        Ok(ArchiveStore { objects, keys: config.keys.clone(), keep: config.keep })
+    }
+
+    pub(crate) fn into_archiver(self, cluster: u64, services: &[Service]) -> Arc<Archiver> {
+        let settings = Settings {
+            archive: Archive::new(self.objects, self.keys, cluster),
+            keep: self.keep,
+            kinds: all_kinds(services),
+            left_out: left_out_kinds(services),
+            leaderless: leaderless(services).map(|state| state.archiving()),
+            limits: Limits::default(),
+            store_limits: StoreLimits::default(),
+        };
+        Archiver::new(settings, monotonic_now())
+    }
+}
+
+impl ArchiveOverview {
+    /// # Errors
+    /// The archive cannot be read.
+    pub async fn of(archive: &Archive) -> Result<ArchiveOverview, Error> {
+        let (restorable, mut marks) = (archive.extent().await?, archive.marks(SHOWN_MARKS).await?);
+        marks.retain(|mark| mark.cut >= restorable.as_ref().map(|extent| extent.first.number));
+        let cluster = format!("{:016x}", archive.cluster());
+        Ok(ArchiveOverview { cluster, restorable, marks, health: None })
+    }
+}
+
+/// The task of a node that has an archive.
+pub(crate) fn run(node: NodeHandle, archiver: Arc<Archiver>) -> Pending<()> {
+    let host = Arc::new(node.clone());
+    let gather = move || -> Pending<bool> {
+        let gathering = node.leaderless().map(|state| state.gather(node.clone(), GATHER_PATIENCE));
+        Box::pin(async move {
+            let Some(gathering) = gathering else { return true };
+            gathering.await.unwrap_or(false)
+        })
+    };
+    archiver.run(host, Box::new(gather))
+}
+
+impl NodeHandle {
+    /// `None` if this node runs without an archive.
+    #[must_use]
+    pub fn archiver(&self) -> Option<&Archiver> {
+        self.shared.archiver.as_deref()
+    }
+
+    /// Logs and archives an operation that has destroyed data. `began` is from before it could take
+    /// effect, since operators restore the last cut before that. `user` is empty if it is unknown.
+    pub fn report_destructive(&self, began: WallTime, user: &str, what: &str) {
+        let shown: String = what.chars().take(LOGGED_CHARS_MAX).collect();
+        tracing::info!(user, "{}", shown.replace(char::is_control, " "));
+        self.archiver().iter().for_each(|archiver| archiver.note_event(began.0, user, what));
+    }
+
+    #[must_use]
+    pub fn archive_report(&self) -> Option<ArchiveReport> {
+        let health = self.archiver()?.health(self);
+        Some(ArchiveReport {
+            age_seconds: health.age.as_secs(),
+            last_cut: health.last_cut.map(|cut| cut.number),
+            problems: health.problems,
+        })
+    }
+
+    pub(crate) fn render_archive(&self, text: &mut String) {
+        let help = "The archive has all writes that are older. No sample without an archive.";
+        let mut age = LabelledGauge::begin(text, "quorate_archive_age_seconds", help);
+        let health = self.archiver().map(|archiver| archiver.health(self));
+        health.iter().for_each(|health| age.sample(&[], health.age.as_secs_f64()));
+        let help = "Problems of the archive that quorate status names.";
+        let mut problems = LabelledGauge::begin(text, "quorate_archive_problems", help);
+        health.iter().for_each(|health| problems.sample(&[], health.problems.len() as f64));
+    }
+}

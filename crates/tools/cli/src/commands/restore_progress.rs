@@ -1,0 +1,56 @@
+//! The progress of a restore on standard error, and the signals that end it in good order.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use admin::buckets::size;
+use node::archive::{Error, Progress};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Time between two lines.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Prints a line now and then. Short work prints none.
+pub(super) struct ProgressLines(Instant);
+
+impl ProgressLines {
+    pub(super) fn new() -> ProgressLines {
+        ProgressLines(Instant::now())
+    }
+
+    pub(super) fn offer(&mut self, line: impl FnOnce() -> String) {
+        if self.0.elapsed() >= INTERVAL {
+            eprintln!("{}", line());
+            self.0 = Instant::now();
+        }
+    }
+}
+
+/// Fails after SIGINT or SIGTERM, so that the restore removes what it has written.
+pub(super) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
+    let (is_interrupted, mut lines) = (Arc::new(AtomicBool::new(false)), ProgressLines::new());
+    let flag = Arc::clone(&is_interrupted);
+    // Without this thread, a signal ends the process, and the directory stays marked as unfinished.
+    std::thread::spawn(move || {
+        super::on_one_thread(async move {
+            let listen = |kind| signal(kind).map_err(|error| error.to_string());
+            let mut interrupt = listen(SignalKind::interrupt())?;
+            let mut terminate = listen(SignalKind::terminate())?;
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+            flag.store(true, Ordering::Relaxed);
+            Ok(())
+        })
+    });
+    move |Progress { done, total }| {
+        if is_interrupted.load(Ordering::Relaxed) {
+            return Err(Error::Failed("the command was interrupted".to_owned()));
+        }
+        let percent = done.saturating_mul(100) / total.max(1);
+        lines.offer(|| format!("restoring: {percent} %, {} of {}", size(done), size(total)));
+        Ok(())
+    }
+}
