@@ -125,15 +125,35 @@ groups:
           runbook: docs/operate/troubleshooting.md
 
       # A daily backup gets two hours to spare. A member forgets the time of its last one when it restarts, so the rule
-      # looks back. It is quiet for the first 26 hours of a cluster.
+      # looks back. It is quiet for the first 26 hours of a cluster, and with an archive.
       - alert: QuorateNoBackup
         expr: |
           time() - max(max_over_time(quorate_backup_timestamp_seconds[26h])) > 26 * 3600
           and count(last_over_time(quorate_backup_timestamp_seconds[1d] offset 26h))
+          unless count(quorate_archive_age_seconds)
         labels:
           severity: warning
         annotations:
           summary: "no backup has been taken for a day: run quorate snapshot save"
+          runbook: docs/operate/troubleshooting.md
+
+      # What a disaster would lose now. Without a cut, the age is the time since the member's start.
+      - alert: QuorateArchiveBehind
+        expr: min(quorate_archive_age_seconds) > 60
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the archive lacks the writes of over a minute: run quorate archive status"
+          runbook: docs/operate/troubleshooting.md
+
+      - alert: QuorateArchiveProblem
+        expr: min(quorate_archive_problems) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the archive has a problem: run quorate archive status"
           runbook: docs/operate/troubleshooting.md
 
       # The member applies nothing in these groups until it restarts, and its log grows meanwhile.

@@ -205,6 +205,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: quorate_archive_age_seconds{instance="n1"}
+        values: 1x5 61+60x20
+      - series: quorate_archive_age_seconds{instance="n2"}
+        values: 100+60x26
+      - series: quorate_archive_problems{instance="n1"}
+        values: 0x5 1x20
+    alert_rule_test:
+      - {alertname: QuorateArchiveBehind, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateArchiveBehind
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "the archive lacks the writes of over a minute: run quorate archive status"
+              runbook: docs/operate/troubleshooting.md
+      - {alertname: QuorateArchiveProblem, eval_time: 15m, exp_alerts: []}
+      - alertname: QuorateArchiveProblem
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "the archive has a problem: run quorate archive status"
+              runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
       - series: quorate_parked_groups{instance="n1"}
         values: 0x4 3x5
       - series: quorate_task_panics_total{instance="n1",service="tables"}

@@ -45,6 +45,7 @@ import { bytes, count, duration, percent, plural, quoted, rate, sentence } from 
  * @property {string} verdict
  * @property {number} feature_level
  * @property {{advice: string} | null} upgrade
+ * @property {{age_seconds: number, last_cut: number | null}} [archive]
  */
 
 /** A word for each kind of finding. @type {Record<string, string>} */
@@ -58,6 +59,7 @@ const PROBLEMS = {
   link_down: "link down",
   alarm: "alarm",
   behind: "behind",
+  archive: "archive",
   joining: "joining",
   unreported: "no report",
 };
@@ -136,7 +138,7 @@ const usedShare = ({ total, free }) => 1 - free / total;
 const diskTone = (share) => (share >= 0.9 ? "warn" : "well");
 
 /** @param {State} cluster */
-function totals({ members, groups }) {
+function totals({ members, groups, archive, findings }) {
   const loads = members.flatMap(({ load }) => load ?? []);
   /** @type {(pick: (load: Load) => number | null) => number[]} */
   const known = (pick) => loads.flatMap((load) => pick(load) ?? []);
@@ -147,6 +149,13 @@ function totals({ members, groups }) {
   const fullest = Math.max(...known(({ disk }) => disk && usedShare(disk)));
   const leastFree = Math.min(...known(({ disk }) => disk && disk.free));
   const absent = members.filter(({ load }) => !load).map(({ name }) => name);
+  /** @type {Parameters<typeof figures>[0]} */
+  const backup = archive ? [{
+    title: "Archive age",
+    value: archive.last_cut === null ? "none yet" : `${count(archive.age_seconds)} s`,
+    note: archive.last_cut === null ? "no restorable cut" : `last cut ${archive.last_cut}`,
+    tone: findings.some(({ problem }) => problem === "archive") ? "warn" : "well",
+  }] : [];
   return figures([
     {
       title: "Nodes",
@@ -176,6 +185,7 @@ function totals({ members, groups }) {
       note: el("a", { href: "#/space" }, `${bytes(leastFree)} free`),
       tone: diskTone(fullest),
     },
+    ...backup,
   ]);
 }
 
