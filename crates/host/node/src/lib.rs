@@ -36,7 +36,7 @@ pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Tu
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster};
 pub use backup::restoration::{OnProgress, Replay, Restoration, restore};
 pub use budgets::{Accounting, BudgetReport, UsageMeter};
-pub use clients::access::{Access, NoVerifier};
+pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
 pub use clients::connection_limit::ConnectionLimit;
 pub use clients::foreign_pages::{Surroundings, foreign_page_objection};

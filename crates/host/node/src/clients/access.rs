@@ -34,6 +34,15 @@ impl fmt::Display for NoVerifier {
     }
 }
 
+/// The name of a caller's user. Empty if nobody has logged in.
+#[must_use]
+pub fn user_name(caller: Option<&Caller>) -> &str {
+    match caller {
+        Some(Caller::User { name, .. }) => name,
+        Some(Caller::Cluster) | None => "",
+    }
+}
+
 /// Authentication and authorization, as faces use them.
 pub trait Access {
     /// Whether authentication is on. While it is off, every client may do everything.

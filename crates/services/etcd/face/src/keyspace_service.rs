@@ -12,6 +12,7 @@ use super::limits::{
     INLINE_BYTES, INLINE_OPERATIONS, LARGE_READS, RANGE_PART_BYTES, RANGE_STREAMS,
 };
 use super::range_call::RangeCall;
+use super::range_deletions::RangeDeletions;
 use super::read_budget::ReadBudget;
 use super::reading::Reading;
 use super::refusal;
@@ -72,7 +73,11 @@ impl KeyspaceService {
     ) -> Result<Outcome, Status> {
         let deadline = Deadline::of(metadata, &self.handle);
         let (caller, group) = (admitted.caller(), GroupId::KEYSPACE);
+        let deletions = RangeDeletions::of(&command);
         let outcome = self.handle.write_as(caller, group, command, deadline.timeout).await;
+        if let (Some(deletions), Ok(outcome)) = (deletions, &outcome) {
+            deletions.report(&self.handle, node::user_name(admitted.caller().as_ref()), outcome);
+        }
         outcome.map_err(|error| match error {
             RequestError::NoSpace => refusal::no_space(&self.handle),
             error => refusal::status(deadline.explain(error)),

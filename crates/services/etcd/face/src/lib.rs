@@ -35,6 +35,7 @@ mod maintenance_service;
 mod operator_routes;
 mod probe;
 mod range_call;
+mod range_deletions;
 mod read_budget;
 mod reading;
 pub mod refusal;

@@ -198,7 +198,12 @@ impl Dispatch {
             let error = match known {
                 Err(error) => error,
                 Ok(topic) => {
+                    let began = node::wall_now();
                     let deleted = self.change_topic(TopicCommand::Delete { id: topic.id }).await;
+                    if deleted.is_ok() {
+                        let what = format!("DeleteTopics {}", topic.name);
+                        self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
+                    }
                     deleted.err().map_or(ErrorCode::None, |error| ErrorCode::of_change(&error))
                 }
             };

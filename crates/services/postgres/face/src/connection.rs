@@ -62,6 +62,7 @@ pub(crate) struct Connection {
     caller: Option<Caller>,
     /// Long statements are counted for this name.
     counted_as: Arc<str>,
+    user: String,
     database: String,
     /// What the client was not told yet of what it listens to.
     inbox: Arc<Inbox>,
@@ -96,6 +97,7 @@ impl Connection {
             registration,
             caller: None,
             counted_as: Arc::from(""),
+            user: String::new(),
             database: String::new(),
             inbox: Arc::default(),
             answer: Answer::default(),

@@ -4,6 +4,7 @@
 //! `statement_state` for the rest.
 
 mod catalogs;
+mod destructive;
 mod key_locks;
 mod numbers;
 mod other_changes;

@@ -152,3 +152,6 @@ pub const SHORT_TEXT_BYTES: usize = 16 << 10;
 
 /// Bytes of a statement whose literals become parameters by themselves.
 pub const SHAPE_BYTES: usize = 4096;
+
+/// Destructive operations of one transaction that are reported. One more stands for the rest.
+pub const DESTRUCTIVE_OPERATIONS: usize = 100;

@@ -189,6 +189,7 @@ pub(crate) struct Update {
     pub(crate) writer: Arc<TableWriter>,
     pub(crate) source: Arc<Node>,
     pub(crate) assignments: Vec<(usize, Expr)>,
+    pub(crate) has_where: bool,
     /// Over the new row, its key, and what FROM adds.
     pub(crate) returning: Vec<Expr>,
 }
@@ -199,5 +200,6 @@ pub(crate) struct Delete {
     pub(crate) table: Arc<Relation>,
     pub(crate) writer: Arc<TableWriter>,
     pub(crate) source: Arc<Node>,
+    pub(crate) has_where: bool,
     pub(crate) returning: Vec<Expr>,
 }

@@ -1,6 +1,6 @@
 //! Client: the side of a session that takes its answers, has rights, and can cancel or leave.
 
-use clocks::Monotonic;
+use clocks::{Monotonic, WallTime};
 use sql::{Error, Interrupter, Need, Session, TransactionStatus};
 
 /// Why a session has stopped working.
@@ -88,6 +88,9 @@ pub trait Client: Send {
     fn check_growth(&self, _bytes: u64) -> Result<(), Error> {
         Ok(())
     }
+
+    /// A commit that was sent after `began` has, or may have, carried out this operation.
+    fn report_destructive(&self, _began: WallTime, _operation: &str) {}
 
     /// Returns once the session was interrupted, because its client has cancelled or left.
     fn interrupted(&mut self, interrupter: &Interrupter) -> impl Future<Output = ()> + Send;

@@ -457,6 +457,7 @@ impl Connection {
             && !run.only_reads
             && run.has(|command| !command.is_plain())
         {
+            self.report_flushes(&run.calls, answers, begun);
             self.count_receivers(&run.calls, answers).await;
             Box::pin(self.declare_databases(&run.calls, answers)).await;
         }
@@ -473,7 +474,11 @@ impl Connection {
         let only_reads = run.only_reads;
         for (call, command) in run.calls.drain(..).zip(&run.commands) {
             let alone = Run { calls: vec![call], commands: vec![command], only_reads };
+            let begun = Instant::now();
             let mut ending = self.run(&alone).await;
+            if let Ok(Ending::Done(answers)) = &ending {
+                self.report_flushes(&alone.calls, answers, begun);
+            }
             Box::pin(self.configure_budget(&alone.calls, &mut ending)).await;
             if only_reads {
                 self.share = share_for(&self.node, &mut ending);

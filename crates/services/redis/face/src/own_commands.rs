@@ -217,6 +217,7 @@ impl Connection {
                 let commands = queued.calls.iter().filter_map(|call| named(&call.arguments[0]));
                 let commands: Vec<_> = commands.collect();
                 self.count_calls(&queued.calls, &commands, begun..Instant::now(), &answers);
+                self.report_flushes(&queued.calls, &answers, begun);
                 self.count_receivers(&queued.calls, &mut answers).await;
                 self.declare_databases(&queued.calls, &mut answers).await;
                 answers

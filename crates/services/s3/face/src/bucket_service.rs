@@ -61,7 +61,9 @@ pub(crate) async fn head(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
+    let began = node::wall_now();
     call.decide(exchange::Call::DeleteBucket(call.head.bucket.clone())).await?;
+    call.report_destructive(began, &format!("DeleteBucket {}", call.head.bucket));
     Ok(Reply::empty().status(StatusCode::NO_CONTENT))
 }
 

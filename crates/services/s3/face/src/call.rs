@@ -9,6 +9,7 @@ use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::dates;
 use crate::wire::head::{Head, decode};
 use crate::wire::signature::ChunkSigner;
+use clocks::WallTime;
 use file_tasks::FileStore;
 use files::exchange::{self, Answer, Path};
 use files::limits::NAME_BYTES_MAX;
@@ -56,6 +57,11 @@ impl Call<'_> {
     pub(crate) async fn decide(&self, call: exchange::Call) -> Result<Answer> {
         self.check_again()?;
         Ok(self.store().decide(&self.head.bucket, call).await?)
+    }
+
+    pub(crate) fn report_destructive(&self, began: WallTime, what: &str) {
+        let node = &self.connection.node;
+        node.report_destructive(began, &self.login.user(node), what);
     }
 
     /// A linearizable read of the names.

@@ -57,6 +57,13 @@ impl Login {
         Ok((Login { key_id: Some(claim.key_id.clone()) }, signer))
     }
 
+    /// The owner of the access key. Empty if there is none.
+    pub(crate) fn user(&self, node: &NodeHandle) -> String {
+        let accounts = node.accounts();
+        let key = self.key_id.as_ref().and_then(|id| accounts.access_key(id));
+        key.map(|key| key.user.clone()).unwrap_or_default()
+    }
+
     pub(crate) fn check(&self, node: &NodeHandle, permission: &Permission) -> Result<()> {
         let Permission { bucket, scope, right } = permission;
         let accounts = node.accounts();

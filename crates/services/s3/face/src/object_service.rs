@@ -14,8 +14,13 @@ use files::checksum::hex;
 use files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
 use files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
 use hyper::StatusCode;
+use node::archive::Archive;
 
 pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
+    if Archive::begins_with(call.connection.node.cluster_id(), &call.head.name) {
+        let why = "a cluster cannot archive into itself: give --archive a store outside it";
+        return refuse("InvalidRequest", why);
+    }
     let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
     let payload = Payload::of(call)?;
     let purpose =
@@ -105,7 +110,16 @@ pub(crate) async fn delete_many(call: &mut Call<'_>) -> Result<Reply> {
         call.check(&Permission::on_file(&call.head.bucket, name, Right::Write))?;
     }
     let delete = Delete { bucket: call.head.bucket.clone(), files: files.clone() };
+    let began = node::wall_now();
     let kept = call.decide(exchange::Call::Delete(delete)).await?.kept;
+    let mut deleted = (0..).zip(&files).filter(|(place, _)| kept.binary_search(place).is_err());
+    if let Some((_, Deletion { name, .. })) = deleted.next()
+        && let more @ 1.. = deleted.count()
+    {
+        let what =
+            format!("DeleteObjects in bucket {}: {name:?} and {more} more", call.head.bucket);
+        call.report_destructive(began, &what);
+    }
     Reply::xml(call.connection, "DeleteResult", |xml| {
         for (place, Deletion { name, .. }) in (0..).zip(&files) {
             if kept.binary_search(&place).is_ok() {

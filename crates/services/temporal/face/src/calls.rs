@@ -19,7 +19,7 @@ use std::sync::Arc;
 use store::Caller;
 use structures::Reader;
 use temporal_api::workflowservice::v1::{
-    GetWorkflowExecutionHistoryRequest, RespondWorkflowTaskCompletedResponse,
+    DeleteScheduleRequest, GetWorkflowExecutionHistoryRequest, RespondWorkflowTaskCompletedResponse,
 };
 use tokio::time::Instant;
 use tonic::Status;
@@ -219,6 +219,9 @@ impl Served {
     ) -> Result<Bytes, Status> {
         self.check(node, &client, &request)?;
         match self.by {
+            By::Leader(Call::DeleteSchedule) => {
+                delete_schedule(node, shared, client, request).await
+            }
             By::Leader(call) => {
                 let answer = shared.ask(node, call, request, Ask::default()).await?;
                 Ok(answer.message)
@@ -265,6 +268,21 @@ pub(crate) fn adds_work(call: Call) -> bool {
         call,
         StartWorkflow | SignalWithStart | Signal | Reset | MultiOperation | CreateSchedule
     )
+}
+
+async fn delete_schedule(
+    node: &NodeHandle,
+    shared: &Shared,
+    client: Client,
+    request: Bytes,
+) -> Result<Bytes, Status> {
+    let began = node::wall_now();
+    let answer = shared.ask(node, Call::DeleteSchedule, request.clone(), Ask::default()).await?;
+    if let Ok(DeleteScheduleRequest { namespace, schedule_id, .. }) = Message::decode(request) {
+        let what = format!("DeleteSchedule {schedule_id} in namespace {namespace}");
+        node.report_destructive(began, node::user_name(client.caller.as_ref()), &what);
+    }
+    Ok(answer.message)
 }
 
 /// A caller that works itself gets the first task with the answer, which saves it a call.

@@ -529,10 +529,12 @@ impl Dispatch {
             return Err(ErrorCode::GroupAuthorizationFailed);
         }
         let offsets = committed.into_iter().map(|(place, _)| (place, None)).collect();
+        let (began, what) = (node::wall_now(), format!("DeleteGroups {group}"));
         let group = group.to_owned();
         let forget = Command::Keep { term, name: GroupRecord::name(&group), record: None };
         let clear = Command::CommitOffsets { term, group, offsets, producer: None };
         self.write_fenced(at, clear).await?;
+        self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
         self.write_fenced(at, forget).await
     }
 

@@ -185,6 +185,7 @@ impl Dispatch {
         let mut topics = Vec::with_capacity(request.topics.len());
         for asked in request.topics {
             let mut partitions = Vec::with_capacity(asked.partitions.len());
+            let began = node::wall_now();
             let deletes =
                 directory.topic(&asked.name).is_none_or(|topic| self.settings_of(topic).deletes);
             for partition in asked.partitions {
@@ -201,6 +202,14 @@ impl Dispatch {
                     low_watermark: deleted.map_or(-1, |start| start as i64),
                     error_code: error.into(),
                 });
+            }
+            let trimmed = partitions.iter().filter(|partition| partition.low_watermark > 0);
+            let trimmed: Vec<String> = trimmed
+                .map(|one| format!("partition {} before offset {}", one.index, one.low_watermark))
+                .collect();
+            if !trimmed.is_empty() {
+                let what = format!("DeleteRecords in topic {}: {}", asked.name, trimmed.join(", "));
+                self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
             }
             topics.push(DeletedRecordsTopic { name: asked.name, partitions });
         }

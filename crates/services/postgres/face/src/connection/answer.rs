@@ -12,7 +12,7 @@ use crate::turn;
 use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::FrontendMessage;
 use bytes::BytesMut;
-use clocks::Monotonic;
+use clocks::{Monotonic, WallTime};
 use keyspace::command::PermissionKind;
 use sql::{Error, Interrupt, Interrupter, Request, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{Answered, Client, Right, SessionRunner, Turn, passed};
@@ -179,6 +179,10 @@ impl Client for Connection {
 
     fn check_growth(&self, bytes: u64) -> Result<(), Error> {
         self.node.check_growth(NAME, Some(&self.database), bytes).map_err(budget_error)
+    }
+
+    fn report_destructive(&self, began: WallTime, operation: &str) {
+        self.node.report_destructive(began, &self.user, operation);
     }
 
     async fn interrupted(&mut self, interrupter: &Interrupter) {

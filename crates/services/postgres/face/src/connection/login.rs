@@ -71,6 +71,7 @@ impl Connection {
         session.set_catalogs(Arc::clone(&self.shared.catalogs));
         session.set_scratch(Arc::new(NodeScratch(self.node.clone())));
         let (shared, user) = (Arc::clone(&self.shared), login.user.clone());
+        self.user.clone_from(&user);
         self.show_login(&user, &session);
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
         let outside = OutsideTables { node, caller, shared, user, session: number, inbox };

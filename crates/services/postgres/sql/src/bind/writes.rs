@@ -442,7 +442,9 @@ impl Binder<'_> {
         let (returning, output) = self.returning(update.returning.as_deref(), columns)?;
         let writer = self.writer(&target)?;
         let source = Arc::new(source);
-        Ok((PlanKind::Update(Update { table, writer, source, assignments, returning }), output))
+        let has_where = update.selection.is_some();
+        let update = Update { table, writer, source, assignments, has_where, returning };
+        Ok((PlanKind::Update(update), output))
     }
 
     fn delete(&mut self, delete: &ast::Delete) -> Result<(PlanKind, Columns)> {
@@ -463,7 +465,8 @@ impl Binder<'_> {
         let (returning, output) = self.returning(delete.returning.as_deref(), columns)?;
         let writer = Arc::new(TableWriter::new(self.context, &table)?);
         let source = Arc::new(source);
-        Ok((PlanKind::Delete(Delete { table, writer, source, returning }), output))
+        let has_where = delete.selection.is_some();
+        Ok((PlanKind::Delete(Delete { table, writer, source, has_where, returning }), output))
     }
 
     /// The table that is written, its rows' keys, and the tables that are joined with it.

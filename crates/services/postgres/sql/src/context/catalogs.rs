@@ -88,6 +88,7 @@ impl Context {
         self.transaction.catalog_is_changed = true;
         self.note_own_change(&before, &after)?;
         catalog::save(self.transaction()?, &before, &mut after)?;
+        self.note_drops(&before, &after);
         self.known_catalog = Arc::new(after);
         Ok(result)
     }

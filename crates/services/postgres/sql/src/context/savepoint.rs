@@ -11,6 +11,7 @@ use crate::write::{AfterMark, DeferredMark};
 pub(crate) struct Savepoint {
     written: Written,
     deferred: DeferredMark,
+    destructive: usize,
 }
 
 /// A place within a statement.
@@ -34,7 +35,11 @@ impl Context {
     }
 
     pub(crate) fn savepoint(&self) -> Savepoint {
-        Savepoint { written: self.written_so_far(), deferred: self.transaction.deferred.mark() }
+        Savepoint {
+            written: self.written_so_far(),
+            deferred: self.transaction.deferred.mark(),
+            destructive: self.transaction.destructive.len(),
+        }
     }
 
     /// Takes back what was written and checked since. The snapshot stays, and reads are still
@@ -47,6 +52,7 @@ impl Context {
             self.forget_changed_catalog();
         }
         self.transaction.deferred.go_back_to(&savepoint.deferred);
+        self.transaction.destructive.truncate(savepoint.destructive);
     }
 
     pub(crate) fn written_so_far(&self) -> Written {

@@ -30,6 +30,8 @@ pub(crate) struct TransactionState {
     pub(crate) changes_databases: bool,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
+    /// Descriptions of what it drops or empties.
+    pub(crate) destructive: Vec<String>,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

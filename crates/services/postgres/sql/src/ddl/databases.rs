@@ -41,6 +41,7 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
             let oid = find(context, &databases, name)?;
             clear(context, oid)?;
             databases.remove(oid);
+            context.note_destructive(format!("DROP DATABASE {name}"));
         }
         DatabaseChange::Set { role, database, name, value } => {
             let whose = (role.as_deref(), database.as_deref());

@@ -661,6 +661,7 @@ fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
     }
     context.change_catalog(|context, catalog| {
         for table in tables {
+            context.note_loss("TRUNCATE", table, "");
             let mut table = (**table).clone();
             rebuild::new_storages(context, catalog, &mut table)?;
             catalog.put_relation(table);

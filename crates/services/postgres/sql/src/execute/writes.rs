@@ -259,6 +259,10 @@ fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
         }
         false => update_rows(update, targets, &mut updated, context)?,
     }
+    // A table of one row, such as a counter, is updated like this all the time.
+    if !update.has_where && updated.count > 1 {
+        context.note_loss("UPDATE", &update.table, " without WHERE");
+    }
     Ok(Written { rows: updated.rows, tag: format!("UPDATE {}", updated.count) })
 }
 
@@ -321,6 +325,9 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
         if !delete.returning.is_empty() {
             rows.push(evaluate_all(&delete.returning, &row, context)?, context)?;
         }
+    }
+    if !delete.has_where && count > 0 {
+        context.note_loss("DELETE FROM", &delete.table, " without WHERE");
     }
     Ok(Written { rows, tag: format!("DELETE {count}") })
 }

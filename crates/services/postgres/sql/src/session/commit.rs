@@ -24,6 +24,11 @@ impl Session {
         self.context.transaction.is_staged && !self.is_on_errand()
     }
 
+    /// Describes what the last [`Need::Commit`] drops or empties.
+    pub fn destructive_operations(&self) -> &[String] {
+        if self.is_on_errand() { &[] } else { &self.context.transaction.destructive }
+    }
+
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
         if self.committing && (self.outcome.is_some() || !self.context.is_sealed()) {

@@ -10,6 +10,7 @@ use crate::client::{Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, LOCK_WAIT, REFUSALS_UNSHARED};
 use crate::table_answers;
 use bytes::Bytes;
+use clocks::WallTime;
 use rows::{Commit, Span, Timestamp};
 use sql::{CommitKind, Error, Outcome, Session, state};
 use std::sync::Arc;
@@ -76,6 +77,8 @@ impl SessionRunner {
         let notifies = commit.writes.iter().any(|write| is_notification(&write.key))
             || (session.commits_stage()
                 && self.commits.staging.as_ref().is_some_and(Staging::notifies));
+        let is_destructive = !session.destructive_operations().is_empty();
+        let began = is_destructive.then(|| WallTime(self.host.wall_ms().unsigned_abs()));
         let outcome = match client.check_right(right) {
             Ok(()) if session.is_on_errand() => self.commit_errand(client, session, commit).await,
             Ok(()) => match self.check_commit_growth(client, session, &commit).await {
@@ -89,6 +92,12 @@ impl SessionRunner {
             // What was done is not done again.
             if kind != CommitKind::Numbers {
                 self.history.spoil();
+            }
+        }
+        if let (Some(began), Outcome::Committed(_) | Outcome::Unknown) = (began, &outcome) {
+            let doubt = if outcome == Outcome::Unknown { " (outcome unknown)" } else { "" };
+            for operation in session.destructive_operations() {
+                client.report_destructive(began, &format!("{operation}{doubt}"));
             }
         }
         session.provide_outcome(outcome);
