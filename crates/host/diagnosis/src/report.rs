@@ -27,6 +27,9 @@ pub struct Report {
     pub is_damaged: bool,
     /// Whether it is a new member that does not yet vote in all groups that need it.
     pub is_joining: bool,
+    /// Whether it is a clone that expires nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_frozen: bool,
     /// `None` from builds of feature level 5 and below.
     pub feature_levels: Option<FeatureLevels>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -268,6 +268,8 @@ pub struct NodeConfig {
     pub web: WebConfig,
     pub files: FileConfig,
     pub archive: Option<ArchiveConfig>,
+    /// Whether a restore makes a frozen clone. It is not a setting.
+    pub is_clone: bool,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
     /// How long this node holds a snapshot of tables; `None` for the default.
@@ -438,8 +440,7 @@ impl Settings {
     /// # Errors
     /// One sentence about the first setting that is wrong.
     pub fn resolve(self) -> Result<NodeConfig, String> {
-        let sync_form = self.sync_form()?;
-        let name = self.own_name()?;
+        let (sync_form, name) = (self.sync_form()?, self.own_name()?);
         let cluster_state = ClusterState::of(
             self.initial_cluster.is_some(),
             self.initial_cluster_state.as_deref(),
@@ -462,6 +463,7 @@ impl Settings {
             web: WebConfig::of(&self)?,
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
+            is_clone: false,
             rack: self.rack,
             region: self.region,
             data_dir: data_dir(self.data_dir, &name)?,

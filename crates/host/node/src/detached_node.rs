@@ -63,6 +63,7 @@ impl DetachedNode {
             answering: OnceLock::new(),
             reports: OnceLock::new(),
             started: crate::wall_now(),
+            freeze: None,
             certificates: Vec::new(),
             progress: ProgressTable::default(),
             watches: WatchStreams::new(),

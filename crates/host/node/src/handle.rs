@@ -15,6 +15,7 @@ use crate::clients::pending_replies::{Answer, PendingReplies};
 use crate::clients::tls::CertificateRotation;
 use crate::clients::watch_streams::{WatchReceiver, WatchSender, WatchStreams, Wording};
 use crate::console::report_queue::ReportQueue;
+use crate::freeze::Freeze;
 use crate::leaderless_state::leaderless;
 use crate::metrics::call_traces::{self, CallTraces};
 use crate::metrics::meters::Meters;
@@ -109,6 +110,7 @@ pub(crate) struct Shared {
     pub(crate) archiver: Option<Arc<archive::Archiver>>,
     pub(crate) reports: ReportQueue,
     pub(crate) started: WallTime,
+    pub(crate) freeze: Option<Arc<Freeze>>,
     /// Those of the ports with TLS.
     pub(crate) certificates: Vec<Arc<CertificateRotation>>,
     pub(crate) progress: ProgressTable,
@@ -512,7 +514,7 @@ impl NodeHandle {
     #[must_use]
     pub fn since_applied(&self, group: GroupId, index: LogIndex) -> Option<Duration> {
         let applied = self.shared.progress_of(group).marks.applied.reached(index)?;
-        Some(monotonic_now().since(applied))
+        Some(self.expiry_now().since(self.expiry_time(applied)))
     }
 
     /// Waits until this node has applied an entry of `group` after `index`.

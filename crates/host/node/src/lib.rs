@@ -16,6 +16,7 @@ mod console;
 pub mod data_page;
 mod detached_node;
 mod face;
+mod freeze;
 mod handle;
 mod leaderless_state;
 mod metrics;

@@ -139,6 +139,11 @@ impl NodeSeat {
     pub fn take(config: &NodeConfig, services: &[Service]) -> Result<NodeSeat, String> {
         config.validate()?;
         config.notes.iter().for_each(|note| tracing::info!("{note}"));
+        if config.archive.is_some() && DataDirectory::is_frozen(&config.data_dir) {
+            return Err("a frozen clone cannot archive: start it without --archive and \
+                        QUORATE_ARCHIVE, and run quorate thaw first"
+                .to_owned());
+        }
         let archive = config.archive.as_ref().map(ArchiveStore::open).transpose()?;
         let mut directory = DataDirectory::open(&config.data_dir)?;
         match NodeSeat::prepare(config, services, &mut directory) {

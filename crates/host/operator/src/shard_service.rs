@@ -1,5 +1,5 @@
 //! The Shards service: which members keep which groups, draining a member, moving a partition,
-//! reviving a group, and finalizing an upgrade.
+//! reviving a group, finalizing an upgrade, and thawing a clone.
 
 use clocks::{GroupId, NodeId};
 use cluster::{
@@ -10,7 +10,7 @@ use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, MovePartitionRequest, MovePartitionResponse,
-    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
+    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse, ThawRequest, ThawResponse,
 };
 use node::{FinalizeError, Finalized, NodeHandle};
 use replica::{GroupRevival, GroupStatus, RequestError};
@@ -141,6 +141,16 @@ impl Shards for ShardService {
             }
             refused => Err(no_revival(group, refused)),
         }
+    }
+
+    async fn thaw(&self, request: Request<ThawRequest>) -> Result<Response<ThawResponse>, Status> {
+        let admitted = Admitted::of(&request);
+        let deadline = Deadline::of(request.metadata(), &self.handle);
+        admitted.require_root_now(&self.handle, deadline).await?;
+        let node = self.handle.clone();
+        let thawed = tokio::task::spawn_blocking(move || node.thaw()).await;
+        let thawed = thawed.unwrap_or_else(|error| Err(error.to_string()));
+        Ok(Response::new(ThawResponse { was_frozen: thawed.map_err(Status::internal)? }))
     }
 
     async fn finalize_upgrade(

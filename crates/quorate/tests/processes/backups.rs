@@ -1,6 +1,8 @@
 //! `quorate snapshot save` writes a whole, checked and private file, or none. The file tells its
 //! date and its quality.
 
+mod clones;
+
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;

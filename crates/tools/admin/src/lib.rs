@@ -10,6 +10,7 @@ pub mod archives;
 pub mod backups;
 pub mod buckets;
 pub mod budgets;
+pub mod clones;
 pub mod cluster_admission;
 pub mod command_error;
 pub mod grants;

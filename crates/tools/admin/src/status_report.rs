@@ -300,12 +300,18 @@ impl StatusReport {
         self.diagnosis().verdict
     }
 
+    fn is_frozen(&self) -> bool {
+        self.members.iter().filter_map(|member| member.report.as_ref()).any(|it| it.is_frozen)
+    }
+
     /// The report as a JSON object.
     pub fn to_json(&self) -> String {
         #[derive(Serialize)]
         struct Whole<'a> {
             members: &'a [MemberStatus],
             verdict: String,
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            frozen: bool,
             groups: Vec<GroupState>,
             findings: Vec<Finding>,
             restarts: Vec<Restart>,
@@ -319,8 +325,9 @@ impl StatusReport {
         }
         let Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles, archive } =
             self.diagnosis();
-        let members = &self.members;
+        let (members, frozen) = (&self.members, self.is_frozen());
         let whole = Whole {
+            frozen,
             members,
             verdict,
             groups,
@@ -348,6 +355,9 @@ impl fmt::Display for StatusReport {
             writeln!(f, "{}: {}", member.name, member.complaint)?;
         }
         status_diagnosis::findings(f, &diagnosis.findings)?;
+        if self.is_frozen() {
+            writeln!(f, "frozen: this clone expires nothing until quorate thaw")?;
+        }
         if let Some(upgrade) = &diagnosis.upgrade {
             writeln!(f, "upgrade: {}", upgrade.advice)?;
         }

@@ -87,7 +87,7 @@ pub enum Task {
     /// Add a new node to a running cluster, and run it.
     Join(Box<JoinOptions>),
     /// Start a local cluster for trials and development.
-    Dev(DevOptions),
+    Dev(Box<DevOptions>),
     /// Write an etcd key.
     Put(PutOptions),
     /// Print an etcd key and its value.
@@ -156,6 +156,8 @@ pub enum Task {
     /// Recover a Raft group that has permanently lost its majority from a surviving replica. Remove
     /// the lost nodes first. Writes that only they had are lost.
     Revive(ReviveOptions),
+    /// Start retention, expiry and timers in a clone that `dev --from` has made.
+    Thaw(Contact),
     /// Finalize a rolling upgrade. Until then it can be rolled back.
     Upgrade(UpgradeOptions),
     /// Print the next number of a sequence. No other caller gets the same number.
@@ -221,6 +223,24 @@ pub struct DevOptions {
     /// through their admin ports.
     #[arg(long, conflicts_with = "etcd_binary")]
     pub enable_faults: bool,
+    /// Back up continuously to s3://BUCKET/PREFIX or a directory.
+    #[arg(long, value_name = "LOCATION", conflicts_with = "etcd_binary")]
+    pub archive: Option<String>,
+    /// Retention time of the archive: a duration such as 36h or 30d, or forever [default: 14d].
+    #[arg(long, value_name = "DURATION")]
+    pub archive_keep: Option<String>,
+    /// Restore an archive or a backup file into a clone of one node, on free ports. Nothing expires
+    /// in it until `quorate thaw`.
+    #[arg(long, value_name = "LOCATION", conflicts_with_all = [
+        "nodes", "offset", "regions", "region_delay", "secure", "enable_faults", "etcd_binary",
+        "archive", "archive_keep",
+    ])]
+    pub from: Option<PathBuf>,
+    /// Clone only these services, such as tables,files. Users and etcd keys are always included.
+    #[arg(long, value_name = "SERVICES", value_delimiter = ',', requires = "from")]
+    pub only: Vec<String>,
+    #[command(flatten)]
+    pub source: RestoreSource,
     /// Run the etcd servers of this binary instead of Quorate.
     #[arg(long, hide = true)]
     pub etcd_binary: Option<PathBuf>,

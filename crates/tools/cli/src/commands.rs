@@ -10,6 +10,7 @@ mod bench;
 mod buckets;
 mod budget;
 mod chaos;
+mod clone;
 mod completions;
 mod dev;
 mod failover;
@@ -123,7 +124,8 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
     match task {
         Task::Start(options) => start::run(binary, *options, notes),
         Task::Join(options) => join::run(binary, *options),
-        Task::Dev(options) => dev::run(options),
+        Task::Dev(options) => dev::run(binary, *options),
+        Task::Thaw(contact) => clone::thaw(&contact),
         Task::Put(options) => keys::put(options),
         Task::Get(options) => keys::get(options),
         Task::Del(options) => keys::delete(&options),

@@ -287,6 +287,10 @@ impl DevCluster<'_> {
                 self.await_member(member).await?;
             }
         }
+        if self.cluster.spec(0).is_clone() {
+            self.announce_clone().await;
+            return self.watch_over().await;
+        }
         // If this fails, the cluster still serves everything else: a member that joined may run an
         // older version.
         let capable = self.cluster.await_all_capable(READY_TIMEOUT).await;
@@ -304,6 +308,18 @@ impl DevCluster<'_> {
             say(&self.hints(&report));
         }
         self.watch_over().await
+    }
+
+    /// A clone has the users of its source, so this process cannot log in.
+    async fn announce_clone(&self) {
+        if self.plan.json {
+            return say("{\"ready\":true}");
+        }
+        let spec = self.cluster.spec(0);
+        let status = status_report::collect(self.cluster.access(), &self.endpoints()).await;
+        let user = status.is_err().then_some(cluster_users::ROOT);
+        say(&format!("\n{}", address_table(&[spec])));
+        say(&self.guide().clone_hints(spec, user));
     }
 
     /// The status once every running member has told the cluster its name and its addresses, which

@@ -74,6 +74,37 @@ impl Guide<'_> {
         member.by_name().filter_map(example).collect()
     }
 
+    /// What to do with a clone. `user` is set if authentication is on.
+    pub(crate) fn clone_hints(&self, member: &MemberSpec, user: Option<&str>) -> String {
+        let login = user.map(|user| format!(" --user {user}")).unwrap_or_default();
+        let (program, reached) =
+            (self.program(), format!("--endpoints {}{login}", member.addresses.etcd()));
+        let mut text = format!(
+            "\nThe clone is ready. Data is in {}. Now, for example:\n\n",
+            self.data_dir.display()
+        );
+        text.push_str(&format!("  {program} status {reached}\n"));
+        for (protocol, address) in member.addresses.by_name() {
+            let Some((host, port)) = address.rsplit_once(':') else { continue };
+            let (name, ask) = user.map_or(("postgres", ""), |user| (user, " --askpass"));
+            text.push_str(&match protocol {
+                "postgres" => format!("  psql postgresql://{name}@{address}/postgres\n"),
+                "redis" => format!("  redis-cli -h {host} -p {port}{login}{ask}\n"),
+                "s3" => format!("  aws --endpoint-url http://{address} s3 ls\n"),
+                _ => continue,
+            });
+        }
+        if user.is_some() {
+            text.push_str("\nAuthentication is on, with the users and passwords of the backup.\n");
+        }
+        if member.data_dir.join("frozen").exists() {
+            text.push_str("\nIt is frozen: nothing expires and no timer fires until\n");
+            text.push_str(&format!("  {program} thaw {reached}\n"));
+        }
+        text.extend(self.console(&member.addresses).map(|url| format!("\nconsole: {url}\n")));
+        text + "\nCtrl-C stops the clone."
+    }
+
     /// The command that declares an available database, if this member serves Redis' clients.
     pub(crate) fn declaration(&self, member: &MemberAddresses) -> Option<String> {
         let (_, port) = member.redis()?.rsplit_once(':')?;

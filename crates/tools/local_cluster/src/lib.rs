@@ -4,6 +4,7 @@
 //! The members are Quorate's nodes or stock etcd servers. Not here: load and its checks
 //! (`harness`).
 
+pub mod clone_directory;
 pub mod cluster_users;
 pub mod dev_cluster;
 pub mod dev_directory;

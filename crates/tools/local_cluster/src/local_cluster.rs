@@ -14,6 +14,7 @@ use clients::redis_connection::{Answer, RedisConnection};
 use load::link_proxy::{LinkProxies, LinkRule};
 use rustix::process::Signal;
 
+use crate::fault_endpoint::has_caught_up;
 use crate::member_process::{MemberProcess, MemberSpec, Orphan, Output, Server};
 use crate::port_plan::{self, MemberAddresses};
 use crate::proxy_ports::start_proxies;
@@ -298,6 +299,10 @@ impl LocalCluster {
             let address = self.specs[member].addresses.etcd();
             let readiness = match self.servers[member] {
                 Server::Lab { .. } => is_lab_ready(address).await,
+                // Its passwords are not known here, and the admin port needs none.
+                _ if self.specs[member].is_clone() => {
+                    has_caught_up(&self.specs[member].addresses.admin).await
+                }
                 _ => is_ready(&self.access, address, self.running()).await,
             };
             match readiness {

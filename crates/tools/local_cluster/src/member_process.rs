@@ -3,6 +3,7 @@
 //! Invariant: the child never outlives this object or this process ([`Orphan`]). Its standard input
 //! is a pipe, and the child stops when that ends. Not here: the list of members (`local_cluster`).
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use clients::local_certificates::LocalCertificates;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
+use crate::clone_directory::is_clone;
 use crate::port_plan::MemberAddresses;
 
 /// How long a member may take to stop before it is killed.
@@ -71,6 +73,11 @@ impl MemberSpec {
     /// Whether it stopped because it was removed from its cluster. Its directory records that.
     pub fn is_removed(&self) -> bool {
         self.data_dir.join("removed").exists()
+    }
+
+    /// Whether `quorate dev --from` has made its cluster.
+    pub(crate) fn is_clone(&self) -> bool {
+        self.data_dir.parent().is_some_and(|cluster| is_clone(cluster) == Ok(true))
     }
 
     /// The program and its arguments.
@@ -193,6 +200,12 @@ impl MemberProcess {
         // Give the child its own process group. Ctrl-C in the terminal then reaches only this
         // process, which stops the members in good order.
         command.args(arguments).stdin(Stdio::piped()).kill_on_drop(true).process_group(0);
+        if spec.is_clone() {
+            // The variables may be production's, with its archive and its advertised addresses.
+            for (name, _) in std::env::vars_os().filter(|(name, _)| is_setting(name)) {
+                command.env_remove(name);
+            }
+        }
         if output == Output::LogFile {
             let log = log_file(&spec.data_dir)?;
             command.stdout(log.try_clone()?).stderr(log);
@@ -261,6 +274,11 @@ impl MemberProcess {
 pub fn on_path(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     { std::env::split_paths(&path) }.map(|place| place.join(program)).find(|file| file.is_file())
+}
+
+fn is_setting(variable: &OsStr) -> bool {
+    let name = variable.to_string_lossy();
+    name != "QUORATE_LOG" && (name.starts_with("QUORATE_") || name.starts_with("ETCD_"))
 }
 
 fn log_file(data_dir: &Path) -> io::Result<File> {

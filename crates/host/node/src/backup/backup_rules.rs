@@ -80,6 +80,8 @@ pub enum Turn {
 /// The cluster that a restore or `--force-new-cluster` makes.
 #[derive(Clone, Copy, Debug)]
 pub struct NewCluster<'a> {
+    /// A clone's clocks continue from the backup, however old it is.
+    pub is_clone: bool,
     pub id: u64,
     pub member: NodeId,
     /// The groups that only some members begin with. Rules see only those of this member.

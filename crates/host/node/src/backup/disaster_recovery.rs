@@ -54,6 +54,8 @@ pub struct Refounded {
     pub topics: usize,
     /// That of the backup, if it has one.
     pub label: Option<BackupLabel>,
+    /// The ports that the members in the backup had advertised.
+    pub former_ports: BTreeSet<u16>,
 }
 
 /// The first term of groups that begin with the state of an older cluster. Kafka's clients ignore
@@ -136,7 +138,8 @@ pub fn force_new_cluster(
         let secret = TokenSecret(drawn()?);
         keyspace::refound(&mut machine, Refounding::default(), secret).map_err(sentence)?;
         let (placements, missing) = (&BTreeMap::new(), &missing);
-        let new = NewCluster { id: cluster, member, placements, missing, label: None };
+        let new =
+            NewCluster { id: cluster, member, placements, missing, label: None, is_clone: false };
         let topics = refound_others(&engine, services, &new, level, &known)?;
         (Keyspace::of(&machine).revision(), topics)
     };
@@ -144,7 +147,8 @@ pub fn force_new_cluster(
     directory.become_another(cluster, member, known)?;
     directory.force_is_done()?;
     directory.finish()?;
-    let refounded = Refounded { cluster, member, revision, keys: 0, topics, label: None };
+    let (label, former_ports) = (None, BTreeSet::new());
+    let refounded = Refounded { cluster, member, revision, keys: 0, topics, label, former_ports };
     tell_forced(&old, &refounded);
     Ok(Some(refounded))
 }

@@ -25,7 +25,9 @@ use keyspace::{Keyspace, Refounding};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use store::{Engine, SnapshotRefusal, SnapshotWrite, StateMachine, StateView, StoreLimits};
+use store::{
+    Engine, SnapshotRefusal, SnapshotWrite, StateMachine, StateView, StoreFailure, StoreLimits,
+};
 
 /// Hears how far a restore has come. An error ends the restore.
 pub type OnProgress<'a> = &'a mut dyn FnMut(Progress) -> Result<(), Error>;
@@ -160,7 +162,11 @@ impl Restoration<'_> {
         let directory = DataDirectory::open(&self.config.data_dir)?;
         // Another restore may have ended before this one got the lock.
         DataDirectory::refuse_if_not_empty(&self.config.data_dir)?;
-        directory.begin(Unfinished::Restore).map(|()| directory)
+        directory.begin(Unfinished::Restore)?;
+        if self.config.is_clone {
+            directory.freeze()?;
+        }
+        Ok(directory)
     }
 
     /// Writes the snapshots of a backup into an empty engine, and replays its entries.
@@ -217,11 +223,13 @@ impl Restoration<'_> {
         let secret = token_secret(old_secret, &source.digest, cluster.id);
         keyspace::refound(&mut machine, self.refounding, secret).map_err(sentence)?;
         let (id, member, label) = (cluster.id, cluster.node, source.label.as_ref());
-        let new = NewCluster { id, member, placements, missing: &BTreeSet::new(), label };
+        let former_ports = advertised_ports(engine).map_err(sentence)?;
+        let (missing, is_clone) = (&BTreeSet::new(), self.config.is_clone);
+        let new = NewCluster { id, member, placements, missing, label, is_clone };
         let level = source.feature_level;
         let topics = refound_others(engine, self.services, &new, level, &founders(cluster))?;
         let (keys, label) = (count_keys(engine)?, label.cloned());
-        Ok(Refounded { cluster: id, member, revision, keys, topics, label })
+        Ok(Refounded { cluster: id, member, revision, keys, topics, label, former_ports })
     }
 }
 
@@ -304,6 +312,15 @@ fn take_chunk(
         SnapshotWrite::Refused(SnapshotRefusal::Foreign(why)) => Err(why.to_owned()),
         SnapshotWrite::Refused(_) => Err("the chunk is out of order".to_owned()),
     }
+}
+
+fn advertised_ports(engine: &Arc<dyn Engine>) -> Result<BTreeSet<u16>, StoreFailure> {
+    let (core, mut addresses) = (cluster::Reader::open(engine)?, Vec::new());
+    for member in core.members()? {
+        addresses.extend(core.addresses(member.id)?.into_iter().map(|face| face.address));
+        addresses.extend(member.peer_addresses.into_iter().chain(member.client_urls));
+    }
+    Ok(addresses.iter().filter_map(|address| address.rsplit_once(':')?.1.parse().ok()).collect())
 }
 
 fn count_keys(engine: &Arc<dyn Engine>) -> Result<u64, String> {

@@ -107,6 +107,7 @@ impl NodeHandle {
             largest_services: self.largest_services().into_iter().map(str::to_owned).collect(),
             panics: self.meters().panics.report(),
             is_damaged,
+            is_frozen: self.is_frozen(),
             is_joining: !votes_everywhere(&status, self.member_id()) && !self.is_learner(),
         })
     }

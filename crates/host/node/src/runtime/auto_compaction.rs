@@ -191,7 +191,7 @@ pub(crate) async fn compact_while_leading(handle: NodeHandle, retention: Retenti
             () = tokio::time::sleep(compactor.interval()) => {}
             () = handle.stopping() => return,
         }
-        if handle.leader(GroupId::KEYSPACE) != Some(handle.member_id()) {
+        if handle.is_frozen() || handle.leader(GroupId::KEYSPACE) != Some(handle.member_id()) {
             continue;
         }
         let (now, Ok(current)) = (begun.elapsed(), revision()) else { return };

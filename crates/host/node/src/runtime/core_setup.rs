@@ -71,6 +71,9 @@ impl OpenState {
             let (shared, asked) =
                 shared_parts::shared(config, identity, addresses, services, &state, log);
             let mut core = core_config(config, identity, &shared.identity, services, buffers);
+            if let Some(freeze) = &shared.freeze {
+                freeze.wrap_kinds(&mut core);
+            }
             let opened = open_appliers(&core, &state);
             // Names the file, if a read has failed.
             engine.locate_damage(&mut |_| true);

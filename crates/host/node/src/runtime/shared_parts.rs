@@ -5,6 +5,7 @@ use super::buffer_sizes::request_limits;
 use crate::clients::pending_replies::PendingReplies;
 use crate::clients::watch_streams::WatchStreams;
 use crate::config::{ClusterState, NodeConfig, Transport};
+use crate::freeze::Freeze;
 use crate::handle::{Identity, ProgressTable, Shared, Timings};
 use crate::metrics::call_traces::TraceExporter;
 use crate::metrics::meters::Meters;
@@ -73,6 +74,7 @@ pub(super) fn shared(
         answering: OnceLock::new(),
         reports: OnceLock::new(),
         started: crate::wall_now(),
+        freeze: Freeze::of(&config.data_dir),
         certificates: Vec::new(),
         progress: ProgressTable::default(),
         watches: WatchStreams::new(),

@@ -7,6 +7,7 @@
 //! unfinished names an interrupted operation; while it exists no node starts (`unfinished`)
 //! forced     empty; --force-new-cluster took effect and has been set at every start since
 //! removed    empty; the member was removed from its cluster
+//! frozen     empty; the node is a clone that expires nothing (`freeze`)
 //! members    the other members' addresses, for a start without a state (`damaged_state`)
 //! damaged    names damage for which the next start discards the state, if others can spare it
 //! scrubbed   empty; its time of change is the end of the last scrub
@@ -47,6 +48,7 @@ use std::path::{Component, Path, PathBuf};
 const LOG_MADE: &str = "log-made";
 /// Directory of self-signed certificates.
 const FIXTURES: &str = "fixtures";
+const FROZEN: &str = "frozen";
 const REMOVED: &str = "removed";
 
 /// The identity file while it is being written.
@@ -193,6 +195,27 @@ impl DataDirectory {
     #[must_use]
     pub fn is_removed(path: &Path) -> bool {
         path.join(REMOVED).exists()
+    }
+
+    /// Marks the directory durably as that of a frozen clone.
+    pub(crate) fn freeze(&self) -> Result<(), String> {
+        mark(&self.path, FROZEN)
+    }
+
+    /// Whether the directory at `path` belongs to a frozen clone.
+    #[must_use]
+    pub fn is_frozen(path: &Path) -> bool {
+        path.join(FROZEN).exists()
+    }
+
+    /// Removes that mark durably, if it is there.
+    pub(crate) fn thaw(path: &Path) -> Result<(), String> {
+        let mark = path.join(FROZEN);
+        let removed = match std::fs::remove_file(&mark) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => File::open(path).and_then(|directory| directory.sync_all()),
+        };
+        removed.map_err(|error| format!("cannot remove {}: {error}", mark.display()))
     }
 
     /// Where self-signed certificates are kept; etcd uses the same path.

@@ -19,6 +19,11 @@ pub trait Host {
 
     fn now(&self) -> Monotonic;
 
+    /// The clock by which keys expire. It may stand still.
+    fn expiry_now(&self) -> Monotonic {
+        self.now()
+    }
+
     fn wall(&self) -> WallTime;
 
     /// Returns once a batch is durable.

@@ -109,7 +109,7 @@ impl<H: Host> Keeper<H> {
     ) -> Result<Keeper<H>, StoreFailure> {
         let member = start.member;
         let start = Start { is_founder: start.is_founder && !salvage.is_copying, ..start };
-        let mut merger = Merger::open(Arc::clone(&engine), start, host.now())?;
+        let mut merger = Merger::open(Arc::clone(&engine), start, host.expiry_now())?;
         merger.log_bytes_max = merger.log_bytes_max.min(limits.log_bytes);
         merger.compared_at_once = limits.compared_at_once;
         salvage.advanced = host.now();
@@ -175,7 +175,7 @@ impl<H: Host> Keeper<H> {
 
     /// Adds an input to the batch.
     pub fn take(&mut self, input: Input<H>) -> Result<(), StoreFailure> {
-        self.merger.pass_time(self.host.now());
+        self.merger.pass_time(self.host.expiry_now());
         match input {
             Input::Run { program, copies, done } => {
                 self.running.push_back((program, copies, done));
@@ -335,7 +335,7 @@ impl<H: Host> Keeper<H> {
 
     /// Runs the programs, syncs what has changed, and answers.
     fn turn(&mut self) -> Result<(), StoreFailure> {
-        self.merger.pass_time(self.host.now());
+        self.merger.pass_time(self.host.expiry_now());
         let round = self.views.calls.next_round();
         let mut done = self.run_programs()?;
         if planted(Bug::CountUnsynced) {

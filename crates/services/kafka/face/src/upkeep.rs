@@ -43,7 +43,9 @@ pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
         if let Err(error) = abort_hanging(&node, &shared).await {
             tracing::debug!(%error, "hanging transactions were not looked for");
         }
-        if let Err(error) = idle_groups.look(&node, &shared).await {
+        if !node.is_frozen()
+            && let Err(error) = idle_groups.look(&node, &shared).await
+        {
             tracing::debug!(%error, "idle consumer groups were not looked for");
         }
     }
@@ -61,6 +63,9 @@ async fn keep_up(
     let searched =
         led_groups.next_round(directory.groups.iter().copied().filter(|group| led(*group)), now_ms);
     topic_tasks::drop_abandoned(node, led).await?;
+    if node.is_frozen() {
+        return Ok(());
+    }
     if let Some(defaults) = defaults {
         let topics = (directory, defaults);
         // A state that cannot be read stops the node by itself.

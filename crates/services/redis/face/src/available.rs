@@ -28,7 +28,7 @@ use clocks::GroupId;
 use commands::{AvailableProgram, Call, Conditions, Declared, Ending, Surroundings, ViewProgram};
 use keeper_thread::NodeHost;
 use leaderless::{Scope, Vector};
-use node::{NodeHandle, monotonic_now, processor_time, random_bytes, wall_now};
+use node::{NodeHandle, processor_time, random_bytes, wall_now};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -300,7 +300,7 @@ impl Available {
         if self.is_mending.load(Ordering::Acquire) {
             return Ok(Err(MENDING.to_owned()));
         }
-        let reader = merging::Reader::open(node.own_engine(), monotonic_now())?;
+        let reader = merging::Reader::open(node.own_engine(), node.expiry_now())?;
         if !reader.is_ready {
             return Ok(Err(NO_COPY.to_owned()));
         }

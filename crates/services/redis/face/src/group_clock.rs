@@ -30,6 +30,9 @@ impl GroupClock {
         group: GroupId,
         reader: &Reader,
     ) -> u64 {
+        if node.is_frozen() {
+            return 0;
+        }
         let since = node.since_applied(group, reader.applied()).unwrap_or_default();
         self.now_ms(reader.progress(), since, Instant::now()) - reader.progress().time_ms
     }

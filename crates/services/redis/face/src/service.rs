@@ -75,6 +75,6 @@ pub(crate) fn restored_dates(
     groups: &[GroupId],
     new: &NewCluster<'_>,
 ) -> BTreeMap<GroupId, Parcel> {
-    let Some(label) = new.label else { return BTreeMap::new() };
+    let Some(label) = new.label.filter(|_| !new.is_clone) else { return BTreeMap::new() };
     groups.iter().map(|group| (*group, Parcel::new(RestoredFrom(label.date_of(*group))))).collect()
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clients::local_certificates::LocalCertificates;
 use local_cluster::ForeignPageCheck;
+use local_cluster::clone_directory::is_clone;
 use local_cluster::dev_cluster::{self, DevPlan};
 use local_cluster::dev_directory;
 use local_cluster::local_member;
@@ -22,7 +23,15 @@ const FOREIGN_PAGES: ForeignPageCheck = |headers, uri| {
 };
 
 /// Runs the cluster until it is told to stop.
-pub(super) fn run(options: DevOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failure> {
+    if let Some(from) = &options.from {
+        super::clone::restore(binary, from, &options)?;
+    } else if options.source.at.is_some() || options.source.choice.cluster.is_some() {
+        return Err(Failure::Usage("--at and --cluster need --from".to_owned()));
+    }
+    if is_clone(&options.data_dir).map_err(Failure::Usage)? && options.secure {
+        return Err(Failure::Usage("a clone keeps its source's users: leave --secure out".into()));
+    }
     let layout = dev_directory::lay_out(&options.data_dir, options.nodes, options.offset);
     let layout = layout.map_err(Failure::Usage)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
@@ -30,12 +39,10 @@ pub(super) fn run(options: DevOptions) -> Result<(), Failure> {
         true => wanted.of_new(layout.members.len()),
         false => wanted.of_existing(&options.data_dir),
     };
-    let faults = options.enable_faults.then(|| "--enable-faults".to_owned());
-    let faults = faults.into_iter().collect();
     let plan = DevPlan {
         layout,
         regions: regions.map_err(|error| Failure::Usage(error.to_string()))?,
-        server: super::server(options.etcd_binary.as_deref(), faults)?,
+        server: super::server(options.etcd_binary.as_deref(), node_options(&options))?,
         data_dir: options.data_dir,
         json: options.json,
         restart: options.restart,
@@ -43,6 +50,25 @@ pub(super) fn run(options: DevOptions) -> Result<(), Failure> {
         break_it: options.enable_faults.then_some(FOREIGN_PAGES),
     };
     super::on_one_thread(dev_cluster::run(&plan))
+}
+
+/// The options that `dev` passes on to its nodes.
+fn node_options(options: &DevOptions) -> Vec<String> {
+    if options.from.is_some() {
+        return Vec::new();
+    }
+    let access = &options.source.choice.access;
+    let key = access.archive_key.as_ref().map(|file| file.display().to_string());
+    let archive = [
+        ("archive", &options.archive),
+        ("archive-keep", &options.archive_keep),
+        ("archive-key", &key),
+        ("archive-endpoint", &access.archive_endpoint),
+        ("archive-credentials", &access.archive_credentials),
+    ];
+    let given =
+        archive.iter().filter_map(|(name, value)| Some(format!("--{name}={}", value.as_ref()?)));
+    given.chain(options.enable_faults.then(|| "--enable-faults".to_owned())).collect()
 }
 
 /// Completes the settings of `quorate start` for a member that `dev` or `join` created: name,

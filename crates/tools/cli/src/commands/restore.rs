@@ -98,7 +98,12 @@ async fn restore_point(
     let archive = archive_source::open(Some(location), &source.choice).await?;
     let point = archive.find(source.at.as_ref().unwrap_or(&Target::Latest)).await?;
     let (number, time) = (point.cut.number, format_time(point.cut.time_ms));
-    super::say(format!("restoring cut:{number} ({time}) of cluster {:016x}", archive.cluster()));
+    let chosen = format!("restoring cut:{number} ({time}) of cluster {:016x}", archive.cluster());
+    match restoration.config.is_clone {
+        // The output of `dev` may be JSON.
+        true => eprintln!("{chosen}"),
+        false => super::say(chosen),
+    }
     if restoration.config.cluster.members.len() > 1 {
         super::say(format!("restore every other node with --at cut:{number}, then start all"));
     }

@@ -1992,6 +1992,13 @@ pub struct FinalizeUpgradeResponse {
     #[prost(uint32, tag = "2")]
     pub previous_level: u32,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ThawRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ThawResponse {
+    #[prost(bool, tag = "1")]
+    pub was_frozen: bool,
+}
 /// Generated client implementations.
 pub mod shards_client {
     #![allow(
@@ -2189,6 +2196,25 @@ pub mod shards_client {
                 .insert(GrpcMethod::new("quorate.Shards", "FinalizeUpgrade"));
             self.inner.unary(req, path, codec).await
         }
+        /// Starts retention, expiry and timers in a frozen clone.
+        pub async fn thaw(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ThawRequest>,
+        ) -> std::result::Result<tonic::Response<super::ThawResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.Shards/Thaw");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.Shards", "Thaw"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2239,6 +2265,11 @@ pub mod shards_server {
             tonic::Response<super::FinalizeUpgradeResponse>,
             tonic::Status,
         >;
+        /// Starts retention, expiry and timers in a frozen clone.
+        async fn thaw(
+            &self,
+            request: tonic::Request<super::ThawRequest>,
+        ) -> std::result::Result<tonic::Response<super::ThawResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct ShardsServer<T> {
@@ -2524,6 +2555,49 @@ pub mod shards_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FinalizeUpgradeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Shards/Thaw" => {
+                    #[allow(non_camel_case_types)]
+                    struct ThawSvc<T: Shards>(pub Arc<T>);
+                    impl<T: Shards> tonic::server::UnaryService<super::ThawRequest>
+                    for ThawSvc<T> {
+                        type Response = super::ThawResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ThawRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shards>::thaw(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ThawSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

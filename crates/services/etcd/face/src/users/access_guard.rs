@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 75] = [
+pub(crate) const GUARDS: [(&str, Guard); 76] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -87,6 +87,7 @@ pub(crate) const GUARDS: [(&str, Guard); 75] = [
     ("/quorate.Shards/MovePartition", Guard::Root),
     ("/quorate.Shards/ReviveGroup", Guard::Root),
     ("/quorate.Shards/FinalizeUpgrade", Guard::Root),
+    ("/quorate.Shards/Thaw", Guard::Root),
     ("/v3lockpb.Lock/Lock", Guard::User),
     ("/v3lockpb.Lock/Unlock", Guard::User),
     ("/v3electionpb.Election/Campaign", Guard::User),

@@ -173,6 +173,10 @@ impl Host for NodeHost {
         monotonic_now()
     }
 
+    fn expiry_now(&self) -> Monotonic {
+        self.node.expiry_now()
+    }
+
     fn wall(&self) -> WallTime {
         wall_now()
     }

@@ -40,7 +40,9 @@ impl LeaderlessState for Available {
     }
 
     fn run(self: Arc<Self>, node: NodeHandle, journals: Journals) -> Result<(), String> {
-        let advanced = merging::advance_restored_clock(&**node.own_engine(), wall_now());
+        // For a clone, no time has passed since the backup.
+        let now = if node.is_frozen() { WallTime(0) } else { wall_now() };
+        let advanced = merging::advance_restored_clock(&**node.own_engine(), now);
         advanced.map_err(|failure| failure.to_string())?;
         keeper_thread::run(self, node, journals)
     }

@@ -18,7 +18,7 @@ impl Available {
         if declared.is_empty() {
             return Ok(Vec::new());
         }
-        let reader = merging::Reader::open(node.own_engine(), monotonic_now())?;
+        let reader = merging::Reader::open(node.own_engine(), node.expiry_now())?;
         declared.into_iter().map(|index| Ok((index, reader.keys().count(index)?))).collect()
     }
 
