@@ -81,17 +81,20 @@ async fn repair_ranges(
             dropped.entry(*other).or_default().push((range, Step::Drop { number, to }));
         }
     }
-    let mut settled = Vec::new();
+    let (mut settled, mut lost) = (Vec::new(), Vec::new());
     for (range, records) in take_all(host, reopened).await? {
         let (owner, record) = records[0];
         if record.since != number || !record.is_complete() {
             return Err(Unserved::Superseded);
         }
         if record.is_new && map.place(range).since > 0 {
-            let (first, last) = slots_of(range).into_inner();
-            tracing::error!("no group has the keys of the slots {first}-{last}: they begin empty");
+            lost.push(range);
         }
         settled.push(Settled { range, owner, is_new: record.is_new });
+    }
+    for run in lost.chunk_by(|range, next| next - range == 1) {
+        let (first, last) = (*slots_of(run[0]).start(), *slots_of(run[run.len() - 1]).end());
+        tracing::error!("no group has the keys of the slots {first}-{last}: they begin empty");
     }
     take_all(host, dropped).await?;
     Ok(change_map(host, SlotCommand::Settle { number, ranges: settled }).await?)
