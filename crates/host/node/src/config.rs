@@ -454,9 +454,8 @@ impl Settings {
         )?;
         let peer_settings = [&self.peer, &self.initial_cluster, &self.initial_advertise_peer_urls];
         let peer_is_said = peer_settings.into_iter().any(Option::is_some);
-        let listeners = Listeners::read(&self, &own)?;
+        let (listeners, engine) = (Listeners::read(&self, &own)?, self.engine_limits()?);
         let election_timeout = Duration::from_millis(self.election_ms.unwrap_or(1000));
-        let engine = self.engine_limits()?;
         let config = NodeConfig {
             observation: ObservationConfig::of(&self)?,
             requests: RequestLimits::of(&self)?,

@@ -107,8 +107,7 @@ pub fn force_new_cluster(
     }
     let member = NodeId(u64::from_be_bytes(drawn()?).max(1));
     let cluster = u64::from_be_bytes(drawn()?).max(1);
-    let address = own_address.to_owned();
-    let known = vec![KnownMember { id: member, address, is_founder: true }];
+    let known = vec![KnownMember { id: member, address: own_address.to_owned(), is_founder: true }];
     let (revision, topics) = {
         let engine = engine_in(&directory.state())?;
         // Everything that can fail comes before the mark, so that a member whose log cannot be read

@@ -149,7 +149,7 @@ const STATEMENTS: [&str; 15] = [
     "create table orders as select n, n as note from generate_series(1, 3) n",
     "begin; drop table kept; rollback",
     "begin; savepoint s; truncate kept; rollback to s; update orders set n = 0; commit",
-    "do $$ begin drop table kept; raise 'no'; exception when others then delete from orders; end $$",
+    "do $$ begin drop table kept; raise 'x'; exception when others then delete from orders; end $$",
     "drop table if exists kept_missing; update kept set n = 2; delete from kept where n = 2",
     "create temporary table kept_here as select 1",
     "drop table kept_here; insert into orders values (1)",
