@@ -56,12 +56,19 @@ impl Archive {
 
     /// The newest manifest. An empty archive has the default one, with the number 0.
     pub async fn head(&self) -> Result<Manifest, Error> {
+        match self.head_number().await? {
+            0 => Ok(Manifest::default()),
+            number => self.manifest(number).await,
+        }
+    }
+
+    pub(crate) async fn head_number(&self) -> Result<u64, Error> {
         for folder in self.list(MANIFESTS.root).await?.iter().rev() {
             if let Some(last) = self.list(&folder.name).await?.last() {
-                return self.manifest(last.number).await;
+                return Ok(last.number);
             }
         }
-        Ok(Manifest::default())
+        Ok(0)
     }
 
     pub async fn manifest(&self, number: u64) -> Result<Manifest, Error> {

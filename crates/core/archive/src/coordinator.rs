@@ -1,13 +1,14 @@
 //! The coordinator: runs at the leader of group 0, and keeps nothing durable.
 //!
 //! Its loops run side by side. `cutting` queues a cut each second, also while the store is away.
-//! `publishing` has the logs uploaded and writes manifests. `bases` orders snapshots, and `reporting`
-//! tells the members how far the archive has come. A deposed coordinator does no harm, since its
-//! manifest either continues the archive or is not created.
+//! `publishing` has the logs uploaded and writes manifests. `bases` orders snapshots, and
+//! `reporting` tells the members how far the archive has come. A deposed coordinator does no harm,
+//! since its manifest either continues the archive or is not created.
 
 mod bases;
 mod cutting;
 mod draft;
+mod lineage;
 mod publishing;
 mod reporting;
 
@@ -140,6 +141,10 @@ impl Coordinator<'_> {
         let mut pause = soon;
         loop {
             self.host.pause(pause).await;
+            // Until then, the archive may be that of another cluster.
+            if self.head().is_none() {
+                continue;
+            }
             let expired =
                 self.archiver.archive().expire(keep, self.limits.grace, self.host.random());
             pause = self.outcome(Activity::Retention, expired.await).map_or(soon, |_| interval);

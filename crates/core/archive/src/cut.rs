@@ -8,8 +8,8 @@
 //! 1. *Hold.* Each leader notes the end `L` of its log, and commits nothing beyond it.
 //! 2. *Release*, once all have answered. Each notes its mark `C`, lifts the hold, and confirms its
 //!    leadership as for a linearizable read.
-//! 3. The marks are a cut if each `C` has the term of `L` and is not beyond it, and if group 0 at its
-//!    `C` lists no further group.
+//! 3. The marks are a cut if each `C` has the term of `L` and is not beyond it, and if group 0 at
+//!    its `C` lists no further group.
 //!
 //! Proof: take an instant between the rounds. Entries up to `C ≤ L` were appended before it. A
 //! confirmed leader read `C` after it, so `C` covers all that was committed before it. Safety thus
@@ -17,7 +17,7 @@
 
 use crate::calls::{Answer, Call, ask, call, leader_of, unexpected};
 use crate::limits::{CALL_TIMEOUT, DISK_TIMEOUT, HOLD_MAX, HOLD_MIN, ROUND_TRIPS_KEPT};
-use crate::{Error, GroupAtCut, Position};
+use crate::{Error, GroupAtCut, Limits, Position};
 use clocks::{GroupId, LogIndex, NodeId};
 use mutants::{Bug, planted};
 use replica::{CutAsk, CutReply};
@@ -53,22 +53,34 @@ struct Leader {
 }
 
 /// Takes cuts at any member, and learns how long a hold has to last.
-#[derive(Default)]
 pub struct Cutter {
+    keyspaces: u32,
     round_trips: VecDeque<Duration>,
     doublings: u32,
 }
 
+impl Default for Cutter {
+    fn default() -> Cutter {
+        Cutter::with_keyspaces(Limits::default().keyspaces)
+    }
+}
+
 impl Cutter {
-    /// One attempt at a cut of all groups, but for those of the kinds in `left_out`. After an error,
-    /// wait for [`Cutter::pause`] and try again.
+    /// See [`Limits::keyspaces`].
+    #[must_use]
+    pub fn with_keyspaces(keyspaces: u32) -> Cutter {
+        Cutter { keyspaces, round_trips: VecDeque::new(), doublings: 0 }
+    }
+
+    /// One attempt at a cut of all groups, but for those of the kinds in `left_out`. After an
+    /// error, wait for [`Cutter::pause`] and try again.
     pub async fn take(&mut self, host: &dyn Host, left_out: &[u8]) -> Result<TakenCut, Error> {
         let founded = host.cluster()?.groups()?;
         let mut kinds: BTreeMap<u32, u8> =
             founded.values().map(|group| (group.id.0, group.kind)).collect();
         kinds.retain(|_, kind| !left_out.contains(kind));
         kinds.insert(CORE, cluster::kind().code());
-        kinds.insert(GroupId::KEYSPACE.0, keyspace::kind().code());
+        kinds.extend((1..=self.keyspaces).map(|group| (group, keyspace::kind().code())));
         let mut led: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();
         for &group in kinds.keys() {
             led.entry(leader_of(host, group)?).or_default().push(group);

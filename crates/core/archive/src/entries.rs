@@ -112,8 +112,8 @@ pub(crate) async fn serve(
     })
 }
 
-/// Reads this member's log, up to `through` or else the high-water mark. Only a single entry exceeds
-/// `bytes_max`. `None` if the log does not have the entries.
+/// Reads this member's log, up to `through` or else the high-water mark. Only a single entry
+/// exceeds `bytes_max`. `None` if the log does not have the entries.
 pub(crate) async fn read(
     host: &dyn Host,
     group: u32,

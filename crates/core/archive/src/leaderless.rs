@@ -2,7 +2,8 @@
 //!
 //! Such a state is the exception to the cut: its version is noted just after it. It has what the
 //! reachable members had acknowledged before the cut, and may be a moment ahead. The coordinator
-//! uploads its own copy. Each page of changes becomes an entry of term 0, which begins with its time.
+//! uploads its own copy. Each page of changes becomes an entry of term 0, which begins with its
+//! time.
 
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, WallTime};

@@ -52,6 +52,8 @@ pub(crate) const FRAME_BYTES: usize = 1 << 20;
 /// Sizes and intervals. The defaults are for production; simulations draw smaller ones.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
+    /// Groups of keys that the cluster has from its beginning, numbered from 1.
+    pub keyspaces: u32,
     /// Time between two cuts, and between two attempts after a failure.
     pub cut_interval: Duration,
     /// Time between two published cuts while no request changes anything.
@@ -76,6 +78,7 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Limits {
         Limits {
+            keyspaces: 1,
             cut_interval: Duration::from_secs(1),
             idle_interval: Duration::from_secs(60),
             queued_cuts: 3600,

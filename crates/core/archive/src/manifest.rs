@@ -19,6 +19,9 @@ pub struct Manifest {
     pub uptime_ms: u64,
     /// The first manifest since the clock was last set back. From there on, times do not fall.
     pub era: u64,
+    /// The id of each member's data directory. A later cluster can have the same id and members.
+    #[serde(default)]
+    pub directories: BTreeMap<u64, u128>,
     pub streams: BTreeMap<u32, Stream>,
     pub spans: Vec<Span>,
     /// Each can be restored from `streams`.

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 /// Manifests that a search keeps for the next one.
 const CACHED_MANIFESTS: usize = 256;
+/// Damaged manifests at the end of the archive that a search passes over.
+const DAMAGED_HEADS_MAX: usize = 1000;
 
 /// The instant that an operator asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,8 +43,27 @@ impl Archive {
         Search::new(self).await?.extent().await
     }
 
+    /// If the newest manifests are damaged, the cuts before them are found, but not as the latest.
     pub async fn find(&self, target: &Target) -> Result<Point, Error> {
-        let mut search = Search::new(self).await?;
+        let damage = match Search::new(self).await {
+            Err(damage @ Error::Corrupt { .. }) if *target != Target::Latest => damage,
+            search => return self.find_in(search?, target).await,
+        };
+        let start = self.start().await?;
+        for number in (start..self.head_number().await?).rev().take(DAMAGED_HEADS_MAX) {
+            let search = match self.manifest(number).await {
+                Err(Error::Corrupt { .. } | Error::Missing { .. }) => continue,
+                head => Search::up_to(self, start, head?),
+            };
+            match self.find_in(search, target).await {
+                Err(Error::NoSuchPoint(_)) => break,
+                found => return found,
+            }
+        }
+        Err(damage)
+    }
+
+    async fn find_in(&self, mut search: Search<'_>, target: &Target) -> Result<Point, Error> {
         let Some(last) = search.head.last_cut else {
             return Err(Error::NoSuchPoint("the archive has no restorable cut yet".to_owned()));
         };
@@ -99,8 +120,12 @@ pub(crate) struct Search<'a> {
 
 impl Search<'_> {
     pub(crate) async fn new(archive: &Archive) -> Result<Search<'_>, Error> {
-        let (start, head) = (archive.start().await?, Arc::new(archive.head().await?));
-        Ok(Search { archive, start, cache: [(head.number, Arc::clone(&head))].into(), head })
+        Ok(Search::up_to(archive, archive.start().await?, archive.head().await?))
+    }
+
+    fn up_to(archive: &Archive, start: u64, head: Manifest) -> Search<'_> {
+        let head = Arc::new(head);
+        Search { archive, start, cache: [(head.number, Arc::clone(&head))].into(), head }
     }
 
     pub(crate) async fn manifest(&mut self, number: u64) -> Result<Arc<Manifest>, Error> {
@@ -113,8 +138,8 @@ impl Search<'_> {
         Ok(Arc::clone(&self.cache[&number]))
     }
 
-    /// The number of the first manifest that is late, or the one after the range. A damaged manifest
-    /// counts as late, so that it does not hide the cuts before it.
+    /// The number of the first manifest that is late, or the one after the range. A damaged
+    /// manifest counts as late, so that it does not hide the cuts before it.
     pub(crate) async fn first_late(
         &mut self,
         range: RangeInclusive<u64>,

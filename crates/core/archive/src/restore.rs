@@ -54,8 +54,8 @@ impl Replica<'_> {
 
 impl<'a> Restore<'a> {
     /// Restores the groups, and then calls `refound` to convert them for the new cluster. That must
-    /// come last, since it deletes the sessions that replay needs. An error of `on_progress` ends the
-    /// restore. After any error, the engine has to be discarded.
+    /// come last, since it deletes the sessions that replay needs. An error of `on_progress` ends
+    /// the restore. After any error, the engine has to be discarded.
     pub async fn run(
         &self,
         on_progress: &mut dyn FnMut(Progress) -> Result<(), Error>,
@@ -162,7 +162,9 @@ impl<'a> Restore<'a> {
                 for ToApply { position, content } in entries {
                     let unreadable = || missing_after(group, *applied);
                     let Content::Command(mut page) = content else { return Err(unreadable()) };
-                    let then = get_u64(&mut page).map_err(|_| unreadable())?.max(*time_ms);
+                    let then = get_u64(&mut page).map_err(|_| unreadable())?;
+                    // A clock that was ahead for a while must not expire keys.
+                    let then = then.min(self.point.cut.time_ms).max(*time_ms);
                     state.replay(self.engine, Duration::from_millis(then - *time_ms), page)?;
                     (*applied, *time_ms) = (position, then);
                 }

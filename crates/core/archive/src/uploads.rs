@@ -19,7 +19,8 @@ use store::{Engine, SnapshotReader, StoreFailure};
 use tasks::join::all;
 use tasks::{Host, SharedHost};
 
-/// Attempts at one piece of a base. After them, the coordinator orders the base from another member.
+/// Attempts at one piece of a base. After them, the coordinator orders the base from another
+/// member.
 const BASE_PIECE_ATTEMPTS: u32 = 30;
 
 #[derive(Clone, Serialize, Deserialize)]

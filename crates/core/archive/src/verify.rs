@@ -3,7 +3,7 @@
 //! Not here: replaying them and comparing hashes (`restore`).
 
 use crate::downloads::{BaseReader, LogReader};
-use crate::layout::MANIFESTS;
+use crate::layout::{EVENTS, MANIFESTS, MARKS, STARTS};
 use crate::restore::kind_of;
 use crate::{Archive, Base, Error, Manifest, Position};
 use std::collections::BTreeMap;
@@ -59,7 +59,26 @@ impl Archive {
             (verified.bases, verified.bytes) = (verified.bases + 1, verified.bytes + base.bytes);
             on_progress(verified);
         }
+        self.verify_small_objects().await?;
         Ok(Verified { cuts, ..verified })
+    }
+
+    /// They are read until they are deleted, so they need their keys even if they have expired.
+    async fn verify_small_objects(&self) -> Result<(), Error> {
+        let mut folders = vec![STARTS.to_owned()];
+        for series in [MARKS, EVENTS] {
+            folders.extend(self.list(series.root).await?.into_iter().map(|folder| folder.name));
+        }
+        for folder in folders {
+            for object in self.list(&folder).await? {
+                match self.read(&object.name).await {
+                    // Retention may be running.
+                    Ok(_) | Err(Error::Missing { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn verify_base(&self, base: &Base, kind: Option<Kind>) -> Result<(), Error> {

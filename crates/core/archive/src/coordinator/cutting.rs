@@ -44,7 +44,7 @@ impl QueuedCut {
 
 impl Coordinator<'_> {
     pub(super) async fn take_cuts(&self, gather: &Gather) {
-        let mut cutter = Cutter::default();
+        let mut cutter = Cutter::with_keyspaces(self.limits.keyspaces);
         let (mut taken, mut queued): (Option<QueuedCut>, Option<QueuedCut>) = (None, None);
         loop {
             let attempt = self.take_cut(&mut cutter, gather).await;

@@ -12,9 +12,9 @@ use crate::entries::Run;
 use crate::limits::{UPLOAD_TIMEOUT, UPLOADING_GROUPS};
 use crate::manifest::encode;
 use crate::uploads::{LogOrder, work};
-use crate::{Error, GroupAtCut, Leaderless, Manifest, Position, Span, layout};
+use crate::{Error, GroupAtCut, Leaderless, Position, Span, Stream, layout};
 use bytes::Bytes;
-use clocks::{GroupId, Monotonic};
+use clocks::{GroupId, Monotonic, NodeId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::{Content, ToApply};
@@ -42,11 +42,12 @@ impl Coordinator<'_> {
         let archive = self.archiver.archive();
         let (id, keys) = (archive.prepare(self.host.random()).await?, archive.keys.ids());
         let (identity, manifest) = (Identity { archive: id, keys }, archive.head().await?);
+        self.check_owner(&manifest).inspect_err(|_| self.state().head = None)?;
         Ok(Head { identity, manifest, since: self.host.now() })
     }
 
-    /// Returns once the archive has another head: a second coordinator was faster, or the store has
-    /// lost its content.
+    /// Returns once the archive has another head: a second coordinator was faster, the store has
+    /// lost its content, or the cluster was set back.
     async fn continue_from(&self, first: Arc<Head>) {
         let (mut head, mut batch, mut checked) = (Arc::clone(&first), Batch::new(), first.since);
         let before = self.state().head.replace(Arc::clone(&head));
@@ -55,7 +56,10 @@ impl Coordinator<'_> {
         }
         loop {
             if batch.is_empty() {
-                batch = self.next_batch(&first.manifest).await;
+                batch = self.next_batch(&first).await;
+                if let Some(cut) = batch.front().filter(|it| self.is_behind(it, &first.manifest)) {
+                    return self.begin_anew(&head, cut).await;
+                }
             }
             let since = self.host.now();
             if since.since(checked) >= self.limits.upload_time {
@@ -64,7 +68,7 @@ impl Coordinator<'_> {
                 }
                 checked = since;
             }
-            let mut draft = Draft::after(&head.manifest, since.since(head.since));
+            let mut draft = self.draft_after(&head, since);
             let uploaded = self.upload(&head.identity, &mut draft, &mut batch).await;
             let is_uploaded = self.outcome(Activity::Uploading, uploaded).is_some();
             let newest = self.add_bases_and_cuts(&mut draft, &mut batch);
@@ -82,11 +86,36 @@ impl Coordinator<'_> {
         }
     }
 
-    /// Waits for cuts that are not older than `first`. Returns none while no cut can be taken.
-    async fn next_batch(&self, first: &Manifest) -> Batch {
+    fn draft_after(&self, head: &Head, now: Monotonic) -> Draft {
+        let mut draft = Draft::after(&head.manifest, now.since(head.since));
+        if let Ok(directories) = self.directories() {
+            draft.manifest.directories = directories;
+        }
+        draft
+    }
+
+    /// The cluster has lost what the archive has. Earlier cuts stay, and all streams go on here.
+    async fn begin_anew(&self, head: &Head, queued: &QueuedCut) {
+        tracing::warn!("archive: the cluster was set back, so all groups get new bases");
+        let mut draft = self.draft_after(head, self.host.now());
+        let empty = Stream { epoch: draft.manifest.number, ..Stream::default() };
+        let of_group = |(group, at): (&u32, &GroupAtCut)| {
+            (*group, Stream { kind: at.kind, end: at.position, ..empty.clone() })
+        };
+        draft.manifest.streams = queued.cut.groups.iter().map(of_group).collect();
+        let leaderless = self.archiver.settings.leaderless.as_ref().zip(queued.version.clone());
+        draft.manifest.streams.extend(leaderless.map(|(state, version)| {
+            (state.group().0, Stream { kind: state.kind(), version, ..empty })
+        }));
+        draft.manifest.is_in_gap = true;
+        self.create(head, &draft).await;
+    }
+
+    /// Waits for cuts, and drops those that another coordinator has overtaken before `first` was
+    /// read. Returns none while no cut can be taken.
+    async fn next_batch(&self, first: &Head) -> Batch {
         let is_old = |queued: &mut QueuedCut| {
-            let end = |group| first.streams.get(group).map(|stream| stream.end);
-            queued.cut.groups.iter().any(|(group, at)| Some(at.position) < end(group))
+            queued.begun <= first.since && self.is_behind(queued, &first.manifest)
         };
         loop {
             let mut batch = Batch::new();
@@ -181,14 +210,32 @@ impl Coordinator<'_> {
         orders
     }
 
-    /// Asks the group's leader, and then the others: a new leader's log may begin too late.
+    /// A member that misses a call may have the entries, so they count as lost only after some
+    /// rounds. But one that stays down or behind must not keep the group from getting a new base.
     async fn order_log(&self, order: &LogOrder) -> Result<Uploaded, Error> {
-        let leader = leader_of(self.host, order.group);
         let mut candidates = members(self.host)?;
+        for _ in 1..TOLERATED_INTERVALS {
+            let uploaded = self.ask_in_turn(order, &mut candidates).await?;
+            if uploaded.is_some() || candidates.is_empty() {
+                return Ok(uploaded);
+            }
+            self.host.pause(self.limits.cut_interval).await;
+        }
+        self.ask_in_turn(order, &mut candidates).await
+    }
+
+    /// Asks the group's leader, and then the others: a new leader's log may begin too late. Leaves
+    /// those in `candidates` that may still have the entries.
+    async fn ask_in_turn(
+        &self,
+        order: &LogOrder,
+        candidates: &mut Vec<NodeId>,
+    ) -> Result<Uploaded, Error> {
+        let leader = leader_of(self.host, order.group);
         candidates.sort_by_key(|member| Ok(*member) != leader);
         candidates.retain(|member| order.through.is_some() || Ok(*member) == leader);
         let (upload, mut result) = (Call::UploadLog(order.clone()), leader.clone().map(|_| None));
-        for member in candidates {
+        for member in std::mem::take(candidates) {
             let calling = call(self.host, member, &upload, UPLOAD_TIMEOUT);
             match first_of(calling, async { Err(self.unreachable(member).await) }).await {
                 Ok((Answer::Uploaded(spans), inline)) if continues(order, &spans, &inline) => {
@@ -197,8 +244,7 @@ impl Coordinator<'_> {
                 Ok((Answer::EntriesLost, _)) => {}
                 Ok((Answer::UploadFailed(why), _)) => result = Err(Error::Unavailable(why)),
                 Ok(_) => result = result.and(Err(unexpected())),
-                // A member that is down or behind must not keep the group from getting a new base.
-                Err(_) if Ok(member) != leader => {}
+                Err(_) if Ok(member) != leader => candidates.push(member),
                 Err(error) => result = result.and(Err(error)),
             }
         }

@@ -17,7 +17,8 @@ const MISSED_REPORTS_MAX: u32 = 2;
 
 impl Coordinator<'_> {
     pub(super) async fn report(&self) {
-        // How far each member's clock is ahead of this one's. At first, the last coordinator's word.
+        // How far each member's clock is ahead of this one's. At first, the last coordinator's
+        // word.
         let (mut skews, mut median) = (BTreeMap::new(), self.archiver.state().clock_offset_ms);
         loop {
             let next = self.host.now().after(self.limits.cut_interval);
@@ -78,7 +79,7 @@ impl Coordinator<'_> {
                 }
                 Err(Error::Failed(problem)) => problems.push(problem),
                 _ => {
-                    drop(state.missed_reports.insert(member, missed.get(&member).unwrap_or(&0) + 1))
+                    state.missed_reports.insert(member, missed.get(&member).unwrap_or(&0) + 1);
                 }
             }
             state.is_key_agreed &= key == Some(self.archiver.archive().keys.writing().id);
