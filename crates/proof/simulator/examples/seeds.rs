@@ -4,7 +4,7 @@
 //! `quorate sim` does, with the whole table of marks. With features, every seed exercises these and
 //! no others. Of several seeds, only those that fail are listed.
 
-use simulator::{Feature, Options, Profile, ThresholdChoice, run_seeds};
+use simulator::{Feature, FeatureDraw, Options, Profile, ThresholdChoice, run_seeds};
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -19,8 +19,8 @@ fn main() {
     let named = |name: &String| Feature::all().find(|one| format!("{one:?}") == *name);
     let features = arguments.get(3..).filter(|names| !names.is_empty());
     let features = features.map(|names| names.iter().filter_map(named).collect());
-    let thresholds = ThresholdChoice::Drawn;
-    let options = Options { profile, features, thresholds, ..Options::default() };
+    let (thresholds, draw) = (ThresholdChoice::Drawn, FeatureDraw::All);
+    let options = Options { profile, features, thresholds, draw, ..Options::default() };
     let totals = run_seeds(from..to, &options, |report| {
         if report.violation.is_some() || to == from + 1 {
             println!("{report}");

@@ -35,6 +35,14 @@ pub(crate) trait Client {
         false
     }
 
+    /// Whether it sends each request to another member than the last one.
+    fn roams(&self) -> bool {
+        false
+    }
+
+    /// All of its connections are closed, and it has lost nothing that was acknowledged.
+    fn on_reconnected(&mut self) {}
+
     /// It goes on at another member, which knows nothing of what the last one did for it.
     fn on_elsewhere(&mut self, _: &mut Judges) {}
 

@@ -17,6 +17,17 @@ pub struct Feature {
     chance: Chance,
     /// Whether it brings requests of its own, many a second.
     pub(crate) is_busy: bool,
+    /// The narrowest draw that has it.
+    draw: FeatureDraw,
+}
+
+/// Which features a seed draws from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FeatureDraw {
+    /// Those of recorded seeds, which keep their runs when a feature is added.
+    Recorded,
+    /// All, as in `quorate sim`.
+    All,
 }
 
 impl Feature {
@@ -49,7 +60,13 @@ const OF_THE_CLUSTER: &[Feature] = &[
 impl Feature {
     /// A feature that so many seeds in a hundred draw.
     pub(crate) const fn new(number: u64, name: &'static str, percent: u32) -> Feature {
-        Feature { number, name, chance: Chance::percent(percent), is_busy: false }
+        let (chance, draw) = (Chance::percent(percent), FeatureDraw::Recorded);
+        Feature { number, name, chance, is_busy: false, draw }
+    }
+
+    /// The same, but recorded seeds do not draw it.
+    pub(crate) const fn late(self) -> Feature {
+        Feature { draw: FeatureDraw::All, ..self }
     }
 
     /// The same, with many requests a second.
@@ -64,8 +81,10 @@ impl Feature {
     }
 
     /// Those that a seed exercises.
-    pub(crate) fn draw(seed: Seed) -> BTreeSet<Feature> {
-        let is_drawn = |one: &Feature| seed.stream("feature", one.number).chance(one.chance);
+    pub(crate) fn draw(seed: Seed, among: FeatureDraw) -> BTreeSet<Feature> {
+        let is_drawn = |one: &Feature| {
+            one.draw <= among && seed.stream("feature", one.number).chance(one.chance)
+        };
         let mut drawn: BTreeSet<Feature> = Feature::all().filter(is_drawn).collect();
         WORKLOADS.iter().for_each(|workload| workload.reconcile(&mut drawn));
         drawn

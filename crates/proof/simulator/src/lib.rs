@@ -23,7 +23,7 @@ pub use determinism::Instant;
 pub use faults::fault_kind::FaultKind;
 pub use faults::fault_schedule::{FaultSchedule, ScheduledFault};
 pub use faults::mutant::Mutant;
-pub use feature::Feature;
+pub use feature::{Feature, FeatureDraw};
 pub use mark::{Mark, Marks, UNREACHED};
 pub use mutants::{
     Assertions, Bug, COMPILED_IN as PLANTED_BUGS_COMPILED_IN, Crossings, Threshold, Thresholds,

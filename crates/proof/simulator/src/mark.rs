@@ -452,6 +452,24 @@ marks! {
     DocumentCompacted,
     /// An editor brought edits that it had made without a connection.
     OfflineEditsMerged,
+    /// A client took a consistent cut.
+    CutTaken,
+    /// The archive published a cut.
+    CutArchived,
+    /// A cut was restored beside the cluster, and checked.
+    CutRestored,
+    /// The cluster was replaced by one that is restored to a cut.
+    RestoredToCut,
+    /// A group got a newer base in the archive.
+    BaseReplaced,
+    /// The archive lost a part of a log.
+    ArchiveGap,
+    /// Retention deleted an object.
+    ArchiveExpired,
+    /// An operation met an outage of the object store.
+    StoreAway,
+    /// An operation on the object store took effect, but failed for its caller.
+    StoreAnswerLost,
 }
 
 impl Mark {

@@ -25,6 +25,8 @@ pub enum Profile {
     /// Groups are founded in every seed, and members replaced, so that in the end no founder of the
     /// cluster may be left.
     Founding,
+    /// Every seed has an archive, and is restored to one of its cuts.
+    Archive,
     /// Monotonic clocks differ in rate by more than the bound that leases rely on.
     BeyondClockBound,
     /// Disks acknowledge a sync before anything is durable, and all machines lose power together.
@@ -33,12 +35,13 @@ pub enum Profile {
 
 impl Profile {
     /// All of them, with the names that people give them.
-    pub const ALL: [(&'static str, Profile); 7] = [
+    pub const ALL: [(&'static str, Profile); 8] = [
         ("calm", Profile::Calm),
         ("swarm", Profile::Swarm),
         ("hostile", Profile::Hostile),
         ("wan", Profile::Wan),
         ("founding", Profile::Founding),
+        ("archive", Profile::Archive),
         ("beyond-clock-bound", Profile::BeyondClockBound),
         ("lying-fsync", Profile::LyingFsync),
     ];
@@ -51,6 +54,10 @@ impl Profile {
 
     /// Adds what every seed exercises in such a world.
     pub(crate) fn add_features(self, features: &mut BTreeSet<Feature>) {
+        if self == Profile::Archive {
+            features.extend([Feature::ARCHIVE, Feature::POINT_IN_TIME]);
+            features.remove(&Feature::RESTORES);
+        }
         if self != Profile::Founding {
             return;
         }
@@ -64,12 +71,13 @@ impl Profile {
 
     pub(crate) fn shape(self, swarm: &mut Swarm) {
         match self {
-            Profile::Swarm | Profile::Founding => {}
+            Profile::Swarm | Profile::Founding | Profile::Archive => {}
             Profile::Calm => {
                 // What a feature is made of stays.
                 let is_planned =
                     |kind: &FaultKind| matches!(kind, FaultKind::Upgrade | FaultKind::Replacement);
                 swarm.faults.retain(|kind, _| is_planned(kind));
+                swarm.archive.iter_mut().for_each(|archive| archive.calm());
             }
             Profile::Hostile => {
                 for kind in FaultKind::ALL {

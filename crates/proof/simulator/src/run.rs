@@ -6,7 +6,7 @@
 use crate::cluster::world::{Plan, World};
 use crate::faults::fault_schedule::FaultSchedule;
 use crate::faults::mutant::Mutant;
-use crate::feature::Feature;
+use crate::feature::{Feature, FeatureDraw};
 use crate::profile::Profile;
 use crate::report::seed_report::{Failure, SeedReport, Totals};
 use crate::report::trace_stream::{Listener, TRACE_VERSION, TraceEvent};
@@ -49,6 +49,8 @@ pub struct Options {
     pub witnesses: Witnesses,
     /// What to exercise; none: what the seed draws.
     pub features: Option<BTreeSet<Feature>>,
+    /// What the seed draws from, without `features`.
+    pub draw: FeatureDraw,
     /// What goes wrong, as far as it did in an earlier run; none: what the seed draws.
     pub faults: Option<FaultSchedule>,
     /// Which thresholds are shrunk.
@@ -72,6 +74,7 @@ impl Default for Options {
             assertions: Assertions::On,
             witnesses: Witnesses::All,
             features: None,
+            draw: FeatureDraw::Recorded,
             faults: None,
             thresholds: ThresholdChoice::Production,
             profile: Profile::default(),
@@ -102,7 +105,7 @@ fn run(seed: u64, options: &Options, listener: Option<Listener>) -> SeedReport {
     let mut features = match (&options.features, options.mutant) {
         (Some(features), _) => features.clone(),
         (None, Some(mutant)) => mutant.features().iter().copied().collect(),
-        (None, None) => Feature::draw(Seed(seed)),
+        (None, None) => Feature::draw(Seed(seed), options.draw),
     };
     options.profile.add_features(&mut features);
     for feature in features {

@@ -16,6 +16,7 @@ use crate::faults::rolling_upgrade::{LEVEL, OLD_LEVELS};
 use crate::feature::Feature;
 use crate::workloads;
 use crate::workloads::WORKLOADS;
+use crate::workloads::backups::settings::ArchiveProfile;
 use clocks::{ClockBound, GroupId, NodeId, Term};
 use cluster::Member;
 use determinism::{Chance, MICROSECOND, MILLISECOND, Rng, SECOND, Seed};
@@ -64,6 +65,8 @@ pub(crate) struct Swarm {
     pub(crate) ambushes: AmbushProfile,
     /// Which coups are plotted.
     pub(crate) plots: Vec<Plot>,
+    /// The continuous backup, if there is one.
+    pub(crate) archive: Option<ArchiveProfile>,
 }
 
 /// Elections, leases and clocks.
@@ -189,6 +192,7 @@ impl Swarm {
             faults: draw_faults(rng),
             ambushes: AmbushProfile::default(),
             plots: Plot::ALL.to_vec(),
+            archive: None,
         }
     }
 
@@ -313,6 +317,7 @@ impl Swarm {
                 retained_entries: sizes.retained_entries,
                 retained_bytes: sizes.retained_bytes,
                 away_log_bytes: sizes.away_log_bytes,
+                archive_log_bytes: self.archive.as_ref().map_or(0, |archive| archive.log_bytes),
                 flush_bytes: sizes.flush_bytes,
                 apply_batch_bytes: sizes.apply_batch_bytes,
                 unapplied_bytes: sizes.unapplied_bytes,

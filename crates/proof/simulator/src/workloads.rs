@@ -5,6 +5,7 @@
 //! anything else in `World::workloads`. `redis` is a short example.
 
 mod available;
+pub(crate) mod backups;
 pub(crate) mod files;
 mod jobs;
 mod keys;
@@ -53,6 +54,7 @@ pub(crate) const WORKLOADS: &[&dyn Workload] = &[
     &jobs::Jobs,
     &slots::Slots,
     &files::Files,
+    &backups::Backups,
 ];
 
 /// A service in the simulator. Most need only the first four methods and `check_final`.
@@ -99,6 +101,12 @@ pub(crate) trait Workload {
 
     /// A member has become the leader of a group.
     fn on_elected(&self, _: &mut World, _: GroupId, _: Term) {}
+
+    /// A log machine has published its marks (`Process::leased_reads`). Its effects come next.
+    fn on_log_marks(&self, _: &mut World, _: Slot) {}
+
+    /// The groups are restored to this cut and converted for a new cluster, which has not started.
+    fn on_refounded(&self, _: &mut World, _: &archive::Cut) {}
 
     /// A request is about to reach a member's core. A planted bug may change it.
     fn on_request(&self, _: &mut World, _: Origin, _: &mut replica::Request) {}

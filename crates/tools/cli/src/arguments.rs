@@ -273,8 +273,8 @@ pub struct SimOptions {
     /// Nodes of every cluster, 3 to 5 [default: chosen by the seed].
     #[arg(long, value_parser = parse_nodes)]
     pub nodes: Option<usize>,
-    /// Kind of faults: calm, swarm, hostile, wan or founding. beyond-clock-bound and lying-fsync
-    /// exceed what the guarantees cover; these runs must find a violation.
+    /// Kind of faults: calm, swarm, hostile, wan, founding or archive. beyond-clock-bound and
+    /// lying-fsync exceed what the guarantees cover; these runs must find a violation.
     #[arg(long, value_parser = parse_profile, default_value = "swarm")]
     pub profile: Profile,
     /// Exercise only these features, such as Available,Documents, and with few etcd clients

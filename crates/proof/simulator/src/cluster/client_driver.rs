@@ -46,6 +46,10 @@ impl ClientState {
         self.client.on_restored();
     }
 
+    pub(crate) fn reconnect(&mut self) {
+        self.client.on_reconnected();
+    }
+
     /// Whether it waits for nothing.
     pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_none()
@@ -224,6 +228,9 @@ impl World {
         let now = self.heap.now();
         let state = &mut self.clients[index];
         let pending = state.pending.take().expect("it waits for something");
+        if state.client.roams() {
+            state.slot = (state.slot + 1) % self.nodes.len();
+        }
         let span = Span { asked: pending.asked, answered: now };
         let checked = state.client.on_response(response, span, &mut self.judges);
         let pause = state.client.pause(now);

@@ -31,8 +31,8 @@ pub(crate) enum Origin {
     Client(usize),
     /// Code of a workload, on behalf of a client.
     Call,
-    /// The member's own work.
-    Background,
+    /// The own work of the member in this slot.
+    Background(Slot),
 }
 
 impl World {

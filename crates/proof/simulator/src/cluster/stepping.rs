@@ -107,6 +107,7 @@ impl World {
         let process = self.process(slot);
         process.stage = Stage::Drain;
         process.leased_reads = process.log.marks().collect();
+        WORKLOADS.iter().for_each(|workload| workload.on_log_marks(self, slot));
         while let Some(effect) = self.process(slot).log.poll() {
             let step = self.process(slot).footprints.of_log(&effect);
             self.on_log_effect(slot, effect);

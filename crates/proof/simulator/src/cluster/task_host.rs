@@ -4,6 +4,7 @@
 //! two waits no time passes. Any task can end at any wait: a client leaves, a process dies.
 
 mod member_calls;
+pub(crate) mod world_link;
 
 use crate::client::{Response, Sent};
 use crate::cluster::front_end::Origin;
@@ -54,8 +55,21 @@ enum Done {
 pub(crate) struct SimulatedHost {
     engine: Arc<RoutedEngine>,
     state: Mutex<State>,
-    /// Without it, the member takes no part in calls between members.
-    answering: OnceLock<Answering>,
+    /// By channel. Without it, the member takes no part in those calls between members.
+    answering: [OnceLock<Answering>; 2],
+}
+
+/// Whose calls a task makes and answers. Tables work without calls in some worlds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Channel {
+    Services,
+    Backups,
+}
+
+impl Channel {
+    fn of(call: &[u8]) -> Channel {
+        if call.first() == Some(&archive::CALL) { Channel::Backups } else { Channel::Services }
+    }
 }
 
 /// How a member answers calls.
@@ -87,7 +101,7 @@ impl SimulatedHost {
 
 /// The host, as those have it that keep it.
 #[derive(Clone)]
-struct Handle(Arc<SimulatedHost>);
+struct Handle(Arc<SimulatedHost>, Channel);
 
 /// The future of a wait.
 struct Wait {
@@ -112,6 +126,10 @@ impl Future for Wait {
 }
 
 impl Handle {
+    fn answering(&self) -> Option<&Answering> {
+        self.0.answering[self.1 as usize].get()
+    }
+
     fn wait(&self, order: Order) -> Wait {
         Wait { host: Arc::clone(&self.0), order: Some(order), id: 0 }
     }
@@ -123,7 +141,7 @@ impl Handle {
 
     /// Begins to answer a call.
     fn called(&self, content: Bytes) -> Pending<Option<Bytes>> {
-        match self.0.answering.get() {
+        match self.answering() {
             Some(answering) => (answering.answer)(Arc::new(self.clone()), content),
             None => Box::pin(std::future::ready(None)),
         }
@@ -170,15 +188,15 @@ impl Host for Handle {
     }
 
     fn member(&self) -> NodeId {
-        self.0.answering.get().map_or(NodeId(0), |answering| answering.member)
+        self.answering().map_or(NodeId(0), |answering| answering.member)
     }
 
     fn leader(&self, group: GroupId) -> Option<NodeId> {
-        self.0.answering.get().and(self.0.state().leaders.get(&group).copied())
+        self.answering().and(self.0.state().leaders.get(&group).copied())
     }
 
     fn call(&self, member: NodeId, content: Bytes) -> Pending<Option<Bytes>> {
-        if member == self.member() || self.0.answering.get().is_none() {
+        if member == self.member() || self.answering().is_none() {
             return self.called(content);
         }
         let wait = self.wait(Order::Call(member, content));
@@ -255,6 +273,9 @@ pub(crate) struct Tasks {
     news: BTreeMap<WaitId, (GroupId, LogIndex)>,
     jobs: BTreeMap<WaitId, Job>,
     answers: member_calls::Answers,
+    /// Those who wait for this process to answer a call of a backup.
+    backup_callers: Vec<member_calls::Caller>,
+    pub(crate) link: world_link::WorldLink,
     /// The terms in which the member leads.
     pub(crate) led: BTreeMap<GroupId, Term>,
     /// Groups that are read at another member.
@@ -277,7 +298,7 @@ impl Tasks {
             done: BTreeMap::new(),
         };
         let engine = Arc::new(RoutedEngine::new(Arc::new(engine.clone())));
-        let answering = OnceLock::new();
+        let answering = Default::default();
         Tasks {
             host: Arc::new(SimulatedHost { engine, state: Mutex::new(state), answering }),
 
@@ -289,17 +310,29 @@ impl Tasks {
             news: BTreeMap::new(),
             jobs: BTreeMap::new(),
             answers: member_calls::Answers::default(),
+            backup_callers: Vec::new(),
+            link: world_link::WorldLink::default(),
             led: BTreeMap::new(),
             routed: BTreeSet::new(),
         }
     }
 
     pub(crate) fn host(&self) -> SharedHost {
-        Arc::new(self.handle())
+        Arc::new(self.handle(Channel::Services))
     }
 
-    fn handle(&self) -> Handle {
-        Handle(Arc::clone(&self.host))
+    /// The host of cuts and of the archive.
+    pub(crate) fn backup_host(&self) -> SharedHost {
+        Arc::new(self.handle(Channel::Backups))
+    }
+
+    fn handle(&self, channel: Channel) -> Handle {
+        Handle(Arc::clone(&self.host), channel)
+    }
+
+    /// The flow of the task that was begun last.
+    pub(crate) fn newest_flow(&self) -> replica::FlowId {
+        replica::FlowId(!self.begun)
     }
 
     /// From now on the tasks of this member call other members, and answer their calls.
@@ -308,7 +341,20 @@ impl Tasks {
         member: NodeId,
         answer: impl Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync + 'static,
     ) {
-        let set = self.host.answering.set(Answering { member, answer: Box::new(answer) });
+        self.answer_on(Channel::Services, Answering { member, answer: Box::new(answer) });
+    }
+
+    /// The same for the calls of backups.
+    pub(crate) fn answer_backups(
+        &self,
+        member: NodeId,
+        answer: impl Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync + 'static,
+    ) {
+        self.answer_on(Channel::Backups, Answering { member, answer: Box::new(answer) });
+    }
+
+    fn answer_on(&self, channel: Channel, answering: Answering) {
+        let set = self.host.answering[channel as usize].set(answering);
         assert!(set.is_ok(), "a member has one handler of calls");
     }
 
@@ -379,7 +425,7 @@ impl World {
     fn begin_task(&mut self, slot: Slot, task: Task, client: Option<usize>, lifetime: Lifetime) {
         let tasks = &mut self.process(slot).tasks;
         tasks.begun += 1;
-        let (id, origin) = (tasks.begun, client.map_or(Origin::Background, |_| Origin::Call));
+        let (id, origin) = (tasks.begun, client.map_or(Origin::Background(slot), |_| Origin::Call));
         tasks.running.insert(id, Running { task, client, origin, lifetime, is_scheduled: false });
         self.schedule_task(slot, id);
     }
@@ -462,6 +508,7 @@ impl World {
             }
         }
         self.send_answers(slot);
+        self.run_linked_operations(slot);
         self.schedule_woken(slot);
     }
 

@@ -42,6 +42,11 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
+    /// A new cluster begins with the converted state of this one.
+    pub(crate) fn refounded(&mut self) {
+        *self = Witness { elections: self.elections, level: self.level, ..Witness::default() };
+    }
+
     /// A process starts anew.
     pub(crate) fn restarted(&mut self, slot: Slot) {
         self.handed.retain(|(other, _), _| *other != slot);

@@ -122,6 +122,8 @@ pub struct Plan {
 /// What a run has done so far.
 #[derive(Default)]
 pub(crate) struct Counts {
+    /// Events that have begun.
+    pub(crate) events: u64,
     /// Numbers given to requests.
     pub(crate) requests: u64,
     pub(crate) operations: u64,
@@ -139,6 +141,8 @@ pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) phase: Phase,
 
+    /// The id of the cluster. A restore to a cut gives it another one.
+    pub(crate) cluster: u64,
     pub(crate) groups: Vec<GroupId>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) network: Network,
@@ -177,6 +181,7 @@ impl World {
             rng: seed.stream("world", 0),
             plan: options.plan,
             phase: Phase::Safety,
+            cluster: 1,
             groups: nodes[0].config.groups.iter().map(|(group, _)| *group).collect(),
             network: Network::new(nodes.len(), swarm.network.clone(), seed.stream("network", 0)),
             deferred: nodes.iter().map(|_| Vec::new()).collect(),
@@ -244,10 +249,16 @@ impl World {
 
     pub(crate) fn go_until(&mut self, end: Instant) {
         while self.phase != Phase::Over && self.heap.now() < end {
-            let event = self.heap.next_event().expect("the end is scheduled");
-            self.trace.number(self.heap.now().0);
-            self.dispatch(event);
+            self.step();
         }
+    }
+
+    /// Runs the next event.
+    pub(crate) fn step(&mut self) {
+        self.counts.events += 1;
+        let event = self.heap.next_event().expect("the end is scheduled");
+        self.trace.number(self.heap.now().0);
+        self.dispatch(event);
     }
 
     fn dispatch(&mut self, event: Event) {
@@ -447,6 +458,7 @@ impl World {
     pub(crate) fn crash(&mut self, slot: Slot, crash: Crash) {
         let now = self.heap.now();
         self.observe(|| TraceEvent::Crash { node: slot, power_loss: crash == Crash::PowerLoss });
+        self.fail_backup_calls(slot);
         let kept = match self.nodes[slot].engine.unflushed() {
             0 => 0,
             unflushed if self.fault_rng.flip() => self.fault_rng.index(unflushed + 1),

@@ -37,6 +37,7 @@ impl World {
             Feature::JOBS,
             Feature::SLOTS,
             Feature::FILES,
+            Feature::ARCHIVE,
         ];
         let founds = founding.iter().any(|feature| self.swarm.features.contains(feature));
         let members = self.nodes.len() - self.swarm.spares;

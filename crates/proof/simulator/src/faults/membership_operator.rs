@@ -50,9 +50,13 @@ pub(crate) struct Tenants {
 impl Tenants {
     /// The founders in the first machines, and spare ones.
     pub(crate) fn new(founders: usize, machines: usize) -> Tenants {
-        let member = |slot: usize| (slot < founders).then(|| NodeId(slot as u64 + 1));
-        let members = (0..machines).map(member).collect();
-        Tenants { members, next_id: machines as u64 + 1, ..Tenants::default() }
+        Tenants::of(&(1..=founders as u64).map(NodeId).collect::<Vec<_>>(), machines)
+    }
+
+    /// The same for founders with these consecutive ids.
+    pub(crate) fn of(founders: &[NodeId], machines: usize) -> Tenants {
+        let members = (0..machines).map(|slot| founders.get(slot).copied()).collect();
+        Tenants { members, next_id: founders[0].0 + machines as u64, ..Tenants::default() }
     }
 
     fn slot_of(&self, id: NodeId) -> Option<Slot> {

@@ -13,7 +13,7 @@ use crate::faults::mutant_worlds::{coups, shape_for};
 use crate::faults::slot_worlds;
 use crate::feature::Feature;
 use crate::swarm::Swarm;
-use crate::workloads::redis;
+use crate::workloads::{backups, redis};
 use determinism::{Chance, MILLISECOND, SECOND};
 use mutants::Bug;
 
@@ -69,8 +69,9 @@ const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
 
 impl Mutant {
     /// Features that must be on for the bug to show.
-    pub(crate) const fn features(self) -> &'static [Feature] {
+    pub(crate) fn features(self) -> &'static [Feature] {
         match self {
+            Mutant::Core(bug) if backups::settings::BUGS.contains(&bug) => &[Feature::ARCHIVE],
             Mutant::OldBuildLies => &[Feature::ROLLING_UPGRADE],
             Mutant::CorrectedAtOnce => &[Feature::ROLLING_UPGRADE, Feature::FOUNDING],
             Mutant::Core(Bug::LastCopyLeft) => &[Feature::OPERATOR, Feature::FOUNDING],
@@ -150,7 +151,8 @@ impl Mutant {
 
     /// All of them.
     pub fn all() -> impl Iterator<Item = Mutant> {
-        Mutant::OF_THE_WORLD.into_iter().chain(Bug::ALL.map(Mutant::Core))
+        let of_the_core = Bug::ALL.into_iter().chain(backups::settings::BUGS);
+        Mutant::OF_THE_WORLD.into_iter().chain(of_the_core.map(Mutant::Core))
     }
 
     const OF_THE_WORLD: [Mutant; 20] = [
@@ -203,6 +205,9 @@ impl Mutant {
                 swarm.scheduling.stall = Chance(1_000);
                 swarm.scheduling.mean_stall = 500 * MILLISECOND;
                 swarm.clients.timeout = 1_500 * MILLISECOND;
+            }
+            Mutant::Core(bug) if swarm.archive.is_some() => {
+                backups::settings::shape_for(bug, swarm)
             }
             Mutant::Core(bug) if !slot_worlds::features(bug).is_empty() => {
                 slot_worlds::shape_for(bug, swarm);

@@ -4,8 +4,11 @@
 //! (`gossip_host`), which reach other members over the cluster's links (`questions`). The judge
 //! follows each batch that a keeper syncs.
 //!
-//! Not here: damaged journals and their salvage, and backups. Tests with real processes have them.
+//! Not here: damaged journals and their salvage, and backup files. Tests with real processes have
+//! them.
 
+pub(super) mod archived_copy;
+pub(super) mod archiving;
 mod clients;
 mod documents;
 mod gossip_host;

@@ -113,6 +113,10 @@ impl Workload for Slots {
         judges.workloads.of::<ShadowGroups>().apply(committed, &mut judges.marks)
     }
 
+    fn on_refounded(&self, world: &mut World, cut: &archive::Cut) {
+        world.judges.of::<ShadowGroups>().refound(cut);
+    }
+
     /// Every move has ended, and every key with a deadline has expired.
     fn is_settled(&self, world: &mut World) -> bool {
         if !world.swarm.features.contains(&Feature::SLOTS) {

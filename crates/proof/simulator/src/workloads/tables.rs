@@ -129,7 +129,7 @@ impl Workload for Tables {
 
     /// Notes that a member ends a transaction whose client did not do it.
     fn on_request(&self, world: &mut World, origin: Origin, request: &mut replica::Request) {
-        if let (Origin::Background, Ask::Write(command)) = (origin, &request.ask)
+        if let (Origin::Background(_), Ask::Write(command)) = (origin, &request.ask)
             && matches!(command.of(), Some(rows::Command::Decide { at: None, .. }))
         {
             world.marks.reach(Mark::LeftoverFinished);

@@ -1,7 +1,7 @@
 //! Tallies: groups of a kind that only simulated clusters have are founded, and count.
 
 mod founding_client;
-mod tally_machine;
+pub(super) mod tally_machine;
 
 use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;

@@ -173,7 +173,7 @@ impl Workload for Topics {
             {
                 acknowledge_early(world, client, request.group, appends[0].partition)
             }
-            (Origin::Background, Some(topics::Command::EndTransaction(_))) => {
+            (Origin::Background(_), Some(topics::Command::EndTransaction(_))) => {
                 world.marks.reach(Mark::TransactionAbandoned)
             }
             _ => {}

@@ -263,6 +263,22 @@ macro_rules! recorded {
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =
                 Mutant::Core(Bug::StaleReaderReused), 0, "a snapshot holds what was committed";
+            fn a_release_before_all_hold_is_caught() =
+                Mutant::Core(Bug::CutReleasedEarly), 0, "a cut is one instant";
+            fn a_cut_beyond_its_hold_is_caught() =
+                Mutant::Core(Bug::CutPastHold), 0, "a cut is one instant";
+            fn a_cut_without_a_new_group_is_caught() =
+                Mutant::Core(Bug::CutGroupsUnchecked), 3, "a cut has all groups";
+            fn an_uncommitted_entry_in_the_archive_is_caught() =
+                Mutant::Core(Bug::UncommittedArchived), 0, "a backup holds only committed entries";
+            fn a_manifest_before_its_pieces_is_caught() =
+                Mutant::Core(Bug::ManifestBeforePieces), 0, "a manifest names only what exists";
+            fn a_log_released_before_it_is_archived_is_caught() =
+                Mutant::Core(Bug::UnarchivedLogReleased), 0, "logs are kept for the archive";
+            fn refounding_before_replay_is_caught() =
+                Mutant::Core(Bug::RefoundBeforeReplay), 0, "every kept cut can be restored";
+            fn retention_that_deletes_a_needed_base_is_caught() =
+                Mutant::Core(Bug::NeededBaseExpired), 0, "every kept cut can be restored";
         }
     };
 }

@@ -12,8 +12,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use simulator::{
-    Listener, Options, Profile, Recording, SeedReport, ThresholdChoice, Totals, failure_page,
-    run_seed, run_seed_heard, shrink, to_json,
+    FeatureDraw, Listener, Options, Profile, Recording, SeedReport, ThresholdChoice, Totals,
+    failure_page, run_seed, run_seed_heard, shrink, to_json,
 };
 
 use super::Failure;
@@ -48,7 +48,7 @@ pub(super) fn run(options: &SimOptions) -> Result<(), Failure> {
     };
     let mut how = Options { profile: options.profile, nodes: options.nodes, ..Options::default() };
     if !how.profile.is_beyond_promises() {
-        how.thresholds = ThresholdChoice::Drawn;
+        (how.thresholds, how.draw) = (ThresholdChoice::Drawn, FeatureDraw::All);
     }
     if !options.features.is_empty() {
         how.features = Some(options.features.iter().copied().collect());

@@ -4,7 +4,7 @@
 //! while its link is blocked, and is lost after a while. So a call can arrive after its caller has
 //! given up, and after a later one.
 
-use super::{Done, WaitId};
+use super::{Channel, Done, WaitId};
 use crate::cluster::network::Slot;
 use crate::cluster::world::{Phase, World};
 use bytes::Bytes;
@@ -18,10 +18,13 @@ const RESEND_INTERVAL: u64 = 200 * MILLISECOND;
 const RESENDS: u32 = 15;
 /// How often a connection breaks under a message while faults happen.
 const LOST: Chance = Chance(2_000);
+/// Mean nanoseconds by which a call of a backup is late, if it is.
+const LATE_CALL: u64 = 100 * MILLISECOND;
 
 /// The task that waits for an answer.
-#[derive(Clone, Copy)]
-struct Caller {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Caller {
+    cluster: u64,
     slot: Slot,
     life: u64,
     wait: WaitId,
@@ -42,7 +45,7 @@ pub(super) struct Answers(Arc<Mutex<Vec<(Caller, Answer)>>>);
 
 impl World {
     pub(super) fn call_member(&mut self, slot: Slot, wait: WaitId, member: NodeId, content: Bytes) {
-        let caller = Caller { slot, life: self.nodes[slot].life, wait };
+        let caller = Caller { cluster: self.cluster, slot, life: self.nodes[slot].life, wait };
         match self.slot_of(member) {
             Some(to) => self.carry(caller, Message::Call { to, content }, RESENDS),
             None => self.answer_caller(caller, None, 0),
@@ -54,7 +57,17 @@ impl World {
         let Answers(ready) = &self.process(from).tasks.answers;
         let ready = std::mem::take(&mut *ready.lock().unwrap_or_else(PoisonError::into_inner));
         for (caller, content) in ready {
+            self.process(from).tasks.backup_callers.retain(|other| *other != caller);
             self.carry(caller, Message::Answer { from, content }, RESENDS);
+        }
+    }
+
+    /// A process ends, and its connections close. Uploads have timeouts of minutes and rely on
+    /// that.
+    pub(crate) fn fail_backup_calls(&mut self, slot: Slot) {
+        let Some(process) = &mut self.nodes[slot].process else { return };
+        for caller in std::mem::take(&mut process.tasks.backup_callers) {
+            self.carry(caller, Message::Answer { from: slot, content: None }, RESENDS);
         }
     }
 
@@ -69,13 +82,20 @@ impl World {
                 world.carry(caller, message, resends - 1);
             });
         }
-        let delay = self.network.delay(from, to);
+        let mut delay = self.network.delay(from, to);
         let is_lost = self.phase == Phase::Safety && self.rng.chance(LOST);
-        if !is_open || is_lost || !self.nodes[to].is_up() {
+        if !is_open || is_lost || !self.nodes[to].is_up() || caller.cluster != self.cluster {
             return self.answer_caller(caller, None, delay);
         }
         match message {
             Message::Call { content, .. } => {
+                if Channel::of(&content) == Channel::Backups {
+                    self.process(to).tasks.backup_callers.push(caller);
+                    let late = self.swarm.archive.as_ref().map(|archive| archive.late_call);
+                    if self.phase == Phase::Safety && late.is_some_and(|it| self.rng.chance(it)) {
+                        delay += self.rng.exponential(LATE_CALL);
+                    }
+                }
                 self.in_process(to, delay, move |world| world.on_member_call(to, caller, content));
             }
             Message::Answer { content, .. } => self.answer_caller(caller, content, delay),
@@ -85,7 +105,7 @@ impl World {
     fn on_member_call(&mut self, slot: Slot, caller: Caller, content: Bytes) {
         self.trace.bytes(&content);
         let tasks = &self.process(slot).tasks;
-        let (host, Answers(ready)) = (tasks.handle(), tasks.answers.clone());
+        let (host, Answers(ready)) = (tasks.handle(Channel::of(&content)), tasks.answers.clone());
         let answering = async move {
             let answer = host.called(content).await;
             ready.lock().unwrap_or_else(PoisonError::into_inner).push((caller, answer));
@@ -94,7 +114,7 @@ impl World {
     }
 
     fn answer_caller(&mut self, caller: Caller, answer: Option<Bytes>, delay: u64) {
-        let Caller { slot, life, wait } = caller;
+        let Caller { slot, life, wait, .. } = caller;
         if self.nodes[slot].life == life {
             self.in_process(slot, delay, move |world| {
                 world.end_wait(slot, wait, Done::Called(answer));

@@ -46,6 +46,11 @@ pub(super) fn begin(world: &mut World, seed: Seed) {
     }
 }
 
+/// The members of a restored cluster answer for all that was saved.
+pub(super) fn on_restored(world: &mut World, members: &[NodeId]) {
+    editors(world).judge.pass_to(members);
+}
+
 /// All editors have saved their edits, and show what the members have of the last document.
 pub(super) fn check_settled(world: &mut World) -> Checked {
     let copies = super::member::copies(world);

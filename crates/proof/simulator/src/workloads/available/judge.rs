@@ -42,7 +42,9 @@ pub(super) struct AvailableJudge {
     has_older_disks: bool,
 }
 
+#[derive(Clone)]
 struct Written {
+    at: Instant,
     entry: LoggedEntry,
     /// What its writer had merged before.
     causes: Vector,
@@ -145,7 +147,8 @@ impl AvailableJudge {
                     let next = self.written.of(entry.first.origin) + 1;
                     self.changes.has_gaps |= entry.first.number > next;
                     self.written.advance(entry.last);
-                    let written = Written { entry: entry.clone(), causes: logged.clone() };
+                    let written =
+                        Written { at: batch.now, entry: entry.clone(), causes: logged.clone() };
                     self.entries.insert(entry.first, written);
                     self.changes.add(entry, holding.as_ref(), batch.now)?;
                 }
@@ -242,6 +245,62 @@ impl AvailableJudge {
         require(lacking.is_none(), "members change once a quorum has caught up", || {
             format!("{before:?} become {voters:?}, and no majority of them has {lacking:?}")
         })
+    }
+
+    /// Holds a restored copy against the changes that it has.
+    pub(super) fn check_copy(&self, state: &dyn EngineSnapshot, has: &Vector) -> Checked {
+        let wrong = inspection::misderived(state).expect("memory does not fail");
+        require(wrong.is_none(), "what is derived follows from the elements", || {
+            format!("a restored copy: {wrong:?}")
+        })?;
+        let holding = Holding { state, has, is_exact: has.covers(&self.horizon()) };
+        let mut names = self.changes.names().filter(|_| !self.has_lost_changes);
+        names.try_for_each(|name| self.changes.check(name, &holding))
+    }
+
+    /// Comparisons may have brought some member effects of these changes.
+    fn horizon(&self) -> Vector {
+        let mut horizon = Vector::default();
+        self.members.values().for_each(|one| horizon.join(&one.horizon));
+        horizon
+    }
+
+    /// The databases in which `has` is not exactly what was written before an instant.
+    pub(super) fn databases_apart(
+        &self,
+        has: &Vector,
+        instant: Instant,
+    ) -> impl Iterator<Item = u8> {
+        let is_apart = move |one: &&Written| has.has(one.entry.first) != (one.at < instant);
+        let changes = self.entries.values().filter(is_apart).flat_map(|one| &one.entry.changes);
+        changes.map(|change| change.database)
+    }
+
+    /// New members begin with a copy that has `has`. `ahead` is this judge at a later time.
+    pub(super) fn on_restored(
+        &mut self,
+        ahead: &AvailableJudge,
+        members: &[NodeId],
+        has: &Vector,
+    ) -> Checked {
+        let is_new =
+            |one: &&Written| has.has(one.entry.first) && !self.written.has(one.entry.first);
+        let mut new: Vec<&Written> = ahead.entries.values().filter(is_new).collect();
+        new.sort_by_key(|written| written.at);
+        for written in new {
+            self.written.advance(written.entry.last);
+            self.entries.insert(written.entry.first, written.clone());
+            self.changes.add(&written.entry, None, written.at)?;
+        }
+        self.changes.has_gaps |= ahead.changes.has_gaps;
+        self.viewed.meet(has);
+        self.voters = members.iter().copied().collect();
+        let horizon = self.horizon();
+        for member in members {
+            let (has, acknowledged, horizon) = (has.clone(), has.clone(), horizon.clone());
+            *self.of(*member) = Synced { has, acknowledged, horizon, was_exact: false };
+        }
+        Ok(())
     }
 
     /// Judges the end of a run, at which `check_merged` holds for these copies.

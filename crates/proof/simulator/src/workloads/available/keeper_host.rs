@@ -13,12 +13,13 @@ use crate::cluster::network::Slot;
 use crate::cluster::world::{Phase, World};
 use crate::feature::Feature;
 use crate::mark::Mark;
+use crate::workloads::available::archived_copy::ArchivedCopy;
 use available::{Electorate, Keeper, KeyChanges, Limits, Salvage, Urgent};
 use available_tasks::{Host, Notice};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
 use determinism::{Chance, MILLISECOND};
-use leaderless::Origin;
+use leaderless::{Origin, Vector};
 use merging::Start;
 use replica::LogEvent;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,7 @@ pub(super) struct KeeperHost {
     settled: Vec<LogEvent>,
     /// For the rooms of documents, from the first one on.
     notices: Option<broadcast::Sender<Notice>>,
+    copy: Arc<ArchivedCopy>,
 }
 
 pub(super) struct KeeperThread {
@@ -93,6 +95,8 @@ impl KeeperThread {
             merging::replay(&disk.engine, batch.clone()).expect("the journal is whole");
         }
         let engine = disk.engine.clone();
+        let wall = world.nodes[slot].clock.wall(world.heap.now());
+        merging::advance_restored_clock(&engine, wall).expect("memory does not fail");
         let mut limits = match world.swarm.features.contains(&Feature::SHORT_LOGS) {
             true => Limits {
                 log_bytes: world.rng.pick(&[0, 1 << 10, 4 << 10, 64 << 10]),
@@ -106,8 +110,10 @@ impl KeeperThread {
         }
         let start = Start { member, origin: Origin(world.rng.bits().max(1)), is_founder };
         let now = world.nodes[slot].clock.monotonic(world.heap.now());
+        let copy = Arc::clone(world.process(slot).workloads.of::<Arc<ArchivedCopy>>());
+        copy.engine.get_or_init(|| Arc::new(engine.clone()));
         let (host, shared) =
-            (KeeperHost { now, ..KeeperHost::default() }, Arc::new(engine.clone()));
+            (KeeperHost { now, copy, ..KeeperHost::default() }, Arc::new(engine.clone()));
         let keeper = Keeper::open(host, shared, start, Salvage::default(), electorate, limits);
         let mut keeper = keeper.expect("memory does not fail");
         keeper.host().version = keeper.version();
@@ -173,6 +179,11 @@ fn go_back(world: &mut World, member: NodeId) -> bool {
 /// Another member compares its state with that of this one, which must not lose what it has shown.
 pub(super) fn forget_older_disk(world: &mut World, member: NodeId) {
     world.workloads.of::<Disks>().older.remove(&member);
+}
+
+/// A member of a new cluster begins with this copy.
+pub(super) fn install_disk(world: &mut World, member: NodeId, engine: MemEngine) {
+    world.workloads.of::<Disks>().current.insert(member, Disk { engine, journal: Vec::new() });
 }
 
 /// Passes an input to the keeper of a process.
@@ -302,6 +313,10 @@ impl available::Host for KeeperHost {
             true => Err(EngineError("the process ends during this sync".to_owned()).into()),
             false => Ok(()),
         }
+    }
+
+    fn archived(&self) -> Option<Vector> {
+        self.copy.archiving.archived()
     }
 
     fn has_listeners(&self) -> bool {

@@ -5,6 +5,7 @@ use super::{TAGS, kind, range_of};
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use crate::workloads::Committed;
+use crate::workloads::backups::restored_member::restored_from;
 use crate::workloads::redis::check_bytes;
 use checkers::ownership::{self, Contents, Ownership};
 use clocks::GroupId;
@@ -14,7 +15,7 @@ use consensus::{Entry, Payload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{
-    Content, Engine, Envelope, MemEngine, StateMachine, StoreLimits, ToApply, after_prefix,
+    Content, Engine, Envelope, MemEngine, Parcel, StateMachine, StoreLimits, ToApply, after_prefix,
 };
 use structures::{Command, Reader, Space};
 
@@ -71,6 +72,13 @@ impl ShadowGroups {
             }
         }
         Ok(())
+    }
+
+    /// Converts the groups as the members of a restored cluster have.
+    pub(super) fn refound(&mut self, cut: &archive::Cut) {
+        for (group, shadow) in &mut self.groups {
+            shadow.machine.refound(&Parcel::new(restored_from(cut, *group))).expect(SOUND);
+        }
     }
 
     pub(super) fn has_deadlines(&self) -> bool {

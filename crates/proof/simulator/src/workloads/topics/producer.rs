@@ -192,6 +192,10 @@ impl Client for ProducerClient {
         self.in_order_until = Some(self.batches);
     }
 
+    fn on_reconnected(&mut self) {
+        self.in_order_until = Some(self.batches);
+    }
+
     fn pause(&mut self, _: Instant) -> u64 {
         self.rng.exponential(150 * MILLISECOND)
     }

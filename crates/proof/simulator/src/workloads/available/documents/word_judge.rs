@@ -32,7 +32,7 @@ pub(super) struct Words {
 }
 
 /// Words, without the blanks behind them.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Edits {
     pub(super) insertions: Vec<String>,
     pub(super) deletions: Vec<String>,
@@ -41,6 +41,14 @@ pub(super) struct Edits {
 impl WordJudge {
     pub(super) fn of(&mut self, document: &DocumentId) -> &mut Words {
         self.0.entry(document.clone()).or_default()
+    }
+
+    pub(super) fn pass_to(&mut self, members: &[NodeId]) {
+        for words in self.0.values_mut() {
+            for edits in std::mem::take(&mut words.saved).into_values() {
+                members.iter().for_each(|member| words.on_saved(*member, edits.clone()));
+            }
+        }
     }
 
     pub(super) fn check(&self, copies: &BTreeMap<NodeId, Arc<dyn Engine>>) -> Checked {
