@@ -66,6 +66,7 @@ pub enum Mutant {
 
 /// The features with which transactions use the outbox.
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
+const RESTORED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::RESTORES];
 
 impl Mutant {
     /// Features that must be on for the bug to show.
@@ -75,9 +76,7 @@ impl Mutant {
             Mutant::OldBuildLies => &[Feature::ROLLING_UPGRADE],
             Mutant::CorrectedAtOnce => &[Feature::ROLLING_UPGRADE, Feature::FOUNDING],
             Mutant::Core(Bug::LastCopyLeft) => &[Feature::OPERATOR, Feature::FOUNDING],
-            Mutant::Core(Bug::RestoredIdsRepeated | Bug::RestoredTermsRepeated) => {
-                &[Feature::TOPICS, Feature::RESTORES]
-            }
+            Mutant::Core(Bug::RestoredIdsRepeated | Bug::RestoredTermsRepeated) => RESTORED_TOPICS,
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],
             Mutant::Core(Bug::FoundersVote | Bug::VotesGivenUp | Bug::LeaverVotes) => {

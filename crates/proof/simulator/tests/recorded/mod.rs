@@ -267,6 +267,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::CutReleasedEarly), 0, "a cut is one instant";
             fn a_cut_beyond_its_hold_is_caught() =
                 Mutant::Core(Bug::CutPastHold), 0, "a cut is one instant";
+            fn a_cut_at_a_deposed_leader_is_caught() = Mutant::Core(Bug::CutLeaderUnconfirmed), 4,
+                "a cut has what was committed before it";
             fn a_cut_without_a_new_group_is_caught() =
                 Mutant::Core(Bug::CutGroupsUnchecked), 3, "a cut has all groups";
             fn an_uncommitted_entry_in_the_archive_is_caught() =
