@@ -152,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 35] = [
+pub(crate) const DEEP: [(&str, Suite); 36] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -174,6 +174,7 @@ pub(crate) const DEEP: [(&str, Suite); 35] = [
     ("files", Suite::deep(deep::FILES)),
     ("file-seeds", Suite::deep(deep::FILE_SEEDS)),
     ("healing", Suite::deep(deep::HEALING)),
+    ("archive", Suite::deep(client_suites::archive::DEEP)),
     ("upgrade", Suite::deep(client_suites::upgrade::DEEP)),
     ("lab", Suite::deep(lab_steps::DEEP)),
     ("console", Suite::deep(client_suites::console::DEEP)),

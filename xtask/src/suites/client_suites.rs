@@ -4,6 +4,7 @@
 //! the build of `etcd-client` needs `protoc`. It gets the endpoints and prints a line for each
 //! check: `ok <name>` or `FAIL <name>: <why>`. With `--etcd-binary`, it runs against etcd.
 
+pub(super) mod archive;
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;

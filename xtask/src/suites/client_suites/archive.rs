@@ -1,0 +1,67 @@
+//! Backups of one instant, and the archive in real stores.
+//!
+//! The programs are in `xtask/clients/archive`. They start the nodes and MinIO themselves. Each
+//! step has its own 100 ports and its own directory, so steps can run side by side.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::{python_program_within, told};
+use crate::suites::shell::{ensure_installed, installed, output};
+use crate::suites::tally::Tally;
+use crate::suites::{Context, Step, deep};
+
+pub(in crate::suites) const DEEP: &[Step] = &[
+    ("build", deep::build),
+    ("stores", |context, tally| run(context, tally, "stores", "1100")),
+    ("backups", |context, tally| run(context, tally, "backups", "1200")),
+    ("shop", |context, tally| run(context, tally, "shop_instants", "1300")),
+    ("drop", |context, tally| run(context, tally, "drop", "1400")),
+    ("size", |context, tally| run(context, tally, "size", "1500")),
+    ("outage", |context, tally| run(context, tally, "outage", "1600")),
+    ("cost", |context, tally| run(context, tally, "cost", "1700")),
+    ("idle", |context, tally| run(context, tally, "idle", "1800")),
+];
+
+/// The longest step waits for an hour.
+const TIMEOUT_SECONDS: &str = "4500";
+
+/// The folders whose clusters and clients the programs import.
+const MODULES: [&str; 5] = [
+    "xtask/clients/shared",
+    "xtask/clients/files",
+    "xtask/clients/neighbours",
+    "xtask/clients/operations",
+    "examples/shop",
+];
+
+fn run(context: &Context, tally: &mut Tally, name: &str, first_port: &str) {
+    let checks = program(context, name);
+    if let Err(why) = checks.and_then(|mut checks| told(tally, "archive", checks.arg(first_port))) {
+        tally.fail(&format!("archive: {name} runs to its end"), &why);
+    }
+}
+
+fn program(context: &Context, name: &str) -> Result<Command, String> {
+    ensure_installed("openssl", "openssl")?;
+    ensure_installed("pg_dump", "postgresql-client")?;
+    let modules = std::env::join_paths(MODULES.map(|folder| context.root.join(folder)));
+    let file = format!("{name}.py");
+    let mut program = python_program_within(context, "archive", &file, TIMEOUT_SECONDS)?;
+    program.env("PYTHONPATH", modules.map_err(|error| error.to_string())?);
+    program.arg(context.binary()).arg(minio(context)?);
+    program.arg(context.scratch(&format!("archive-{name}"))?);
+    Ok(program)
+}
+
+/// Debian has none, so it comes from conda-forge.
+fn minio(context: &Context) -> Result<PathBuf, String> {
+    let prefix = context.target.join("ci/minio");
+    let server = installed("minio").unwrap_or_else(|| prefix.join("bin/minio"));
+    if !server.exists() {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--yes", "--override-channels", "--channel", "conda-forge"]);
+        output(install.args(["minio-server", "--prefix"]).arg(&prefix))?;
+    }
+    Ok(server)
+}
