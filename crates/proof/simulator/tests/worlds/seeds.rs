@@ -188,6 +188,25 @@ fn jobs_equal_sequential_runs() {
     }
 }
 
+/// Clients and judges go on in a cluster that is restored to a cut of its archive.
+#[test]
+fn a_restore_is_like_a_loss_of_power() {
+    let available =
+        [Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::RESUMPTION, Feature::OPERATOR];
+    let topics = [Feature::TOPICS, Feature::TRANSACTIONS, Feature::PARTITION_MOVES];
+    let plan = Plan { safety: 14 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
+    let options =
+        Options { profile: Profile::Archive, plan, clients: Some(2), ..with_thresholds() };
+    for (seed, features) in [(106, available.into()), (109, topics.into())] {
+        let report = run_seed(seed, &Options { features: Some(features), ..options.clone() });
+        assert!(report.violation.is_none(), "{report}");
+        for mark in [Mark::RestoredToCut, Mark::CutTaken, Mark::BaseReplaced, Mark::ArchiveExpired]
+        {
+            assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
+        }
+    }
+}
+
 /// Nothing but the seed decides: a second run is the same run, event by event.
 #[test]
 fn a_seed_repeats_itself() {
