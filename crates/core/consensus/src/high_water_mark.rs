@@ -143,8 +143,8 @@ impl Raft {
         self.entries(self.mark.handed_over + 1, self.mark.committed, max_bytes)
     }
 
-    /// The first entries from `from` through `to`, up to `max_bytes`, but at least one. The log must
-    /// hold them.
+    /// The first entries from `from` through `to`, up to `max_bytes`, but at least one. The log
+    /// must hold them.
     #[must_use]
     pub fn entries(&self, from: LogIndex, to: LogIndex, max_bytes: usize) -> Committed {
         if from > to {

@@ -459,14 +459,14 @@ impl Applier {
             GroupId::CONSISTENT_CORE => cluster::Reader::from(machine.view()).groups()?,
             _ => GroupTable::new(),
         };
-        let state = Box::new(StateAtCut {
+        let at = Box::new(StateAtCut {
             position: machine.applied(),
             chain_hash: machine.chain_hash(),
             feature_level: machine.feature_level(),
             last_request: *last_request,
             groups: groups.into_keys().collect(),
         });
-        self.tell_log(LogEvent::Inspected { group, request, state });
+        self.tell_log(LogEvent::Inspected { group, request, at });
         Ok(())
     }
 

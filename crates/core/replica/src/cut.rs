@@ -14,8 +14,8 @@ use store::ToApply;
 pub enum CutAsk {
     /// Commit nothing beyond the present end of the log, until the release or for `lapse`.
     Hold { attempt: u64, lapse: Duration },
-    /// Note the high-water mark and lift the hold. The answer comes once the leadership is confirmed
-    /// and the mark is applied.
+    /// Note the high-water mark and lift the hold. The answer comes once the leadership is
+    /// confirmed and the mark is applied.
     Release { attempt: u64 },
     /// Read committed entries. Fails with `Behind` if this node does not know that they are.
     ReadLog { after: LogPosition, through: Option<LogPosition>, max_bytes: usize },

@@ -72,7 +72,7 @@ pub enum LogEvent {
     /// From the applier, at the leader of `term`: what to log for the requests of a `Decide`.
     Decided { group: GroupId, term: Term, decisions: Vec<Bytes> },
     /// From the applier: the answer to `ApplierEvent::Inspect`.
-    Inspected { group: GroupId, request: RequestId, state: Box<StateAtCut> },
+    Inspected { group: GroupId, request: RequestId, at: Box<StateAtCut> },
     /// From the applier: the group's state is given up.
     GivenUp { group: GroupId },
     /// From the applier: the state up to here is durable in the engine.

@@ -288,9 +288,7 @@ impl LogMachine {
             LogEvent::Decided { group, term, decisions } => {
                 self.on_decided(group, term, decisions);
             }
-            LogEvent::Inspected { group, request, state } => {
-                self.on_inspected(group, request, *state)
-            }
+            LogEvent::Inspected { group, request, at } => self.on_inspected(group, request, *at),
             LogEvent::GivenUp { group } => self.on_copy_given_up(group, now),
             LogEvent::Flushed { group, position } => self.on_flushed(group, position, now),
             LogEvent::FeatureLevel { level, possible } => self.on_feature_level(level, possible),

@@ -1,4 +1,5 @@
-//! The Archive service: the state of the continuous backup, its marks and its events. Only for root.
+//! The Archive service: the state of the continuous backup, its marks and its events. Only for
+//! root.
 
 use etcd::{Admitted, Deadline};
 use etcd_api::quorate::archive_server::Archive;

@@ -25,9 +25,9 @@ pub struct ChangeReader {
 }
 
 impl ChangeReader {
-    /// A page of the changes that `through` has and `after` lacks, and the vector after them. That is
-    /// `through` for the last page. `through` must be a vector that this member has had. `None` if
-    /// the log lacks some of the changes.
+    /// A page of the changes that `through` has and `after` lacks, and the vector after them. That
+    /// is `through` for the last page. `through` must be a vector that this member has had. `None`
+    /// if the log lacks some of the changes.
     ///
     /// # Errors
     /// If the engine fails; the same holds for the other functions.

@@ -102,7 +102,8 @@ pub struct ArchiveView {
 /// Commands for the continuous backup.
 #[derive(Debug, Subcommand)]
 pub enum ArchiveTask {
-    /// Create an encryption key. Keep a copy outside the cluster: nothing can be restored without it.
+    /// Create an encryption key. Keep a copy outside the cluster: nothing can be restored without
+    /// it.
     Keygen {
         /// The key file. It must not exist.
         file: PathBuf,

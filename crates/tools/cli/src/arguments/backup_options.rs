@@ -20,8 +20,8 @@ pub enum SnapshotTask {
     /// Save a backup of all data and users. The file appears once it is complete and verified, and
     /// only its owner can read it.
     Save {
-        /// The backup file. An existing file is replaced. With -, the backup goes to standard output:
-        /// that implies --strict, and verifies nothing.
+        /// The backup file. An existing file is replaced. With -, the backup goes to standard
+        /// output: that implies --strict, and verifies nothing.
         file: PathBuf,
         /// Compress the file, and encrypt it with this key (see `archive keygen`).
         #[arg(long, value_name = "FILE")]

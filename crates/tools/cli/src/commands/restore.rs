@@ -1,5 +1,5 @@
-//! `quorate restore`: creates a member's data directory from a backup file or an archive, as part of
-//! a new cluster.
+//! `quorate restore`: creates a member's data directory from a backup file or an archive, as part
+//! of a new cluster.
 //!
 //! Not here: the restore itself (`node::Restoration`).
 
