@@ -1,6 +1,7 @@
 //! `quorate snapshot save` writes a whole, checked and private file, or none. The file tells its
 //! date and its quality.
 
+mod archives;
 mod clones;
 
 use std::io::{Read, Write};

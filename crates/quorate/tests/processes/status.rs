@@ -37,17 +37,22 @@ pub(crate) struct Cluster {
     size: usize,
     first_port: u16,
     listeners: &'static [(&'static str, u16)],
+    options: Vec<String>,
     pub(crate) scratch: Scratch,
 }
 
 impl Cluster {
     fn start(name: &str, size: usize, first_port: u16) -> Cluster {
-        Cluster::start_with(name, size, first_port, &LISTENERS[..=REDIS as usize])
+        Cluster::start_with(name, size, first_port, &LISTENERS[..=REDIS as usize], &[])
     }
 
     /// Three nodes that serve tables, topics and slots too.
     pub(crate) fn start_serving(name: &str, first_port: u16) -> Cluster {
-        Cluster::start_with(name, 3, first_port, &LISTENERS)
+        Cluster::start_serving_with(name, first_port, &[])
+    }
+
+    pub(crate) fn start_serving_with(name: &str, first_port: u16, options: &[&str]) -> Cluster {
+        Cluster::start_with(name, 3, first_port, &LISTENERS, options)
     }
 
     fn start_with(
@@ -55,9 +60,11 @@ impl Cluster {
         size: usize,
         first_port: u16,
         listeners: &'static [(&'static str, u16)],
+        options: &[&str],
     ) -> Cluster {
+        let options = options.iter().map(ToString::to_string).collect();
         let (nodes, scratch) = (Vec::new(), Scratch::new(name));
-        let mut cluster = Cluster { nodes, size, first_port, listeners, scratch };
+        let mut cluster = Cluster { nodes, size, first_port, listeners, options, scratch };
         cluster.nodes = (0..size).map(|node| cluster.run(node)).collect();
         cluster.set(0, 0, "config set database-8 \"available w=1\"");
         cluster.until_healthy();
@@ -77,6 +84,7 @@ impl Cluster {
             vec!["start", "--enable-faults", "--name", &name, "--initial-cluster", &members];
         let ports: Vec<_> = self.listeners.iter().map(|(_, port)| self.port(node, *port)).collect();
         words.extend(self.listeners.iter().zip(&ports).flat_map(|((flag, _), port)| [*flag, port]));
+        words.extend(self.options.iter().map(String::as_str));
         Running::start(&words, &self.scratch.0.join(&name))
     }
 

@@ -231,3 +231,18 @@ fn a_throttled_service_is_named_with_its_cause_and_is_no_problem() {
     let told: Vec<String> = diagnosis.throttles.iter().map(ToString::to_string).collect();
     assert_eq!(told, ["bulk writes to topics at n1, n3 are slowed to 38.0 MB/s by n3 (disk)"]);
 }
+
+#[test]
+fn the_archive_is_a_problem_only_if_the_latest_news_of_it_are_bad() {
+    let verdict = |ages: [u64; 2], problems: &[&str]| {
+        let told = |age_seconds| {
+            let problems = problems.iter().map(ToString::to_string).collect();
+            Some(diagnosis::ArchiveReport { age_seconds, last_cut: Some(9), problems })
+        };
+        let cluster = three().report(1, |report| report.archive = told(ages[0]));
+        cluster.report(2, |report| report.archive = told(ages[1])).diagnosis().verdict
+    };
+    assert!(verdict([900, 1], &[]).starts_with("healthy"));
+    assert!(verdict([900, 61], &[]).contains("but the archive is 61 s behind"));
+    assert!(verdict([1, 1], &["AccessDenied"]).contains("has a problem: AccessDenied"));
+}
