@@ -162,7 +162,7 @@ async fn answer(
             scan(&view, (&from, &to), is_back, pairs_max as usize)
         }
         (Read::Open { .. }, Some(_)) => Err(EngineError("it is open already".to_owned())),
-        _ => Err(EngineError("this view is not open".to_owned())),
+        _ => Err(EngineError("it has restarted or reconnected during the read".to_owned())),
     };
     let found = found.unwrap_or_else(|error| Found::Refused(error.0));
     // If the connection has ended, nobody waits.
