@@ -143,13 +143,16 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 12] = [
+    const NO_CLIENTS: [&str; 15] = [
         "start",
         "join",
         "dev",
         "server start-dev",
         "restore",
         "snapshot status",
+        "archive keygen",
+        "archive verify",
+        "archive expire",
         "sim",
         "chaos",
         "failover",
