@@ -1,8 +1,9 @@
 //! `Archive`: the sealed objects of one cluster in a store.
 
 use crate::layout::{ABOUT, MANIFESTS, STARTS, number_in};
+use crate::limits::SMALL_OBJECTS_AHEAD;
 use crate::manifest::{decode, encode};
-use crate::sealing::{seal, unseal};
+use crate::sealing::{HEADER_BYTES, seal, unseal};
 use crate::{Creation, Error, Keys, Manifest, ObjectStore};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -120,6 +121,22 @@ impl Archive {
         // S3 also reports a conflict with a write that is under way, and that may still fail.
         let found = self.store.get(&name).await?;
         Ok(found.ok_or_else(|| Error::Unavailable(format!("{name} is being written")))? == sealed)
+    }
+
+    /// Its random salt tells an object from any other of the same name. `None` if it is missing.
+    pub(crate) fn header(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>> {
+        self.store.peek(&self.full_name(name), HEADER_BYTES)
+    }
+
+    /// Fails unless these objects exist.
+    pub(crate) async fn require(&self, names: &[String]) -> Result<(), Error> {
+        for some in names.chunks(SMALL_OBJECTS_AHEAD) {
+            let headers: Vec<_> = some.iter().map(|name| self.header(name)).collect();
+            for (name, header) in some.iter().zip(headers) {
+                header.await?.ok_or_else(|| Error::Missing { object: self.full_name(name) })?;
+            }
+        }
+        Ok(())
     }
 
     /// The download may begin before the future is polled.

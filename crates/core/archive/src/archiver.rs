@@ -31,8 +31,6 @@ pub struct Settings {
     pub keep: Option<Duration>,
     /// Those of all groups.
     pub kinds: Vec<Kind>,
-    /// The codes of kinds whose groups are not archived.
-    pub left_out: Vec<u8>,
     pub leaderless: Option<Arc<dyn Leaderless>>,
     pub limits: Limits,
     pub store_limits: StoreLimits,
@@ -192,7 +190,7 @@ impl Archiver {
                         host.pause(interval).await;
                     }
                 };
-                first_of(deposed, coordinator::run(host, self, gather)).await;
+                first_of(deposed, coordinator::run(host, self, term, gather)).await;
             }
             host.pause(interval).await;
         }

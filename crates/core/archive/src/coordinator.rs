@@ -15,7 +15,8 @@ mod reporting;
 use crate::archiver::Identity;
 use crate::{Archiver, Error, Gather, Limits, Manifest};
 use bases::WrittenBase;
-use clocks::{Monotonic, NodeId};
+use bytes::Bytes;
+use clocks::{Monotonic, NodeId, Term};
 use cutting::QueuedCut;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,6 +32,7 @@ const RETENTION_INTERVAL: Duration = Duration::from_hours(1);
 struct Coordinator<'a> {
     host: &'a dyn Host,
     archiver: &'a Archiver,
+    term: Term,
     limits: Limits,
     state: Mutex<State>,
     has_cuts: Notify,
@@ -40,6 +42,8 @@ struct Coordinator<'a> {
 struct State {
     /// `None` until the archive is read.
     head: Option<Arc<Head>>,
+    /// Whether this coordinator may have created a manifest.
+    has_written: bool,
     queue: VecDeque<QueuedCut>,
     /// The archive has all writes before this moment.
     complete_until: Option<Monotonic>,
@@ -56,6 +60,8 @@ struct State {
 struct Head {
     identity: Identity,
     manifest: Manifest,
+    /// See `Archive::header`.
+    header: Option<Bytes>,
     /// When this coordinator read or drafted it.
     since: Monotonic,
 }
@@ -77,9 +83,9 @@ struct Failure {
 }
 
 /// Never ends.
-pub(crate) async fn run(host: &dyn Host, archiver: &Archiver, gather: &Gather) {
+pub(crate) async fn run(host: &dyn Host, archiver: &Archiver, term: Term, gather: &Gather) {
     let (limits, state, has_cuts) = (archiver.settings.limits, Mutex::default(), Notify::new());
-    let own = Coordinator { host, archiver, limits, state, has_cuts };
+    let own = Coordinator { host, archiver, term, limits, state, has_cuts };
     let archiving = first_of(own.take_cuts(gather), first_of(own.publish(), own.order_bases()));
     Box::pin(first_of(archiving, first_of(own.report(), own.expire()))).await;
 }

@@ -14,6 +14,8 @@ use store::codec::{get_bytes, put_bytes};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub number: u64,
+    /// The term in which its coordinator led group 0.
+    pub term: u64,
     /// For how long coordinators have run, by monotonic clocks. Retention goes by it, so that
     /// neither a wrong date nor a long outage expires anything.
     pub uptime_ms: u64,
@@ -133,6 +135,14 @@ impl Manifest {
 
     pub(crate) fn name_of(&self, cut: &Cut) -> CutName {
         CutName { number: cut.number, time_ms: cut.time_ms, manifest: self.number }
+    }
+}
+
+impl Base {
+    /// The names of its first and its last piece.
+    pub(crate) fn outer_pieces(&self) -> Vec<String> {
+        let outer = (0..self.pieces).filter(|piece| *piece == 0 || piece + 1 == self.pieces);
+        outer.map(|piece| crate::layout::base_piece(&self.folder, piece)).collect()
     }
 }
 

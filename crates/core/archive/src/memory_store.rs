@@ -35,6 +35,10 @@ impl ObjectStore for MemoryStore {
         ready(self.objects().get(name).cloned())
     }
 
+    fn peek(&self, name: &str, length: usize) -> Pending<Result<Option<Bytes>, Error>> {
+        ready(self.objects().get(name).map(|object| object.slice(..length.min(object.len()))))
+    }
+
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>> {
         let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
         let objects = self.objects();

@@ -14,6 +14,9 @@ pub trait ObjectStore: Send + Sync {
 
     fn get(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>>;
 
+    /// The first bytes of an object, up to `length`.
+    fn peek(&self, name: &str, length: usize) -> Pending<Result<Option<Bytes>, Error>>;
+
     /// The objects and folders directly in a folder, by the last part of their names, ascending.
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>>;
 

@@ -1,6 +1,6 @@
 //! Finds the cut for a time, a number or a mark, by a binary search over the manifests.
 
-use crate::{Archive, Cut, CutName, Error, Gap, Manifest};
+use crate::{Archive, Cut, CutName, Error, Gap, Manifest, Note};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -70,8 +70,11 @@ impl Archive {
         let found = match target {
             Target::Latest => Some(last),
             Target::Cut(number) => search.cut(*number).await?,
-            Target::Mark(name) => match self.mark(name).await?.and_then(|mark| mark.cut) {
-                Some(number) => search.cut(number).await?,
+            Target::Mark(name) => match self.mark(name).await? {
+                // Numbers are used again if the store has lost its newest manifests.
+                Some(Note { cut, time_ms, .. }) => {
+                    search.cut(cut.unwrap_or(0)).await?.filter(|cut| cut.time_ms == time_ms)
+                }
                 None => {
                     return Err(Error::NoSuchPoint(format!("the archive has no mark {name:?}")));
                 }

@@ -17,7 +17,7 @@ use std::io::{self, ErrorKind, Read, Write};
 pub const SEALED_MAGIC: &[u8; 8] = b"QUOR-ARC";
 const VERSION: u8 = 1;
 /// Magic, version, the id of the key and the salt.
-const HEADER_BYTES: usize = 33;
+pub(crate) const HEADER_BYTES: usize = 33;
 /// In the length of the last frame.
 const LAST: u32 = 1 << 31;
 

@@ -6,7 +6,7 @@ use archive::{Creation, Error, ObjectStore};
 use bytes::Bytes;
 use object_store::Error::{AlreadyExists, NotFound};
 use object_store::path::Path;
-use object_store::{ObjectStoreExt, PutMode};
+use object_store::{GetOptions, ObjectStoreExt, PutMode};
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::Pending;
@@ -50,6 +50,18 @@ impl Store {
         std::thread::Builder::new().name("archive-store".to_owned()).spawn(run).map_err(failed)?;
         let backend = Arc::new(Backend { location, objects, prefix });
         Ok(Store { backend, runtime, _running: running })
+    }
+
+    fn read(&self, name: &str, options: GetOptions) -> Pending<Result<Option<Bytes>, Error>> {
+        self.spawn(name, |backend, path| async move {
+            match async { backend.objects.get_opts(&path, options).await?.bytes().await }.await {
+                Ok(content) => Ok(Some(content)),
+                Err(error @ NotFound { .. }) if !error.to_string().contains("NoSuchBucket") => {
+                    backend.require_folder("").await.map(|()| None)
+                }
+                Err(error) => Err(backend.unavailable(error)),
+            }
+        })
     }
 
     fn spawn<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
@@ -112,15 +124,11 @@ impl ObjectStore for Store {
     }
 
     fn get(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>> {
-        self.spawn(name, |backend, path| async move {
-            match async { backend.objects.get(&path).await?.bytes().await }.await {
-                Ok(content) => Ok(Some(content)),
-                Err(error @ NotFound { .. }) if !error.to_string().contains("NoSuchBucket") => {
-                    backend.require_folder("").await.map(|()| None)
-                }
-                Err(error) => Err(backend.unavailable(error)),
-            }
-        })
+        self.read(name, GetOptions::default())
+    }
+
+    fn peek(&self, name: &str, length: usize) -> Pending<Result<Option<Bytes>, Error>> {
+        self.read(name, GetOptions::default().with_range(Some(0..length as u64)))
     }
 
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>> {
@@ -167,6 +175,7 @@ mod tests {
             assert!(store.create("c/log/2", "x".into()).await.is_err(), "an empty mount point");
             std::fs::rename(&away, &root).unwrap();
 
+            assert_eq!(store.peek("c/about", 2).await, Ok(Some("on".into())));
             assert_eq!(store.get("c/about").await, Ok(Some("one".into())));
             assert_eq!(
                 [store.delete("c/log/1").await, store.delete("c/log/1").await],

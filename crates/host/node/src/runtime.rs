@@ -144,7 +144,8 @@ impl NodeSeat {
                         QUORATE_ARCHIVE, and run quorate thaw first"
                 .to_owned());
         }
-        let archive = config.archive.as_ref().map(ArchiveStore::open).transpose()?;
+        let open_archive = |archive| ArchiveStore::open(archive, &config.data_dir);
+        let archive = config.archive.as_ref().map(open_archive).transpose()?;
         let mut directory = DataDirectory::open(&config.data_dir)?;
         match NodeSeat::prepare(config, services, &mut directory) {
             Ok((listeners, ports, faces)) => {
@@ -261,7 +262,7 @@ impl Node {
             )?;
         let exporter = shared.begin_traces(config)?;
         shared.certificates = ports.certificates;
-        shared.archiver = archive.map(|it| it.into_archiver(identity.cluster, &shared.services));
+        shared.archiver = archive.map(|it| it.into_archiver(&shared, directory.path()));
         let shared = Arc::new(shared);
         shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         shared.note_members();

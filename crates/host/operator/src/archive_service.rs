@@ -50,6 +50,8 @@ impl Archive for ArchiveService {
             health.problems.dedup();
             ArchiveOverview { cluster: format!("{:016x}", archive.cluster()), ..Default::default() }
         });
+        health.last_cut =
+            health.last_cut.max(overview.restorable.as_ref().map(|it| it.last.number));
         respond(Ok(ArchiveOverview { health: Some(health), ..overview }))
     }
 

@@ -109,7 +109,12 @@ impl Coordinator<'_> {
             failure = loop {
                 match call(self.host, member, &order, BASE_POLL + DISK_TIMEOUT).await {
                     Ok((Answer::Base(None), _)) => {}
-                    Ok((Answer::Base(Some(base)), _)) => return Ok(base),
+                    Ok((Answer::Base(Some(base)), _)) => {
+                        match self.check_arrived(member, &base.outer_pieces()).await {
+                            Ok(()) => return Ok(base),
+                            Err(error) => break error,
+                        }
+                    }
                     Ok(_) => break unexpected(),
                     Err(error) => break error,
                 }

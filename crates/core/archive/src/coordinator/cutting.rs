@@ -70,7 +70,7 @@ impl Coordinator<'_> {
 
     async fn take_cut(&self, cutter: &mut Cutter, gather: &Gather) -> Result<QueuedCut, Error> {
         let (settings, begun) = (&self.archiver.settings, self.host.now());
-        let cut = cutter.take(self.host, &settings.left_out).await?;
+        let cut = cutter.take(self.host, &[]).await?;
         let version = match settings.leaderless.clone() {
             Some(state) if gather().await => {
                 work(self.host, move |engine| state.version(engine)).await?

@@ -9,12 +9,14 @@ use super::{Activity, Coordinator, Head, TOLERATED_INTERVALS};
 use crate::archiver::Identity;
 use crate::calls::{Answer, Call, call, leader_of, members, unexpected};
 use crate::entries::Run;
-use crate::limits::{UPLOAD_TIMEOUT, UPLOADING_GROUPS};
+use crate::limits::{FOUNDATIONS_INTERVAL, UPLOAD_TIMEOUT, UPLOADING_GROUPS};
 use crate::manifest::encode;
+use crate::sealing::HEADER_BYTES;
 use crate::uploads::{LogOrder, work};
 use crate::{Error, GroupAtCut, Leaderless, Position, Span, Stream, layout};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, NodeId};
+use mutants::{Bug, planted};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::{Content, ToApply};
@@ -43,13 +45,15 @@ impl Coordinator<'_> {
         let (id, keys) = (archive.prepare(self.host.random()).await?, archive.keys.ids());
         let (identity, manifest) = (Identity { archive: id, keys }, archive.head().await?);
         self.check_owner(&manifest).inspect_err(|_| self.state().head = None)?;
-        Ok(Head { identity, manifest, since: self.host.now() })
+        let header = archive.header(&layout::MANIFESTS.name(manifest.number)).await?;
+        Ok(Head { identity, manifest, header, since: self.host.now() })
     }
 
     /// Returns once the archive has another head: a second coordinator was faster, the store has
     /// lost its content, or the cluster was set back.
     async fn continue_from(&self, first: Arc<Head>) {
         let (mut head, mut batch, mut checked) = (Arc::clone(&first), Batch::new(), first.since);
+        let mut next_check = first.since;
         let before = self.state().head.replace(Arc::clone(&head));
         if before.is_some_and(|before| before.identity != head.identity) {
             self.state().bases.retain(|_, written| written.is_none());
@@ -57,9 +61,12 @@ impl Coordinator<'_> {
         loop {
             if batch.is_empty() {
                 batch = self.next_batch(&first).await;
-                if let Some(cut) = batch.front().filter(|it| self.is_behind(it, &first.manifest)) {
-                    return self.begin_anew(&head, cut).await;
-                }
+            }
+            if let Some(cut) = batch.front()
+                && let Some(why) = self.discontinuity(&first, &head, cut, &mut next_check).await
+            {
+                tracing::warn!("archive: {why}, so all groups get new bases");
+                return self.begin_anew(&head, cut).await;
             }
             let since = self.host.now();
             if since.since(checked) >= self.limits.upload_time {
@@ -73,11 +80,9 @@ impl Coordinator<'_> {
             let is_uploaded = self.outcome(Activity::Uploading, uploaded).is_some();
             let newest = self.add_bases_and_cuts(&mut draft, &mut batch);
             if newest.is_some() || draft.manifest.streams != head.manifest.streams {
-                if !self.create(&head, &draft).await {
-                    return;
-                }
+                let header @ Some(_) = self.create(&head, &draft).await else { return };
                 let (identity, manifest) = (head.identity.clone(), draft.manifest);
-                head = Arc::new(Head { identity, manifest, since });
+                head = Arc::new(Head { identity, manifest, header, since });
                 self.on_published(&head, newest);
             }
             if !is_uploaded {
@@ -87,16 +92,40 @@ impl Coordinator<'_> {
     }
 
     fn draft_after(&self, head: &Head, now: Monotonic) -> Draft {
-        let mut draft = Draft::after(&head.manifest, now.since(head.since));
+        // A longer time without a manifest was an outage, which must not expire cuts.
+        let longest = self.limits.idle_interval + self.limits.upload_time;
+        let mut draft = Draft::after(&head.manifest, now.since(head.since).min(longest));
+        draft.manifest.term = self.term.0;
         if let Ok(directories) = self.directories() {
             draft.manifest.directories = directories;
         }
         draft
     }
 
-    /// The cluster has lost what the archive has. Earlier cuts stay, and all streams go on here.
+    /// Why a cut cannot build on the archive, if it cannot.
+    async fn discontinuity(
+        &self,
+        first: &Head,
+        head: &Head,
+        cut: &QueuedCut,
+        next_check: &mut Monotonic,
+    ) -> Option<String> {
+        if self.is_behind(cut, &first.manifest) || self.repeats_term(&first.manifest) {
+            return Some("the cluster was set back".to_owned());
+        }
+        if self.host.now() >= *next_check {
+            match self.check_foundations(&head.manifest).await {
+                Ok(()) => *next_check = self.host.now().after(FOUNDATIONS_INTERVAL),
+                Err(missing @ Error::Missing { .. }) => return Some(missing.to_string()),
+                // The next manifest reports that the store is away.
+                Err(_) => {}
+            }
+        }
+        None
+    }
+
+    /// Earlier cuts stay, and all streams go on here.
     async fn begin_anew(&self, head: &Head, queued: &QueuedCut) {
-        tracing::warn!("archive: the cluster was set back, so all groups get new bases");
         let mut draft = self.draft_after(head, self.host.now());
         let empty = Stream { epoch: draft.manifest.number, ..Stream::default() };
         let of_group = |(group, at): (&u32, &GroupAtCut)| {
@@ -192,8 +221,6 @@ impl Coordinator<'_> {
         draft: &mut Draft,
         target: Option<&QueuedCut>,
     ) -> VecDeque<LogOrder> {
-        let left_out = &self.archiver.settings.left_out;
-        draft.manifest.streams.retain(|_, stream| !left_out.contains(&stream.kind));
         for (group, at) in target.iter().flat_map(|target| &target.cut.groups) {
             draft.add_group(*group, at, identity.keys[0], 0);
         }
@@ -239,7 +266,11 @@ impl Coordinator<'_> {
             let calling = call(self.host, member, &upload, UPLOAD_TIMEOUT);
             match first_of(calling, async { Err(self.unreachable(member).await) }).await {
                 Ok((Answer::Uploaded(spans), inline)) if continues(order, &spans, &inline) => {
-                    return Ok(Some((spans, inline)));
+                    let piece = spans.first().and_then(|span| span.piece.clone());
+                    match self.check_arrived(member, piece.as_slice()).await {
+                        Err(error) if !planted(Bug::ManifestBeforePieces) => result = Err(error),
+                        _ => return Ok(Some((spans, inline))),
+                    }
                 }
                 Ok((Answer::EntriesLost, _)) => {}
                 Ok((Answer::UploadFailed(why), _)) => result = Err(Error::Unavailable(why)),
@@ -309,16 +340,24 @@ impl Coordinator<'_> {
         newest
     }
 
-    /// Tries until the manifest exists. Returns whether it is this draft.
-    async fn create(&self, head: &Head, draft: &Draft) -> bool {
-        let name = layout::MANIFESTS.name(draft.manifest.number);
-        let content = encode(&draft.manifest, &draft.inline);
-        let Ok(sealed) = self.archiver.seal(self.host, &name, content).await else { return false };
+    /// Tries until the manifest exists, and returns its header. `None` if it is not this draft, or
+    /// if the store does not have `head` any more.
+    async fn create(&self, head: &Head, draft: &Draft) -> Option<Bytes> {
+        let [before, name] =
+            [&head.manifest, &draft.manifest].map(|it| layout::MANIFESTS.name(it.number));
+        let (archive, content) = (self.archiver.archive(), encode(&draft.manifest, &draft.inline));
+        let sealed = self.archiver.seal(self.host, &name, content).await.ok()?;
         loop {
-            let created = self.archiver.archive().create(&name, sealed.clone()).await;
-            match self.outcome(Activity::Publishing, created) {
-                Some(is_ours) => return is_ours,
-                None if self.is_replaced(head).await => return false,
+            let creating = async {
+                if archive.header(&before).await? != head.header {
+                    return Ok(false);
+                }
+                self.state().has_written = true;
+                archive.create(&name, sealed.clone()).await
+            };
+            match self.outcome(Activity::Publishing, creating.await) {
+                Some(is_ours) => return is_ours.then(|| sealed.slice(..HEADER_BYTES)),
+                None if self.is_replaced(head).await => return None,
                 None => self.host.pause(self.limits.cut_interval).await,
             }
         }

@@ -7,7 +7,7 @@ use crate::Error;
 use crate::archiver::Report;
 use crate::calls::{Answer, Call, call, members};
 use crate::limits::CALL_TIMEOUT;
-use clocks::{LogIndex, NodeId};
+use clocks::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tasks::join::all;
@@ -53,7 +53,7 @@ impl Coordinator<'_> {
         skews: &mut BTreeMap<NodeId, i64>,
         median: i64,
     ) -> Result<(), Error> {
-        let (members, report, mut calls) = (members(self.host)?, self.own_report()?, Vec::new());
+        let (members, report, mut calls) = (members(self.host)?, self.own_report(), Vec::new());
         skews.retain(|member, _| members.contains(member));
         skews.insert(self.host.member(), 0);
         for member in members {
@@ -88,21 +88,18 @@ impl Coordinator<'_> {
         if problems.is_empty() { Ok(()) } else { Err(Error::Failed(problems.join("; "))) }
     }
 
-    fn own_report(&self) -> Result<Report, Error> {
+    fn own_report(&self) -> Report {
         let mut report = Report { problems: self.problems(), ..Report::default() };
-        let Some(head) = self.head() else { return Ok(report) };
+        let Some(head) = self.head() else { return report };
         (report.identity, report.last_cut) = (Some(head.identity.clone()), head.manifest.last_cut);
         for (group, stream) in &head.manifest.streams {
             report.archived.insert(*group, stream.end.index);
             report.leaderless_version.extend(&stream.version);
         }
-        let (groups, left_out) = (self.host.cluster()?.groups()?, &self.archiver.settings.left_out);
-        let groups = groups.values().filter(|group| left_out.contains(&group.kind));
-        report.archived.extend(groups.map(|group| (group.id.0, LogIndex::MAX)));
         let time_ms = self.archiver.time_ms(self.host);
         let since_cut = report.last_cut.map(|cut| time_ms.saturating_sub(cut.time_ms));
         let since_complete = self.state().complete_until.map(|until| self.host.now().since(until));
         report.age = since_complete.or(since_cut.map(Duration::from_millis));
-        Ok(report)
+        report
     }
 }

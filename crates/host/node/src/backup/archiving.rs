@@ -2,15 +2,17 @@
 //!
 //! Not here: what is uploaded and when (`archive`).
 
+use crate::handle::Shared;
 use crate::leaderless_state::leaderless;
-use crate::service::{Service, all_kinds, left_out_kinds};
+use crate::service::all_kinds;
 use crate::{ArchiveConfig, LabelledGauge, NodeHandle, monotonic_now};
-use archive::{Archive, Archiver, Error, Extent, Keys, Limits, Note, ObjectStore, Settings};
+use archive::{Archive, Archiver, Error, Extent, Limits, Note, ObjectStore, Settings};
 use archive_store::Location;
 use clocks::WallTime;
 use diagnosis::ArchiveReport;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use store::StoreLimits;
@@ -23,11 +25,13 @@ const SHOWN_MARKS: usize = 20;
 /// Characters of an event in the log.
 const LOGGED_CHARS_MAX: usize = 500;
 
+/// In the data directory: the location that this node has last archived to.
+const LAST_LOCATION: &str = "archive-location";
+
 /// A store whose settings are checked, before the node knows its cluster.
 pub(crate) struct ArchiveStore {
     objects: Arc<dyn ObjectStore>,
-    keys: Keys,
-    keep: Option<Duration>,
+    config: ArchiveConfig,
 }
 
 /// What an archive holds.
@@ -44,9 +48,11 @@ pub struct ArchiveOverview {
 
 impl ArchiveStore {
     /// Succeeds also while the store is away.
-    pub(crate) fn open(config: &ArchiveConfig) -> Result<ArchiveStore, String> {
-        // Not its parents: they may be a file system that is not mounted.
+    pub(crate) fn open(config: &ArchiveConfig, data_dir: &Path) -> Result<ArchiveStore, String> {
+        // A directory that has gone, or whose parent is missing, is probably not mounted.
+        let last = std::fs::read_to_string(data_dir.join(LAST_LOCATION)).unwrap_or_default();
         if let Location::Directory(path) = &config.location
+            && last != config.location.to_string()
             && let Err(error) = std::fs::DirBuilder::new().mode(0o700).create(path)
             && !path.is_dir()
         {
@@ -54,15 +60,19 @@ impl ArchiveStore {
         }
         let objects = config.location.open().map_err(|error| error.to_string())?;
         tracing::info!("archiving to {}", config.location);
-        Ok(ArchiveStore { objects, keys: config.keys.clone(), keep: config.keep })
+        Ok(ArchiveStore { objects, config: config.clone() })
     }
 
-    pub(crate) fn into_archiver(self, cluster: u64, services: &[Service]) -> Arc<Archiver> {
+    pub(crate) fn into_archiver(self, shared: &Shared, data_dir: &Path) -> Arc<Archiver> {
+        let ArchiveConfig { location, keys, keep } = self.config;
+        if let Err(error) = std::fs::write(data_dir.join(LAST_LOCATION), location.to_string()) {
+            tracing::warn!("archive: cannot record its location in the data directory: {error}");
+        }
+        let (cluster, services) = (shared.identity.cluster, &shared.services);
         let settings = Settings {
-            archive: Archive::new(self.objects, self.keys, cluster),
-            keep: self.keep,
+            archive: Archive::new(self.objects, keys, cluster),
+            keep,
             kinds: all_kinds(services),
-            left_out: left_out_kinds(services),
             leaderless: leaderless(services).map(|state| state.archiving()),
             limits: Limits::default(),
             store_limits: StoreLimits::default(),

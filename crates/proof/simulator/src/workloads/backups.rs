@@ -178,11 +178,11 @@ fn begin_archiver(world: &mut World, slot: Slot) {
     let ArchiveProfile { keys, keep, limits, .. } = profile(world).clone();
     let link = world.process(slot).tasks.link.clone();
     let archiving = Arc::clone(world.process(slot).workloads.of::<Arc<ArchivedCopy>>());
+    let store = DistantStore { link: link.clone(), objects: object_store::objects(world) };
     let settings = Settings {
-        archive: Archive::new(Arc::new(DistantStore(link.clone())), keys, world.cluster),
+        archive: Archive::new(Arc::new(store), keys, world.cluster),
         keep,
         kinds: all_kinds(world),
-        left_out: Vec::new(),
         leaderless: Some(archiving as Arc<dyn Leaderless>),
         limits,
         store_limits: world.nodes[slot].config.store,

@@ -49,6 +49,8 @@ pub(crate) enum StoreFault {
     /// Each creation of a new manifest takes effect, and fails.
     LosesAnswers,
     Overwrites,
+    /// Members 2 and 3 write to a copy of the archive.
+    FollowersElsewhere,
 }
 
 pub(crate) struct Group {
@@ -218,10 +220,9 @@ impl Model {
         let model = Model { member: 1, state: Arc::new(Mutex::new(state)), store };
         for member in MEMBERS {
             let settings = Settings {
-                archive: model.archive(),
+                archive: Model { member, ..model.clone() }.archive(),
                 keep,
                 kinds: kinds(),
-                left_out: Vec::new(),
                 leaderless: Some(Arc::new(Archiving::default())),
                 limits,
                 store_limits: StoreLimits::default(),
@@ -386,6 +387,9 @@ impl ObjectStore for Model {
         if fault == Some(StoreFault::Overwrites) {
             self.store.objects().remove(name);
         }
+        if fault == Some(StoreFault::FollowersElsewhere) && self.member != 1 {
+            return MemoryStore::default().create(name, content);
+        }
         let is_lost = fault == Some(StoreFault::LosesAnswers) && name.contains("/manifest/");
         let creation = self.store.create(name, content);
         Box::pin(async move {
@@ -398,6 +402,10 @@ impl ObjectStore for Model {
 
     fn get(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>> {
         self.store.get(name)
+    }
+
+    fn peek(&self, name: &str, length: usize) -> Pending<Result<Option<Bytes>, Error>> {
+        self.store.peek(name, length)
     }
 
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>> {

@@ -121,6 +121,42 @@ fn a_cluster_whose_disks_were_set_back_goes_on_with_new_bases() {
     }
 }
 
+#[test]
+fn set_back_disks_are_noticed_although_their_logs_have_passed_the_archive() {
+    let earlier = Model::archiving();
+    earlier.archive_key("a");
+    let later = Model::on(earlier.store, 1, None, Limits::default());
+    ["x", "y"].iter().for_each(|key| later.state().put(KEYS, key));
+    later.archive_key("z");
+    assert_eq!(later.restored_keys(KEYS, &Target::Latest), "xyz");
+}
+
+#[test]
+fn later_cuts_do_not_build_on_objects_that_the_store_has_lost() {
+    for (folder, seconds) in [("/manifest/", 0), ("/base/", 16 * 60)] {
+        let model = Model::archiving();
+        model.archive_key("a");
+        let newest = model.store.objects().keys().rfind(|name| name.contains(folder)).cloned();
+        model.store.objects().remove(&newest.unwrap());
+        model.state().now.0 += seconds * 1_000_000_000;
+        model.archive_key("b");
+        assert_eq!(model.restored_keys(KEYS, &Target::Latest), "ab", "{folder}");
+    }
+}
+
+#[test]
+fn uploads_to_a_copy_of_the_archive_do_not_count() {
+    let model = Model::new(None, Limits { inline_bytes: 0, ..Limits::default() });
+    model.state().store_fault = Some(StoreFault::FollowersElsewhere);
+    model.archive_key("a");
+    model.state().put(KEYS, "b");
+    model.state().release_log(&[1]);
+    model.run(8);
+    let problems = model.archiver().health(&model).problems;
+    assert!(problems[0].ends_with("uploads to another location than the leader"), "{problems:?}");
+    assert_eq!(model.restored_keys(KEYS, &Target::Latest), "a");
+}
+
 /// A release is late. Meanwhile its leader loses its uncommitted entries and is elected again, and
 /// a client writes to group 0 and then to the keyspace. Returns which of the two writes the cut
 /// has.

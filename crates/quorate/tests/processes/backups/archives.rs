@@ -106,11 +106,20 @@ fn a_restore_that_fails_names_the_cause_and_leaves_no_directory() {
     terminal.refused(&format!("archive keygen {key}"), "exists");
     let start = ["start", "--etcd", etcd, "--peer", "127.0.0.1:0", "--admin", "127.0.0.1:0"];
     let options = ["--archive", &archive, "--archive-key", &key];
-    let node = Running::start(&[&start[..], &options].concat(), &scratch.0.join("data"));
+    let run = || Running::start(&[&start[..], &options].concat(), &scratch.0.join("data"));
+    let node = run();
     terminal.eventually("archive mark empty");
     terminal.fed("put large", &"x".repeat(500_000));
     terminal.done("archive mark filled");
     drop(node);
+
+    let unmounted = scratch.0.join("unmounted");
+    std::fs::rename(&archive, &unmounted).unwrap();
+    let node = run();
+    terminal.eventually("put while away");
+    assert!(!Path::new(&archive).exists(), "no second archive begins at the mount point");
+    drop(node);
+    std::fs::rename(&unmounted, &archive).unwrap();
 
     let restore = format!("restore {archive} --data-dir {restored} --archive-key {key}");
     let verify = format!("archive verify {archive} --archive-key {key} --replay");

@@ -157,7 +157,8 @@ fn target(text: &str) -> Result<Target, String> {
         Some(("mark", name)) => Ok(Target::Mark(name.to_owned())),
         Some(("cut", number)) => number.parse().map(Target::Cut).map_err(|it| it.to_string()),
         _ if text == "latest" => Ok(Target::Latest),
-        _ if text.starts_with(char::is_alphabetic) => Ok(Target::Mark(text.to_owned())),
+        None if text.parse::<u64>().is_ok() => Err(format!("for a cut, say cut:{text}")),
+        None if text.starts_with(char::is_alphabetic) => Ok(Target::Mark(text.to_owned())),
         _ => time_ms(text).map(Target::Time),
     }
 }
@@ -195,7 +196,9 @@ mod tests {
         assert_eq!(times.map(target), [1500; 3].map(|ms| Ok(Target::Time(ms))));
         assert_eq!(["cut:7", "latest"].map(target), [Ok(Target::Cut(7)), Ok(Target::Latest)]);
         assert_eq!(target("before"), target("mark:before"));
-        for wrong in ["2026-12-29T14:03:10", "14:03", "81234", "cut:x", ""] {
+        for wrong in
+            ["2026-12-29T14:03:10", "14:03", "81234", "cut:x", "Wed Dec 30 09:20:01 UTC 2026", ""]
+        {
             assert!(target(wrong).is_err(), "{wrong}");
         }
     }

@@ -54,8 +54,11 @@ pub(super) fn plan_outage(world: &mut World) {
     });
 }
 
-/// The store as a process reaches it.
-pub(super) struct DistantStore(pub(super) WorldLink);
+/// The store as a process reaches it. Only peeks take no time and never fail.
+pub(super) struct DistantStore {
+    pub(super) link: WorldLink,
+    pub(super) objects: MemoryStore,
+}
 
 impl DistantStore {
     fn send<T: Send + 'static>(
@@ -64,7 +67,7 @@ impl DistantStore {
         effect: impl FnOnce(&mut World, &str) -> Result<T, Error> + Send + 'static,
     ) -> Pending<Result<T, Error>> {
         let name = name.to_owned();
-        self.0.begin(|world, responder| {
+        self.link.begin(|world, responder| {
             world.trace.bytes(name.as_bytes());
             carry(world, responder, move |world| effect(world, &name));
         })
@@ -112,6 +115,10 @@ impl ObjectStore for DistantStore {
 
     fn get(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>> {
         self.send(name, |world, name| at_once(objects(world).get(name)))
+    }
+
+    fn peek(&self, name: &str, length: usize) -> Pending<Result<Option<Bytes>, Error>> {
+        self.objects.peek(name, length)
     }
 
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>> {
