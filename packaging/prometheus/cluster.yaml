@@ -147,6 +147,7 @@ groups:
           summary: "the archive lacks the writes of over a minute: run quorate archive status"
           runbook: docs/operate/troubleshooting.md
 
+      # Cuts go on while retention fails or one member has another key, so the age does not show these.
       - alert: QuorateArchiveProblem
         expr: min(quorate_archive_problems) > 0
         for: 15m
