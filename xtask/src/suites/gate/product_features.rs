@@ -9,13 +9,11 @@ use crate::suites::Context;
 use crate::suites::shell::output;
 
 /// The features that only tests turn on, by package. The product must not use them.
-const OF_TESTS: [(&str, &str); 14] = [
-    ("either", "use_std"),
-    ("futures-util", "async-await async-await-macro futures-macro"),
-    ("getrandom", "sys_rng"),
+const OF_TESTS: [(&str, &str); 12] = [
     ("memchr", "use_std"),
     ("prost-reflect", "miette text-format"),
     ("quorate-mutants", "planted"),
+    ("rand", "default"),
     (
         "regex",
         "default unicode unicode-age unicode-bool unicode-gencat unicode-script unicode-segment",
