@@ -23,6 +23,8 @@ pub(crate) const BASE_POLL: Duration = Duration::from_secs(1);
 pub(crate) const BASE_ABANDONED: Duration = Duration::from_secs(30);
 /// Time between two checks that the store still has the bases.
 pub(crate) const FOUNDATIONS_INTERVAL: Duration = Duration::from_mins(15);
+/// A longer time between two manifests was an outage, which must not expire cuts.
+pub(crate) const UPTIME_STEP_MAX: Duration = Duration::from_secs(70);
 /// Pause between two looks at something that is about to happen.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A clock that falls by more was wrong before. Times of cuts do not follow smaller falls.

@@ -9,7 +9,7 @@ use super::{Activity, Coordinator, Head, TOLERATED_INTERVALS};
 use crate::archiver::Identity;
 use crate::calls::{Answer, Call, call, leader_of, members, unexpected};
 use crate::entries::Run;
-use crate::limits::{FOUNDATIONS_INTERVAL, UPLOAD_TIMEOUT, UPLOADING_GROUPS};
+use crate::limits::{FOUNDATIONS_INTERVAL, UPLOAD_TIMEOUT, UPLOADING_GROUPS, UPTIME_STEP_MAX};
 use crate::manifest::encode;
 use crate::sealing::HEADER_BYTES;
 use crate::uploads::{LogOrder, work};
@@ -92,9 +92,7 @@ impl Coordinator<'_> {
     }
 
     fn draft_after(&self, head: &Head, now: Monotonic) -> Draft {
-        // A longer time without a manifest was an outage, which must not expire cuts.
-        let longest = self.limits.idle_interval + self.limits.upload_time;
-        let mut draft = Draft::after(&head.manifest, now.since(head.since).min(longest));
+        let mut draft = Draft::after(&head.manifest, now.since(head.since).min(UPTIME_STEP_MAX));
         draft.manifest.term = self.term.0;
         if let Ok(directories) = self.directories() {
             draft.manifest.directories = directories;
