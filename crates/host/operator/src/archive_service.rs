@@ -10,7 +10,6 @@ use node::archive::{Archiver, Error};
 use node::{ArchiveOverview, NodeHandle};
 use serde::Serialize;
 use std::time::Duration;
-use store::Caller;
 use tonic::{Request, Response, Status};
 
 /// How long a mark waits for its cut.
@@ -57,11 +56,9 @@ impl Archive for ArchiveService {
 
     async fn mark_archive(&self, request: Request<MarkArchiveRequest>) -> Answer {
         let archiver = self.admit(&request).await?;
-        let user = match Admitted::of(&request).caller() {
-            Some(Caller::User { name, .. }) => name,
-            Some(Caller::Cluster) | None => String::new(),
-        };
-        respond(archiver.mark(&self.handle, &request.get_ref().name, &user, MARK_TIMEOUT).await)
+        let caller = Admitted::of(&request).caller();
+        let user = node::user_name(caller.as_ref());
+        respond(archiver.mark(&self.handle, &request.get_ref().name, user, MARK_TIMEOUT).await)
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Answer {
