@@ -34,7 +34,7 @@ impl fmt::Display for NoVerifier {
     }
 }
 
-/// The name of a caller's user. Empty if nobody has logged in.
+/// The caller's user name. Empty for an anonymous client and for the cluster itself.
 #[must_use]
 pub fn user_name(caller: Option<&Caller>) -> &str {
     match caller {
