@@ -9,6 +9,8 @@ pub(crate) mod definition;
 mod descriptor;
 pub(crate) mod extensions;
 pub(crate) mod footprint;
+pub(crate) mod index_methods;
+mod inheritance;
 pub(crate) mod operator_classes;
 pub(crate) mod partition;
 pub(crate) mod pretty;
@@ -30,9 +32,9 @@ use std::sync::Arc;
 use sql_types::error::{Error, state};
 
 pub(crate) use descriptor::{
-    Check, Column, Constraint, ConstraintKind, Domain, DomainCheck, Enum, Extension, ForeignKey,
-    Identity, Index, IndexKey, Label, OnCommit, ReferentialAction, Relation, RelationKind, Schema,
-    Sequence,
+    Check, Column, Constraint, ConstraintKind, Deferral, Domain, DomainCheck, Enum, Extension,
+    ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,
+    RelationKind, Schema, Sequence, Structure,
 };
 pub(crate) use partition::{
     Bound, Edge, Partition, PartitionKey, Partitioning, StoredValue, Strategy,

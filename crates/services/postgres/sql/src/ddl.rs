@@ -82,7 +82,7 @@ pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Op
             "REINDEX"
         }
         Utility::SetConstraints { names, deferred } => {
-            set_constraints(context, names, *deferred)?;
+            constraints::deferral::set_constraints(context, names, *deferred)?;
             "SET CONSTRAINTS"
         }
         Utility::AlterSequence { name, if_exists, changes } => {
@@ -163,6 +163,8 @@ fn find_constraint(
         let table = find_table(context, owner)?;
         let is_key = |index: &crate::catalog::Index| index.name == name;
         let found = table.constraints.iter().any(|one| one.name == name);
+        let mut triggers = table.triggers.iter().filter(|one| one.constraint.is_some());
+        let found = found || triggers.any(|one| one.name == name);
         (found || table.indexes.iter().any(is_key), "table")
     };
     if found {
@@ -186,8 +188,8 @@ fn change_object(context: &mut Context, change: &ObjectChange) -> Result<String>
             domains::alter(context, name, change)?;
             "ALTER DOMAIN"
         }
-        ObjectChange::AttachIndex { index, part } => {
-            partitions::attach_index(context, index, part)?;
+        ObjectChange::AlterIndex { name, if_exists, change } => {
+            constraints::alter_index::run(context, name, *if_exists, change)?;
             "ALTER INDEX"
         }
         ObjectChange::AlterIdentity { table, column, changes } => {
@@ -287,10 +289,6 @@ fn run_statement(context: &mut Context, statement: &Statement) -> Result<String>
         Statement::CreateIndex(create) => {
             constraints::create_index(context, create, index_build::Fill::Now)?;
             "CREATE INDEX"
-        }
-        Statement::AlterIndex { name, operation } => {
-            objects::alter_index(context, name, operation)?;
-            "ALTER INDEX"
         }
         Statement::Truncate(truncate) => {
             drops::truncate(context, truncate)?;
@@ -457,46 +455,18 @@ pub(crate) fn default_row(context: &mut Context, table: &Relation) -> Result<Row
     evaluate_all(&defaults, &[], context)
 }
 
-pub(crate) fn set_constraints(
-    context: &mut Context,
-    names: &[ObjectName],
-    deferred: bool,
-) -> Result<()> {
-    let catalog = context.catalog()?;
-    if names.is_empty() {
-        context.transaction.deferred.set_all(deferred);
+/// Whether all nodes can read the descriptor fields of feature level 6.
+fn has_level_6(context: &mut Context) -> Result<bool> {
+    Ok(context.transaction()?.feature_level() >= rows::limits::STAGES_LEVEL)
+}
+
+/// Rejects a definition that nodes of the previous release would misread.
+fn require_level_6(context: &mut Context, what: &str) -> Result<()> {
+    if has_level_6(context)? {
+        return Ok(());
     }
-    for name in names {
-        let name = names::parts(name).pop().unwrap_or_default();
-        let all = catalog.relations.values().flat_map(|table| &table.constraints);
-        let not_deferrable =
-            || refuse(state::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable"));
-        let mut found = false;
-        for constraint in all.filter(|constraint| constraint.name == name) {
-            found = true;
-            if !constraint.deferrable {
-                return not_deferrable();
-            }
-            context.transaction.deferred.set(constraint.oid, deferred);
-        }
-        let keys = catalog.relations.values().flat_map(|table| &table.indexes);
-        for key in keys.filter(|index| index.constraint && index.name == name) {
-            found = true;
-            if !key.deferrable {
-                return not_deferrable();
-            }
-            if deferred {
-                constraints::warn_not_deferred(context, &name);
-            }
-        }
-        if !found {
-            return refuse(
-                state::UNDEFINED_OBJECT,
-                format!("constraint \"{name}\" does not exist"),
-            );
-        }
-    }
-    if deferred { Ok(()) } else { crate::write::check_immediate(context) }
+    let error = Error::new(state::FEATURE_NOT_SUPPORTED, format!("{what} needs feature level 6"));
+    Err(error.hint("Upgrade all nodes, and then finalize the upgrade.").into())
 }
 
 /// The word that messages use for a kind of object.

@@ -129,7 +129,7 @@ pub const PLANNING_STEPS: usize = 5000;
 /// Rows that any run may read without having its statement planned anew.
 pub const UNWATCHED_READS: u64 = 1000;
 
-/// Rounds in which foreign keys may change further rows.
+/// Rounds in which foreign keys or deferred triggers may change further rows.
 pub const CASCADES: usize = 1000;
 
 /// Columns of a result, as in PostgreSQL.

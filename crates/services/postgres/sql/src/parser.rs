@@ -4,9 +4,11 @@
 //! form that it does (`spelling`, `lifted`), or parsed here on its tokens (`utility`). What it
 //! reads beyond PostgreSQL's syntax is rejected (`query_clauses`, `statement_clauses`).
 
+mod atomic_bodies;
 mod collations;
 mod database;
 mod escapes;
+pub(crate) mod indexes;
 mod leftovers;
 mod lifted;
 mod nesting;
@@ -32,7 +34,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 pub(crate) use collations::is_byte_order;
 pub(crate) use database::{DatabaseChange, NewValue};
 pub(crate) use escapes::{string_length, with_escapes};
-pub(crate) use lifted::{is_on_only, sequence_name};
+pub(crate) use lifted::{index_options, is_on_only, sequence_name};
 pub(crate) use objects::{
     DomainChange, IdentityChange, LIKE_COLUMN, NewCheck, NewDomain, ObjectChange,
 };
@@ -118,6 +120,7 @@ fn parse_each<T>(text: &str, finish: fn(Parsed, &[TokenWithSpan]) -> T) -> Resul
         };
         Error::new(state::SYNTAX_ERROR, message).at(position)
     })?;
+    let all = atomic_bodies::quote(all, text);
     let mut statements = Vec::new();
     let mut end = 0;
     for tokens in all.split(|token| token.token == Token::SemiColon) {
@@ -182,12 +185,14 @@ fn parse_one(
         return Ok(Command::Utility(Utility::Maintenance { tag, tables: Vec::new() }));
     }
     if let Some((tag, name)) = leftovers::without_effect(&mut tokens) {
-        let tables = vec![leftovers::object_name(&tokens, name)];
+        let is_optional = (2..name).any(|at| spelling::words_at(&tokens, at, &["exists"]));
+        let tables = Vec::from_iter((!is_optional).then(|| leftovers::object_name(&tokens, name)));
         return Ok(Command::Utility(Utility::Maintenance { tag, tables }));
     }
     if let Some(word) = statement_clauses::skipped_word(&tokens) {
         return Ok(Parser::new(dialect).expected("a constraint", word.clone())?);
     }
+    indexes::spell(&mut tokens);
     let lifted = lifted::Lifted::take(&mut tokens);
     let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens);
     if let Some(utility) = utility::parse(&mut parser)? {
@@ -197,6 +202,9 @@ fn parse_one(
     let mut statement = parser.parse_statement()?;
     expect_end(&mut parser)?;
     lifted.put_into(&mut statement);
+    if let Some(ignored) = indexes::readiness_update(&statement) {
+        return Ok(Command::Utility(ignored));
+    }
     Ok(Command::Statement(Box::new(objects::with_new_table(statement))))
 }
 

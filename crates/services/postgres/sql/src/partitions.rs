@@ -146,6 +146,13 @@ impl Router {
         Ok(Self { strategy: partitioning.strategy, keys, parts: parts_of(&catalog, table.oid) })
     }
 
+    /// For a table and those that inherit from it. Any of them may have any row.
+    pub(crate) fn of_family(catalog: &Catalog, table: &Arc<Relation>) -> Self {
+        let all = std::iter::once(table.clone()).chain(catalog.descendants(table));
+        let parts = all.map(|table| Part { table, bound: Limits::Default }).collect();
+        Self { strategy: Strategy::List, keys: Vec::new(), parts }
+    }
+
     /// The place of the partition that takes a row.
     pub(crate) fn find(&self, row: &[Datum], context: &mut Context) -> Result<Option<usize>> {
         let values = self.keys.iter().map(|key| evaluate(key, row, context));
@@ -183,6 +190,9 @@ impl Router {
         restrictions: &[Restriction],
         context: &mut Context,
     ) -> Result<Vec<usize>> {
+        if self.keys.is_empty() {
+            return Ok((0..self.parts.len()).collect());
+        }
         let mut known: Vec<Option<Vec<Datum>>> = vec![None; self.keys.len()];
         let mut bounds = Vec::new();
         for restriction in restrictions {

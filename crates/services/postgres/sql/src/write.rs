@@ -4,9 +4,12 @@
 //! statement writes (`execute::writes`).
 
 mod after;
+mod children;
 mod deferred;
 mod entries;
+mod event;
 mod foreign_keys;
+mod key_checks;
 mod keys;
 mod new_entries;
 mod partitions;
@@ -14,25 +17,27 @@ mod queue;
 mod triggers;
 mod updates;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::encode;
 use sql_types::value::text_form::to_text;
 use transactions::{Check, RowSorter};
 
 pub(crate) use after::{AfterMark, AfterTriggers};
-pub(crate) use deferred::{Deferred, DeferredMark};
-pub(crate) use foreign_keys::{DeferredCheck, check_deferred, check_immediate, end_statement};
+pub(crate) use deferred::{Deferred, DeferredMark, check_deferred, check_immediate};
+pub(crate) use foreign_keys::{DeferredCheck, end_statement};
+pub(crate) use key_checks::Comparison;
 pub(crate) use keys::witness_key;
 pub(crate) use queue::{Queue, Queued};
 pub(crate) use triggers::fire_for_truncate;
 pub(crate) use updates::{Change, in_turn};
 
-use crate::bind::{self, Dependence};
+use crate::bind;
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
 use crate::context::Context;
 use crate::execute::evaluate::{evaluate, is_true};
@@ -43,7 +48,9 @@ use crate::parser::parse_expression;
 use crate::partitions::{Layout, ancestors};
 use crate::plan::Expr;
 
+use self::children::Child;
 use self::entries::IndexWriter;
+use self::key_checks::CheckedKey;
 use self::partitions::{Belonging, Parts};
 use self::triggers::Triggers;
 
@@ -52,6 +59,7 @@ use self::triggers::Triggers;
 pub(crate) struct TableWriter {
     table: Arc<Relation>,
     indexes: Vec<IndexWriter>,
+    checked_keys: Vec<Arc<CheckedKey>>,
     checks: Vec<(String, Expr)>,
     generated: Vec<(usize, Expr)>,
     /// Columns that have a domain for a type.
@@ -62,6 +70,10 @@ pub(crate) struct TableWriter {
     triggers: Option<Arc<Triggers>>,
     /// The tables that hold the rows, if this one holds none.
     parts: Option<Parts>,
+    /// The tables that inherit from this one, by their storages.
+    children: BTreeMap<u32, Child>,
+    /// Of the parent that the statement names. Errors show only its columns.
+    parent_layout: Option<Layout>,
     /// Conditions of the views through which the rows come, by name.
     pub(crate) views: Vec<(String, Expr)>,
     belonging: Option<Belonging>,
@@ -142,24 +154,9 @@ impl TableWriter {
             let text = column.default.as_deref().unwrap_or("NULL");
             generated.push((position, bind(text, column.data_type)?));
         }
-        let mut indexes = Vec::new();
-        for index in &table.indexes {
-            let mut keys = Vec::new();
-            for key in &index.keys {
-                let expr = match (&key.expression, key.column) {
-                    (Some(text), _) => bind(text, DataType::plain(oid::ANY))?,
-                    (None, column) => Expr::Column(column.unwrap_or(0)),
-                };
-                keys.push((expr, key.descending, key.nulls_first));
-            }
-            let predicate = index.predicate.as_ref();
-            let predicate = predicate.map(|text| bind(text, DataType::BOOL)).transpose()?;
-            indexes.push(IndexWriter { index: index.clone(), keys, predicate, varies: false });
-        }
-        for writer in indexes.iter_mut().filter(|writer| !writer.index.is_plain()) {
-            let exprs = writer.keys.iter().map(|(key, _, _)| key).chain(&writer.predicate);
-            writer.varies = Dependence::of(context, exprs)? == Dependence::Session;
-        }
+        let mut indexes = IndexWriter::all(context, table, &columns)?;
+        let checked_keys = CheckedKey::all(context, table, &mut indexes)?;
+        let children = Child::all(&*context.catalog()?, table);
         let referring = Referring::all(context, table)?;
         let parts = Parts::of(context, table)?;
         let belonging = table.partition.as_ref().map(|_| Belonging::of(context, table));
@@ -169,6 +166,7 @@ impl TableWriter {
         Ok(Self {
             table,
             indexes,
+            checked_keys,
             checks,
             generated,
             domains,
@@ -176,6 +174,8 @@ impl TableWriter {
             referring,
             triggers,
             parts,
+            children,
+            parent_layout: None,
             views: Vec::new(),
             belonging,
         })
@@ -253,10 +253,14 @@ impl TableWriter {
     /// `(1, null, text)`, as error details show rows.
     fn shown(&self, row: &[Datum], context: &Context) -> String {
         let forms = context.forms();
-        let shown = self.table.live_columns().map(|(position, column)| match &row[position] {
+        let positions: Vec<usize> = match &self.parent_layout {
+            Some(layout) => layout.places().iter().flatten().copied().collect(),
+            None => self.table.live_columns().map(|(position, _)| position).collect(),
+        };
+        let shown = positions.into_iter().map(|position| match &row[position] {
             Datum::Null => "null".to_owned(),
             value => {
-                let text = to_text(value, column.data_type, &forms);
+                let text = to_text(value, self.table.columns[position].data_type, &forms);
                 match text.char_indices().nth(64) {
                     Some((end, _)) => format!("{}...", &text[..end]),
                     None => text,
@@ -304,7 +308,9 @@ impl TableWriter {
 
     pub(crate) fn insert_prepared(&self, row: Row, context: &mut Context) -> Result<Row> {
         if let Some(parts) = &self.parts {
-            return parts.insert_prepared(row, context);
+            let row = parts.insert_prepared(row, context)?;
+            self.capture(TriggerEvent::Insert, None, Some(&row), context)?;
+            return Ok(row);
         }
         if self.is_view() {
             self.check_views(&row, context)?;
@@ -312,6 +318,7 @@ impl TableWriter {
         }
         let key = self.new_key(&row, context)?;
         self.write_entries(&key, &row, context)?;
+        self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
         context.put_row(key.clone(), &row)?;
         context.note_written(&key)?;
@@ -357,12 +364,36 @@ impl TableWriter {
 
     /// Whether the table holds its rows itself, and has no triggers.
     pub(crate) fn is_plain(&self) -> bool {
-        self.triggers.is_none() && self.parts.is_none() && !self.is_view()
+        self.triggers.is_none()
+            && self.parts.is_none()
+            && self.children.is_empty()
+            && !self.is_view()
     }
 
     /// Returns whether the row is deleted, and not kept by a trigger.
     pub(crate) fn delete(&self, key: &Bytes, row: &[Datum], context: &mut Context) -> Result<bool> {
-        self.remove(key, row, None, context)
+        let is_deleted = match (&self.parts, self.child_with(key)) {
+            (Some(parts), _) => parts.remove(key, row, None, context)?,
+            (None, Some(child)) => child.delete(key, row, context)?,
+            (None, None) => return self.remove(key, row, None, context),
+        };
+        if is_deleted {
+            self.capture(TriggerEvent::Delete, Some(row), None, context)?;
+        }
+        Ok(is_deleted)
+    }
+
+    /// Adds a row of a partition or child to this table's transition tables.
+    fn capture(
+        &self,
+        event: TriggerEvent,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+        context: &mut Context,
+    ) -> Result<()> {
+        let Some(triggers) = &self.triggers else { return Ok(()) };
+        triggers.capture(event, old, new, context);
+        context.spill_queues()
     }
 
     /// Deletes a row, which may go on in another partition: those who refer to it follow it there.

@@ -270,7 +270,8 @@ impl Binder<'_> {
         query_clauses::table_factor(factor)?;
         match factor {
             TableFactor::Table { name, alias, args: None, inheritance, sample, .. } => {
-                let mut source = self.named(name, alias.as_ref(), sample.as_ref())?;
+                let mut source =
+                    self.named(name, alias.as_ref(), sample.as_ref(), inheritance.as_ref())?;
                 if matches!(inheritance, Some(TableInheritance::Only { .. }))
                     && self.relation(name).is_ok_and(|table| table.partitioning.is_some())
                 {
@@ -324,6 +325,7 @@ impl Binder<'_> {
         name: &ast::ObjectName,
         alias: Option<&TableAlias>,
         sample: Option<&TableSampleKind>,
+        inheritance: Option<&TableInheritance>,
     ) -> Result<Source> {
         let parts = names::parts(name);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -355,7 +357,10 @@ impl Binder<'_> {
                 None => source,
             }
         } else {
-            let relation = self.relation(name)?;
+            let mut relation = self.relation(name)?;
+            if matches!(inheritance, Some(TableInheritance::Only { .. })) {
+                relation = super::partitioned::without_children(relation);
+            }
             stored = Some((relation.oid, table.clone()));
             let has_rows =
                 matches!(relation.kind, RelationKind::Table | RelationKind::MaterializedView);
@@ -380,7 +385,7 @@ impl Binder<'_> {
         table: &str,
     ) -> Result<Source> {
         match relation.kind {
-            RelationKind::Table if relation.partitioning.is_some() => {
+            RelationKind::Table if relation.partitioning.is_some() || relation.has_children => {
                 self.partitioned_source(relation, table)
             }
             RelationKind::MaterializedView if relation.is_unpopulated => {
@@ -521,7 +526,7 @@ impl Binder<'_> {
         if let Some(relation) = system::behind(&name).filter(|_| values.is_empty() && !ordinality) {
             let relation = ["pg_catalog", relation].map(ast::Ident::new).to_vec();
             let own = plain_alias(&name);
-            return self.named(&relation.into(), Some(alias.unwrap_or(&own)), None);
+            return self.named(&relation.into(), Some(alias.unwrap_or(&own)), None, None);
         }
         // `unnest(a, b)` puts the elements of both side by side.
         let calls = match name.as_str() {

@@ -189,7 +189,7 @@ impl Binder<'_> {
             return refuse(state::GROUPING_ERROR, "a column is not grouped");
         };
         let table = self.context.known_catalog.relation(found.origin.0).cloned();
-        let key = table.as_ref().and_then(|table| table.primary_key());
+        let key = table.as_ref().and_then(|table| table.declared_primary_key());
         let depends = key.is_some_and(|key| {
             key.keys.iter().all(|part| {
                 let attribute = part.column.and_then(|column| i16::try_from(column + 1).ok());

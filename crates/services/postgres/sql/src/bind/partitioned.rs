@@ -1,4 +1,5 @@
 //! Partitioned tables in FROM: the rows of all partitions, with the columns of the table.
+//! A parent is read in the same way, with its descendants.
 
 use std::sync::Arc;
 
@@ -27,6 +28,14 @@ impl Binder<'_> {
     }
 }
 
+/// The table as ONLY sees it.
+pub(super) fn without_children(table: Arc<Relation>) -> Arc<Relation> {
+    match table.has_children {
+        true => Arc::new(Relation { has_children: false, ..Relation::clone(&table) }),
+        false => table,
+    }
+}
+
 /// All rows of a partitioned table: its columns, the key of the row if wanted, and the number of
 /// the partition.
 pub(crate) fn partition_rows(
@@ -34,7 +43,10 @@ pub(crate) fn partition_rows(
     table: &Arc<Relation>,
     with_key: bool,
 ) -> Result<Node> {
-    let router = Router::new(context, table, table)?;
+    let router = match table.has_children {
+        true => Router::of_family(&*context.catalog()?, table),
+        false => Router::new(context, table, table)?,
+    };
     let mut inputs = Vec::with_capacity(router.parts.len());
     for part in &router.parts {
         let part = &part.table;

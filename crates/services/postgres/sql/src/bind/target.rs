@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
 use sqlparser::ast::{
     self, Expr as Ast, GroupByExpr, ObjectName, SelectItem, SetExpr, Statement, TableAlias,
-    TableFactor, TableWithJoins,
+    TableFactor, TableInheritance, TableWithJoins,
 };
 
 use super::Binder;
@@ -28,6 +28,8 @@ pub(super) struct Target {
     action: &'static str,
     /// The table's own name.
     base: ObjectName,
+    /// Whether the innermost view names it with ONLY.
+    inheritance: Option<TableInheritance>,
     /// The columns of the view, if it is one.
     columns: Option<Columns>,
     /// Which rows the views have, the innermost first.
@@ -56,6 +58,7 @@ type Columns = Vec<(String, Option<usize>)>;
 /// The parts of a view that has one table's rows as they are.
 struct Simple {
     table: ObjectName,
+    inheritance: Option<TableInheritance>,
     alias: String,
     /// What it calls the first columns of the table: `FROM t AS u (a, b)`.
     column_aliases: Vec<String>,
@@ -64,6 +67,11 @@ struct Simple {
 }
 
 impl Target {
+    fn of(table: Arc<Relation>, written: &ObjectName, action: &'static str) -> Self {
+        let (name, base) = (table.name.clone(), written.clone());
+        Self { table, name, action, base, inheritance: None, columns: None, conditions: Vec::new() }
+    }
+
     pub(super) fn column(&self, name: &str) -> Result<usize> {
         let Some(columns) = &self.columns else { return column_of(&self.table, name) };
         match columns.iter().find(|(known, _)| known == name) {
@@ -156,7 +164,7 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
         return Ok(Err("Views containing HAVING are not automatically updatable."));
     }
     let [TableWithJoins { relation, joins }] = &select.from[..] else { return Ok(Err(SEVERAL)) };
-    let TableFactor::Table { name, alias, args: None, sample, .. } = relation else {
+    let TableFactor::Table { name, alias, args: None, sample, inheritance, .. } = relation else {
         return Ok(Err(SEVERAL));
     };
     if sample.is_some() {
@@ -171,6 +179,7 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
     Ok(Ok(Simple {
         column_aliases,
         table: name.clone(),
+        inheritance: *inheritance,
         alias: alias.or_else(|| names::parts(name).pop()).unwrap_or_default(),
         items: select.projection,
         condition: select.selection,
@@ -203,7 +212,7 @@ fn keeps_rows(node: &Node) -> bool {
         Node::Project { input, .. } | Node::Filter { input, .. } | Node::Sort { input, .. } => {
             keeps_rows(input)
         }
-        Node::Scan(_) => true,
+        Node::Scan(_) | Node::Append { .. } => true,
         _ => false,
     }
 }
@@ -241,16 +250,7 @@ impl Binder<'_> {
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
         if relation.kind != RelationKind::View {
-            let table = self.table(name)?;
-            let name_of_table = table.name.clone();
-            return Ok(Target {
-                table,
-                name: name_of_table,
-                action,
-                base: name.clone(),
-                columns: None,
-                conditions: Vec::new(),
-            });
+            return Ok(Target::of(self.table(name)?, name, action));
         }
         let event = match action {
             "insert into" => TriggerEvent::Insert,
@@ -259,14 +259,7 @@ impl Binder<'_> {
         };
         let mut instead = relation.triggers.iter().filter(|trigger| !trigger.disabled);
         if instead.any(|trigger| trigger.events.contains(&event)) {
-            return Ok(Target {
-                name: relation.name.clone(),
-                table: relation,
-                action,
-                base: name.clone(),
-                columns: None,
-                conditions: Vec::new(),
-            });
+            return Ok(Target::of(relation, name, action));
         }
         let mut view = simple(&relation)?;
         if view.is_ok()
@@ -279,6 +272,9 @@ impl Binder<'_> {
             Error::new(state::NOT_IN_PREREQUISITE_STATE, message).detail(reason)
         })?;
         let mut target = self.target(&view.table, action)?;
+        if target.columns.is_none() {
+            target.inheritance = view.inheritance;
+        }
         let mut known = target.columns.take().unwrap_or_else(|| {
             let columns = target.table.live_columns();
             columns.map(|(place, column)| (column.name.clone(), Some(place))).collect()
@@ -308,10 +304,11 @@ impl Binder<'_> {
     pub(super) fn rows_of(&mut self, target: &Target, written: &TableWithJoins) -> Result<Source> {
         let mut from = written.clone();
         let mut alias = target.name.clone();
-        if let TableFactor::Table { name, alias: given, .. } = &mut from.relation
+        if let TableFactor::Table { name, alias: given, inheritance, .. } = &mut from.relation
             && target.columns.is_some()
         {
             *name = target.base.clone();
+            *inheritance = target.inheritance;
             match given {
                 Some(given) => alias = folded(&given.name),
                 None => *given = Some(plain_alias(&alias)),

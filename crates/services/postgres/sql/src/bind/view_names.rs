@@ -234,6 +234,16 @@ pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Resul
     Ok(names_of_view(context, view)?.places.into_iter().filter_map(relation).collect())
 }
 
+/// Whether the text of a view has the name of a relation. That is much cheaper than binding it.
+fn may_read(view: &Relation, relation: u32, catalog: &Catalog) -> bool {
+    catalog.relation(relation).is_none_or(|relation| may_name(view, &relation.name))
+}
+
+pub(crate) fn may_name(view: &Relation, name: &str) -> bool {
+    let query = view.query.as_deref().unwrap_or_default().to_ascii_lowercase();
+    !name.is_ascii() || query.contains(&name.replace('"', "\"\"").to_ascii_lowercase())
+}
+
 /// All views that read one of these relations.
 pub(crate) fn views_of(
     context: &mut Context,
@@ -242,7 +252,9 @@ pub(crate) fn views_of(
 ) -> Result<Vec<Arc<Relation>>> {
     let mut found = Vec::new();
     for view in catalog.relations.values().filter(|view| view.is_view()) {
-        if relations_of_view(context, view)?.iter().any(|oid| relations.contains(oid)) {
+        if relations.iter().any(|oid| may_read(view, *oid, &context.known_catalog))
+            && relations_of_view(context, view)?.iter().any(|oid| relations.contains(oid))
+        {
             found.push(view.clone());
         }
     }
@@ -259,7 +271,9 @@ pub(crate) fn views_of_column(
     let column = (table, i16::try_from(position + 1).unwrap_or(0));
     let mut found = Vec::new();
     for view in catalog.relations.values().filter(|view| view.is_view()) {
-        if names_of_view(context, view)?.columns.contains(&column) {
+        if may_read(view, table, &context.known_catalog)
+            && names_of_view(context, view)?.columns.contains(&column)
+        {
             found.push(view.clone());
         }
     }

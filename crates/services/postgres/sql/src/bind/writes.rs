@@ -280,7 +280,7 @@ impl Binder<'_> {
             }
             keys.sort_unstable();
             let has_all = || index.predicate.is_none() || index.has_all(table, &conditions);
-            index.unique && !index.excludes && keys == wanted && has_all()
+            index.is_declared_unique() && keys == wanted && has_all()
         };
         let mut found: Vec<u32> =
             table.indexes.iter().filter(matches).map(|index| index.oid).collect();
@@ -484,6 +484,7 @@ impl Binder<'_> {
         // A partitioned table has no rows of its own.
         if matches!(inheritance, Some(TableInheritance::Only { .. }))
             && target.table.partitioning.is_some()
+            && self.relation(name)?.is_table()
         {
             first.node = first.node.filtered(Expr::FALSE);
         }

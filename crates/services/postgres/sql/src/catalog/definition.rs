@@ -49,9 +49,12 @@ pub(crate) fn index_key(table: &Relation, key: &IndexKey, with_order: bool, form
     if with_order {
         // What is always so is not shown.
         let class = key.operator_class.as_ref();
-        if let Some(class) = class.filter(|class| *class != crate::inverted::LEXEME_CLASS) {
+        let is_shown = |class: &&String| {
+            *class != crate::inverted::LEXEME_CLASS || key.class_options.is_some()
+        };
+        for word in class.filter(is_shown).into_iter().chain(&key.class_options) {
             text.push(' ');
-            text.push_str(class);
+            text.push_str(word);
         }
         text.push_str(match (key.descending, key.nulls_first) {
             (false, false) => "",
@@ -90,7 +93,7 @@ pub(crate) fn index(
     let only = if table.partitioning.is_some() { "ONLY " } else { "" };
     let mut text = format!(
         "CREATE {}INDEX {} ON {only}{schema}{} USING {} ({})",
-        if index.unique && !index.excludes { "UNIQUE " } else { "" },
+        if index.is_declared_unique() { "UNIQUE " } else { "" },
         quoted(&index.name),
         quoted(&table.name),
         index.method,
@@ -102,10 +105,21 @@ pub(crate) fn index(
     if index.nulls_not_distinct {
         text.push_str(" NULLS NOT DISTINCT");
     }
+    if !index.options.is_empty() {
+        let options = index.options.iter().filter_map(|option| option.split_once('='));
+        let options: Vec<String> = options.map(|(name, value)| shown_option(name, value)).collect();
+        text.push_str(&format!(" WITH ({})", options.join(", ")));
+    }
     if let Some(predicate) = &index.predicate {
         text.push_str(&format!(" WHERE {}", form.condition(predicate)));
     }
     text
+}
+
+/// A parameter of an index or operator class. Only a plain word stays without quotes.
+pub(crate) fn shown_option(name: &str, value: &str) -> String {
+    let value = if quoted(value) == value { value.to_owned() } else { quoted_literal(value) };
+    format!("{}={value}", quoted(name))
 }
 
 /// PARTITION BY, without these words.
@@ -158,6 +172,10 @@ pub(crate) fn constraint(
         if let Some(index) = table.indexes.iter().find(|index| constraint_oid(index) == oid) {
             return Some(key_constraint(table, index, form));
         }
+        let mut triggers = table.triggers.iter().filter_map(|trigger| trigger.constraint);
+        if let Some(found) = triggers.find(|one| one.oid == oid).map(|one| one.deferral) {
+            return Some(format!("TRIGGER{}", deferral(found.deferrable, found.deferred)));
+        }
         if let Some(constraint) = table.constraints.iter().find(|constraint| constraint.oid == oid)
         {
             return Some(of_table(catalog, table, constraint, search_path, form));
@@ -184,7 +202,7 @@ fn key_constraint(table: &Relation, index: &Index, form: Form) -> String {
         return exclusion_constraint(table, index, form);
     }
     let columns: Vec<usize> = index.keys.iter().filter_map(|key| key.column).collect();
-    let kind = match (index.primary, index.nulls_not_distinct) {
+    let kind = match (index.is_declared_primary(), index.nulls_not_distinct) {
         (true, _) => "PRIMARY KEY",
         (false, true) => "UNIQUE NULLS NOT DISTINCT",
         (false, false) => "UNIQUE",
@@ -201,7 +219,9 @@ fn key_constraint(table: &Relation, index: &Index, form: Form) -> String {
 }
 
 fn exclusion_constraint(table: &Relation, index: &Index, form: Form) -> String {
-    let keys = index.keys.iter().map(|key| index_key(table, key, true, form) + " WITH =");
+    let keys = index.keys.iter().enumerate().map(|(position, key)| {
+        format!("{} WITH {}", index_key(table, key, true, form), index.operator(position))
+    });
     let keys = keys.collect::<Vec<_>>().join(", ");
     let condition = match &index.predicate {
         Some(text) => format!(" WHERE ({})", form.condition(text)),
@@ -221,7 +241,8 @@ fn of_table(
     let not_valid = if constraint.not_valid { " NOT VALID" } else { "" };
     let key = match &constraint.kind {
         ConstraintKind::Check(check) => {
-            return format!("CHECK ({}){not_valid}", form.condition(&check.condition));
+            let scope = if check.no_inherit { " NO INHERIT" } else { "" };
+            return format!("CHECK ({}){scope}{not_valid}", form.condition(&check.condition));
         }
         ConstraintKind::ForeignKey(key) => key,
     };

@@ -77,6 +77,12 @@ pub(crate) struct Relation {
     /// Its rows lie in other tables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partitioning: Option<Partitioning>,
+    /// INHERITS: the tables whose queries also return its rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) parents: Vec<u32>,
+    /// Other tables name it among their `parents`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_children: bool,
     /// Its rows are those of another table, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<Partition>,
@@ -105,6 +111,9 @@ pub(crate) struct Column {
     pub(crate) missing: Option<Vec<u8>>,
     #[serde(default)]
     pub(crate) dropped: bool,
+    /// Only the table's parents define it, so it is dropped with theirs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_inherited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
 }
@@ -144,6 +153,15 @@ pub(crate) struct Index {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) included: Vec<usize>,
     pub(crate) method: String,
+    /// `None` for GIN and B-trees, and for all indexes of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) structure: Option<Structure>,
+    /// If there is one, the index is neither `unique` nor `primary`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rule: Option<KeyRule>,
+    /// Storage parameters as `name=value`. They are shown, and have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) options: Vec<String>,
     /// The index of the partitioned table that this one is a part of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent: Option<u32>,
@@ -155,6 +173,33 @@ pub(crate) struct Index {
     /// For indexes over expressions, and partial ones.
     #[serde(skip)]
     pub(crate) bound: Known,
+}
+
+/// What is built for an index, whatever its method is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Structure {
+    Tree,
+    Inverted,
+    /// A tree over some keys of an exclusion constraint. Only its check reads it.
+    Exclusion,
+    /// Only the definition is stored.
+    Nothing,
+}
+
+/// A constraint that is checked after rows are written: see `write::key_checks`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum KeyRule {
+    PrimaryKey,
+    Unique,
+    /// With one operator for each key.
+    Exclusion(Vec<String>),
+}
+
+/// When a constraint is checked, unless SET CONSTRAINTS says otherwise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Deferral {
+    pub(crate) deferrable: bool,
+    pub(crate) deferred: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -170,6 +215,9 @@ pub(crate) struct IndexKey {
     /// As the client named it, such as `varchar_pattern_ops`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) operator_class: Option<String>,
+    /// Parameters of the class, such as `(siglen='32')`. They are shown, and have no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) class_options: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -183,7 +231,7 @@ pub(crate) struct Constraint {
     pub(crate) deferred: bool,
     #[serde(default)]
     pub(crate) not_valid: bool,
-    /// A partition has it from its table.
+    /// A partition has it from its table, or a child only from its parents.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_inherited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -203,6 +251,8 @@ pub(crate) struct Check {
     pub(crate) condition: String,
     /// The columns that it names.
     pub(crate) columns: Vec<usize>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) no_inherit: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -285,7 +335,30 @@ impl Enum {
 impl Index {
     /// Whether it has an entry for each element of a row's values.
     pub(crate) fn is_inverted(&self) -> bool {
-        self.method == crate::inverted::METHOD
+        self.method == crate::inverted::METHOD || self.structure == Some(Structure::Inverted)
+    }
+
+    /// Whether queries can find rows by it.
+    pub(crate) fn is_searchable(&self) -> bool {
+        !self.building && !matches!(self.structure, Some(Structure::Exclusion | Structure::Nothing))
+    }
+
+    /// Whether it stands for PRIMARY KEY. Rows lie in its order only if it is `primary`.
+    pub(crate) fn is_declared_primary(&self) -> bool {
+        self.primary || (self.constraint && self.rule == Some(KeyRule::PrimaryKey))
+    }
+
+    /// Whether committed rows differ in its keys, by UNIQUE or PRIMARY KEY.
+    pub(crate) fn is_declared_unique(&self) -> bool {
+        (self.unique || self.rule.is_some()) && !self.excludes
+    }
+
+    /// The operator by which a constraint compares one of the keys.
+    pub(crate) fn operator(&self, key: usize) -> &str {
+        match &self.rule {
+            Some(KeyRule::Exclusion(operators)) => &operators[key],
+            _ => "=",
+        }
     }
 }
 
@@ -333,6 +406,7 @@ impl Column {
             identity: None,
             missing: None,
             dropped: false,
+            is_inherited: false,
             comment: None,
         }
     }
@@ -362,6 +436,8 @@ impl Relation {
             on_commit: None,
             is_unpopulated: false,
             partitioning: None,
+            parents: Vec::new(),
+            has_children: false,
             partition: None,
         }
     }
@@ -395,5 +471,16 @@ impl Relation {
 
     pub(crate) fn primary_key(&self) -> Option<&Index> {
         self.indexes.iter().find(|index| index.primary)
+    }
+
+    /// Also a deferrable one, which does not decide where rows lie.
+    pub(crate) fn declared_primary_key(&self) -> Option<&Index> {
+        self.indexes.iter().find(|index| index.is_declared_primary())
+    }
+
+    /// The checks that its children must have.
+    pub(crate) fn inheritable_checks(&self) -> impl Iterator<Item = &Constraint> {
+        let all = self.constraints.iter();
+        all.filter(|one| matches!(&one.kind, ConstraintKind::Check(check) if !check.no_inherit))
     }
 }

@@ -23,10 +23,10 @@ use sql_types::value::datum::{Array, Datum, Row};
 
 pub(crate) use self::wanted::{Wanted, key_columns};
 use super::databases::Databases;
+use super::index_methods;
 use super::system::{self, SystemRelation};
 use super::{Catalog, PG_CATALOG, PUBLIC, Relation, RelationKind};
 use crate::context::Context;
-use crate::inverted;
 use crate::outcome::Result;
 
 /// The role that everything belongs to.
@@ -84,12 +84,7 @@ fn plain_value(data_type: DataType) -> Datum {
 
 /// The number of an index's method in `pg_am`.
 pub(crate) fn access_method(name: &str) -> u32 {
-    match name {
-        "hash" => 405,
-        "brin" => 3580,
-        inverted::METHOD => 2742,
-        _ => 403,
-    }
+    index_methods::named(name).map_or(0, |method| method.oid)
 }
 
 fn number(value: u32) -> Datum {
@@ -158,7 +153,7 @@ pub(crate) fn rows(
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
-        "pg_am" => access_methods(&mut table),
+        "pg_am" => access_methods(&catalog, &mut table),
         "pg_proc" => {
             functions::procedures(&mut table);
             functions::routines(&catalog, &mut table);
@@ -184,9 +179,8 @@ pub(crate) fn rows(
     Ok(table.rows)
 }
 
-fn access_methods(table: &mut Table) {
-    let indexes = ["btree", "hash", inverted::METHOD, "brin"];
-    let indexes = indexes.map(|name| (access_method(name), name, 'i'));
+fn access_methods(catalog: &Catalog, table: &mut Table) {
+    let indexes = index_methods::installed(catalog).map(|method| (method.oid, method.name, 'i'));
     for (oid, name, kind) in [(2, "heap", 't')].into_iter().chain(indexes) {
         table.add(&[("oid", number(oid)), ("amname", Datum::text(name)), ("amtype", letter(kind))]);
     }

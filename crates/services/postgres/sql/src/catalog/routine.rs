@@ -143,6 +143,8 @@ pub(crate) struct Trigger {
     pub(crate) old_table: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) new_table: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) constraint: Option<TriggerConstraint>,
     #[serde(default)]
     pub(crate) disabled: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -155,6 +157,15 @@ pub(crate) enum TriggerEvent {
     Delete,
     Update,
     Truncate,
+}
+
+/// What CREATE CONSTRAINT TRIGGER adds to a trigger.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct TriggerConstraint {
+    pub(crate) oid: u32,
+    pub(crate) deferral: super::Deferral,
+    /// FROM: the trigger is dropped with this table.
+    pub(crate) referenced: Option<u32>,
 }
 
 impl Trigger {

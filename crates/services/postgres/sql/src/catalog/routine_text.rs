@@ -4,7 +4,9 @@ use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, row_type};
 
 use super::definition::Form;
-use super::routine::{Language, Mode, Parameter, Routine, Trigger, TriggerEvent, Volatility};
+use super::routine::{
+    Language, Mode, Parameter, Routine, Trigger, TriggerConstraint, TriggerEvent, Volatility,
+};
 use super::stored_calls::shown_calls;
 use super::stored_text::quoted_literal;
 use super::{Catalog, Relation};
@@ -108,7 +110,8 @@ impl Catalog {
         for (name, value) in &routine.settings {
             let value = match name.as_str() {
                 "search_path" => {
-                    let names = value.split(',').map(|name| quoted_literal(name.trim()));
+                    let names =
+                        value.split(',').map(|name| quoted_literal(name.trim().trim_matches('"')));
                     names.collect::<Vec<_>>().join(", ")
                 }
                 _ => quoted_literal(value),
@@ -173,14 +176,27 @@ impl Catalog {
             true => String::new(),
             false => format!("{}.", quoted(self.schema_name(table.schema))),
         };
+        let constraint = trigger.constraint.map(|one| self.constraint_clauses(one, path));
+        let kind = if constraint.is_some() { "CONSTRAINT " } else { "" };
         format!(
-            "CREATE TRIGGER {} {} {events} ON {schema}{} {referencing}{tables}FOR EACH {} \
+            "CREATE {kind}TRIGGER {} {} {events} ON {schema}{} {}{referencing}{tables}FOR EACH {} \
              {when}{}",
             quoted(&trigger.name),
             trigger.moment(),
             quoted(&table.name),
+            constraint.unwrap_or_default(),
             if trigger.per_row { "ROW" } else { "STATEMENT" },
             self.trigger_action(trigger, path),
+        )
+    }
+
+    fn constraint_clauses(&self, constraint: TriggerConstraint, path: &[String]) -> String {
+        let referenced = constraint.referenced.and_then(|oid| self.shown_relation(oid, path));
+        format!(
+            "{}{}DEFERRABLE INITIALLY {} ",
+            referenced.map(|name| format!("FROM {name} ")).unwrap_or_default(),
+            if constraint.deferral.deferrable { "" } else { "NOT " },
+            if constraint.deferral.deferred { "DEFERRED" } else { "IMMEDIATE" },
         )
     }
 

@@ -113,6 +113,7 @@ select current_database() as constraint_catalog, n.nspname as constraint_schema,
   case when k.condeferred then 'YES' else 'NO' end as initially_deferred, 'YES' as enforced,
   case when k.contype = 'u' then 'YES' end as nulls_distinct
 from pg_constraint k join pg_class c on c.oid = k.conrelid join pg_namespace n on n.oid = c.relnamespace
+where k.contype not in ('t', 'x')
 -- information_schema.key_column_usage
 select current_database() as constraint_catalog, n.nspname as constraint_schema, k.conname as constraint_name,
   current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name,

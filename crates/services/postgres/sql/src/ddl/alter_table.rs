@@ -1,5 +1,6 @@
 //! ALTER TABLE.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
@@ -14,6 +15,7 @@ use sqlparser::ast::{
 use super::constraints::{self, Table};
 use super::expression_text::{Writer, mentions};
 use super::index_build::Fill;
+use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
 use super::widening::{self, Cost};
 use super::{
@@ -26,6 +28,7 @@ use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
+use crate::parser::indexes::{IndexChange, altered_constraint};
 use crate::parser::query_clauses::foreign;
 use crate::plan::Expr;
 use crate::write::named_columns;
@@ -38,9 +41,20 @@ pub(super) fn run(context: &mut Context, alter: &ast::AlterTable) -> Result<()> 
         [AlterTableOperation::DetachPartitionOf { partition, .. }] => {
             return partitions::detach(context, &alter.name, partition);
         }
+        [AlterTableOperation::RenameTable { table_name: RenameTableNameKind::To(new) }]
+            if super::is_index(context, &alter.name)? =>
+        {
+            let change = IndexChange::Rename(new.clone());
+            return constraints::alter_index::run(context, &alter.name, false, &change);
+        }
         _ => {}
     }
     let catalog = context.catalog()?;
+    if let Ok(table) = super::find_table(context, &alter.name)
+        && table.has_children
+    {
+        return run_with_children(context, &table, alter);
+    }
     if alter.only
         && let Ok(table) = super::find_table(context, &alter.name)
         && catalog.partitions_of(table.oid).next().is_some()
@@ -53,6 +67,24 @@ pub(super) fn run(context: &mut Context, alter: &ast::AlterTable) -> Result<()> 
         inheritance::follow(context, &before, &alter.operations, Fill::Now)?;
     }
     retyped_keys::prove(context, &before, &alter.operations)
+}
+
+/// The children follow each change before the next one is made.
+fn run_with_children(
+    context: &mut Context,
+    table: &Relation,
+    alter: &ast::AlterTable,
+) -> Result<()> {
+    for operation in in_order(table, &alter.operations) {
+        let alone = std::slice::from_ref(operation);
+        let Some(before) = change(context, &alter.name, false, alone)? else { continue };
+        match alter.only {
+            true => children::stay(context, &before, operation)?,
+            false => children::follow(context, &before, operation)?,
+        }
+        retyped_keys::prove(context, &before, alone)?;
+    }
+    Ok(())
 }
 
 /// ALTER VIEW, whose changes are also those of tables. Returns the command tag.
@@ -91,26 +123,52 @@ fn change(
         }
         found => found?,
     };
-    let mut table = Table { relation: (*before).clone(), work: Work::default() };
-    // As in PostgreSQL, old constraints go first, wherever the statement names them.
-    let (first, rest): (Vec<_>, Vec<_>) =
-        operations.iter().partition(|operation| drops_constraint_of(&before, operation));
-    context.change_catalog(|context, catalog| {
-        for operation in first.into_iter().chain(rest) {
+    change_table(context, &before, |context, catalog, table| {
+        for operation in in_order(&before, operations) {
             partition_rules::check_partition(catalog, &table.relation, operation)?;
-            operate(context, catalog, &mut table, operation)?;
+            children::check_child(catalog, &table.relation, operation, &BTreeSet::new())?;
+            match altered_constraint(operation) {
+                Some((name, new)) => constraints::deferral::alter(&mut table.relation, &name, new)?,
+                None => operate(context, catalog, table, operation)?,
+            }
         }
+        Ok(())
+    })?;
+    Ok(Some(before))
+}
+
+/// As in PostgreSQL, old constraints go first, wherever the statement names them.
+fn in_order<'a>(
+    table: &Relation,
+    operations: &'a [AlterTableOperation],
+) -> Vec<&'a AlterTableOperation> {
+    let mut sorted: Vec<_> = operations.iter().collect();
+    sorted.sort_by_key(|operation| !drops_constraint_of(table, operation));
+    sorted
+}
+
+/// Changes a table's descriptor, and has its rows and the stored texts follow.
+pub(super) fn change_table(
+    context: &mut Context,
+    before: &Relation,
+    change: impl FnOnce(&mut Context, &mut Catalog, &mut Table) -> Result<()>,
+) -> Result<()> {
+    let mut table = Table { relation: before.clone(), work: Work::default() };
+    context.change_catalog(|context, catalog| {
+        change(context, catalog, &mut table)?;
         if table.work.rewrite {
             rebuild::new_storages(context, catalog, &mut table.relation)?;
         }
         catalog.put_relation(table.relation.clone());
-        match has_other_names(&before, &table.relation) {
-            true => renames::follow(context, catalog),
+        if before.parents != table.relation.parents {
+            catalog.renew_parents(&[&before.parents[..], &table.relation.parents].concat());
+        }
+        match has_other_names(before, &table.relation) {
+            true => renames::follow_table(context, catalog, before, &table.relation),
             false => Ok(()),
         }
     })?;
-    rebuild::finish(context, &before, &table.work)?;
-    Ok(Some(before))
+    rebuild::finish(context, before, &table.work)
 }
 
 fn drops_constraint_of(table: &Relation, operation: &AlterTableOperation) -> bool {
@@ -126,7 +184,7 @@ fn has_other_names(before: &Relation, after: &Relation) -> bool {
     before.name != after.name || names(before) != names(after)
 }
 
-fn operate(
+pub(super) fn operate(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
@@ -163,6 +221,12 @@ fn operate(
         }
         AlterTableOperation::AlterColumn { column_name, op } => {
             alter_column(context, catalog, table, &folded(column_name), op)
+        }
+        AlterTableOperation::Inherit { parent } => {
+            parents::inherit(context, catalog, table, parent)
+        }
+        AlterTableOperation::NoInherit { parent } => {
+            parents::disinherit(context, catalog, &mut table.relation, parent)
         }
         AlterTableOperation::EnableTrigger { name } => {
             triggers::switch(&mut table.relation, name, false)?;
@@ -233,7 +297,7 @@ fn validate(table: &mut Table, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn missing_constraint(name: &str, table: &str) -> Error {
+pub(super) fn missing_constraint(name: &str, table: &str) -> Error {
     let message = format!("constraint \"{name}\" of relation \"{table}\" does not exist");
     Error::new(state::UNDEFINED_OBJECT, message)
 }
@@ -497,7 +561,7 @@ pub(super) fn alter_column(
             let in_key = |index: &crate::catalog::Index| {
                 index.keys.iter().any(|key| key.column == Some(position))
             };
-            if relation.primary_key().is_some_and(in_key) {
+            if relation.declared_primary_key().is_some_and(in_key) {
                 let message = format!("column \"{name}\" is in a primary key");
                 return refuse(state::INVALID_TABLE_DEFINITION, message);
             }

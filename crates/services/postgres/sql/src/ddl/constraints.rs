@@ -2,26 +2,31 @@
 //!
 //! Not here: what has to be done with rows that exist (`rebuild`).
 
-use rows::limits::STAGES_LEVEL;
+pub(super) mod alter_index;
+pub(super) mod deferral;
+mod exclusion;
+mod methods;
+
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sqlparser::ast::{self, CreateIndex, Ident, IndexColumn, TableConstraint};
 
+use self::deferral::add_characteristics;
 use super::expression_text::Writer;
 use super::index_build::Fill;
 use super::rebuild::{self, Work};
-use super::{find_in, immutable, partitions, skipping, using_index};
+use super::{find_in, has_level_6, immutable, partitions, skipping, using_index};
 use crate::bind::{bind_over, column_of};
 use crate::catalog::{
-    Catalog, Check, Column, Constraint, ConstraintKind, ForeignKey, Index, IndexKey,
+    Catalog, Check, Column, Constraint, ConstraintKind, Deferral, ForeignKey, Index, IndexKey,
     ReferentialAction, Relation,
 };
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
-use crate::parser::is_on_only;
 use crate::parser::query_clauses::is_descending;
+use crate::parser::{index_options, indexes, is_on_only};
 use crate::partitions::is_complete;
 use crate::write::named_columns;
 
@@ -59,27 +64,31 @@ pub(super) fn add(
             let given = key.name.as_ref().or(key.index_name.as_ref());
             let wanted = Wanted { given, keys: &key.columns, included: &key.include };
             let mut index = new_index(context, catalog, &table.relation, wanted, Use::PrimaryKey)?;
-            add_characteristics(context, &mut index, key.characteristics.as_ref());
+            add_characteristics(context, &mut index, key.characteristics.as_ref())?;
             partitions::refuse_partial_key(&table.relation, &index.keys, "PRIMARY KEY")?;
             for key in &index.keys {
                 let column = key.column.unwrap_or(0);
                 table.relation.columns[column].not_null = true;
             }
             // The rows lie in the order of the primary key, under its storage.
-            table.work.rewrite = true;
+            table.work.rewrite |= index.primary;
+            if !index.primary {
+                table.work.validate = true;
+                table.work.new_indexes.push(index.oid);
+            }
             table.relation.indexes.insert(0, index);
         }
         TableConstraint::Unique(key) => {
             let given = key.name.as_ref().or(key.index_name.as_ref());
             let wanted = Wanted { given, keys: &key.columns, included: &key.include };
             let mut index = new_index(context, catalog, &table.relation, wanted, Use::Unique)?;
-            add_characteristics(context, &mut index, key.characteristics.as_ref());
+            add_characteristics(context, &mut index, key.characteristics.as_ref())?;
             index.nulls_not_distinct = key.nulls_distinct == ast::NullsDistinctOption::NotDistinct;
             partitions::refuse_partial_key(&table.relation, &index.keys, "UNIQUE")?;
             table.work.new_indexes.push(index.oid);
             table.relation.indexes.push(index);
         }
-        TableConstraint::Exclude(exclude) => add_exclusion(context, catalog, table, exclude)?,
+        TableConstraint::Exclude(exclude) => exclusion::add(context, catalog, table, exclude)?,
         TableConstraint::Check(check) => {
             if check.no_inherit && table.relation.partitioning.is_some() {
                 let name = &table.relation.name;
@@ -87,7 +96,7 @@ pub(super) fn add(
                     format!("cannot add NO INHERIT constraint to partitioned table \"{name}\"");
                 return refuse(state::INVALID_TABLE_DEFINITION, message);
             }
-            add_check(context, catalog, table, check.name.as_ref(), &check.expr, not_valid)?;
+            add_check(context, catalog, table, check, not_valid)?;
         }
         TableConstraint::ForeignKey(key) => {
             add_foreign_key(context, catalog, table, key, not_valid)?
@@ -96,7 +105,7 @@ pub(super) fn add(
             using_index::add_primary_key(context, catalog, table, key)?;
         }
         TableConstraint::UniqueUsingIndex(key) => {
-            using_index::add_unique(context, catalog, &mut table.relation, key)?;
+            using_index::add_unique(context, catalog, table, key)?;
         }
         other => return Err(Error::unsupported(format!("The constraint {other}")).into()),
     }
@@ -104,69 +113,15 @@ pub(super) fn add(
 }
 
 pub(super) fn refuse_second_primary_key(table: &Relation) -> Result<()> {
-    if table.primary_key().is_none() {
+    if table.declared_primary_key().is_none() {
         return Ok(());
     }
     let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
     refuse(state::INVALID_TABLE_DEFINITION, message)
 }
 
-/// Only for equality: such a constraint is a unique one with another message.
-fn add_exclusion(
-    context: &mut Context,
-    catalog: &mut Catalog,
-    table: &mut Table,
-    exclude: &ast::ExcludeConstraint,
-) -> Result<()> {
-    let by_tree = exclude
-        .index_method
-        .as_ref()
-        .is_none_or(|method| method.value.eq_ignore_ascii_case("btree"));
-    let equality = |operator: &ast::ExcludeConstraintOperator| operator.to_string() == "=";
-    if !by_tree || !exclude.elements.iter().all(|element| equality(&element.operator)) {
-        return Err(Error::unsupported(format!("The constraint {exclude}")).into());
-    }
-    if table.relation.partitioning.is_some() {
-        let what = "exclusion constraints are not supported on partitioned tables";
-        return refuse(state::FEATURE_NOT_SUPPORTED, what);
-    }
-    let keys: Vec<IndexColumn> =
-        exclude.elements.iter().map(|element| element.column.clone()).collect();
-    let wanted = Wanted { given: exclude.name.as_ref(), keys: &keys, included: &exclude.include };
-    let mut index = new_index(context, catalog, &table.relation, wanted, Use::Exclusion)?;
-    add_characteristics(context, &mut index, exclude.characteristics.as_ref());
-    if let Some(condition) = &exclude.where_clause {
-        index.predicate = Some(self::condition(context, &table.relation, condition)?);
-    }
-    table.work.new_indexes.push(index.oid);
-    table.relation.indexes.push(index);
-    Ok(())
-}
-
 fn columns(table: &Relation, names: &[Ident]) -> Result<Vec<usize>> {
     names.iter().map(|name| column_of(table, &folded(name))).collect()
-}
-
-pub(super) fn add_characteristics(
-    context: &mut Context,
-    index: &mut Index,
-    given: Option<&ast::ConstraintCharacteristics>,
-) {
-    let deferred = |given: &ast::ConstraintCharacteristics| {
-        given.initially == Some(ast::DeferrableInitial::Deferred)
-    };
-    index.deferred = given.is_some_and(deferred);
-    index.deferrable = index.deferred || given.is_some_and(|given| given.deferrable == Some(true));
-    if index.deferred {
-        warn_not_deferred(context, &index.name);
-    }
-}
-
-/// An index has one entry for a unique key, so two rows cannot share it until COMMIT.
-pub(super) fn warn_not_deferred(context: &mut Context, name: &str) {
-    let message =
-        format!("constraint \"{name}\" is not deferred: it is checked when each statement ends");
-    context.notice("WARNING", Error::new(state::WARNING, message));
 }
 
 /// What an index is made for. It decides its name.
@@ -229,6 +184,9 @@ fn new_index(
         predicate: None,
         included,
         method: "btree".to_owned(),
+        structure: None,
+        rule: None,
+        options: Vec::new(),
         parent: None,
         comment: None,
         building: false,
@@ -281,7 +239,13 @@ fn index_key(
     let options = &key.column.options;
     let descending = is_descending(&key.column)?;
     let nulls_first = options.nulls_first.unwrap_or(descending);
-    let operator_class = key.operator_class.as_ref().map(|class| catalog.kept_class(&parts(class)));
+    let (class, class_options) =
+        key.operator_class.as_ref().map(indexes::class_and_options).unzip();
+    let operator_class = class.map(|class| catalog.kept_class(&class));
+    let class_options = class_options.flatten();
+    if class_options.is_some() {
+        super::require_level_6(context, "a parameter of an operator class")?;
+    }
     let (mut column, mut expression) = (None, None);
     match &key.column.expr {
         ast::Expr::Identifier(name) => column = Some(column_of(table, &folded(name))?),
@@ -290,7 +254,7 @@ fn index_key(
             expression = Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?);
         }
     }
-    Ok(IndexKey { column, expression, descending, nulls_first, operator_class })
+    Ok(IndexKey { column, expression, descending, nulls_first, operator_class, class_options })
 }
 
 fn constraint_name(
@@ -318,10 +282,11 @@ fn add_check(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    given: Option<&Ident>,
-    condition: &ast::Expr,
+    check: &ast::CheckConstraint,
     not_valid: bool,
 ) -> Result<()> {
+    let (given, condition) = (check.name.as_ref(), &*check.expr);
+    let no_inherit = check.no_inherit && has_level_6(context)?;
     let relation = &mut table.relation;
     let columns = named_columns(relation);
     let bound = bind_over(context, condition, &columns, DataType::BOOL)?;
@@ -333,8 +298,11 @@ fn add_check(
         _ => "",
     };
     let name = constraint_name(relation, given, column, "check")?;
-    let check =
-        Check { condition: Writer::new(context, &columns).condition(condition), columns: used };
+    let check = Check {
+        condition: Writer::new(context, &columns).condition(condition),
+        columns: used,
+        no_inherit,
+    };
     table.work.validate |= !not_valid;
     relation.constraints.push(Constraint {
         oid: catalog.take_oid_in(relation.schema),
@@ -361,7 +329,7 @@ fn action(action: Option<ast::ReferentialAction>) -> ReferentialAction {
 
 /// The columns that a foreign key names, or else those of the primary key.
 fn referred_columns(table: &Relation, names: &[Ident]) -> Result<Vec<usize>> {
-    match (names, table.primary_key()) {
+    match (names, table.declared_primary_key()) {
         ([], Some(primary)) => Ok(primary.keys.iter().filter_map(|key| key.column).collect()),
         ([], None) => {
             let name = &table.name;
@@ -388,9 +356,10 @@ fn proving_index(
         let mut wanted: Vec<Option<usize>> = referred.iter().copied().map(Some).collect();
         keys.sort_unstable();
         wanted.sort_unstable();
-        index.unique && !index.excludes && index.predicate.is_none() && keys == wanted
+        index.is_declared_unique() && index.predicate.is_none() && keys == wanted
     };
-    match table.indexes.iter().filter(matches).find(|one| !one.building && is_valid(one.oid)) {
+    let fit = table.indexes.iter().filter(matches).filter(|one| !one.building && is_valid(one.oid));
+    match fit.min_by_key(|index| index.rule.is_some()) {
         Some(index) => Ok(index.oid),
         None => {
             let message = format!(
@@ -452,7 +421,7 @@ fn renew(catalog: &mut Catalog, table: &Relation, referred: &Relation) {
 }
 
 /// Only one session has the rows of a temporary table.
-fn refuse_mixed(table: &Relation, referred: &Relation) -> Result<()> {
+pub(super) fn refuse_mixed(table: &Relation, referred: &Relation) -> Result<()> {
     if table.is_temporary() == referred.is_temporary() {
         return Ok(());
     }
@@ -494,11 +463,7 @@ fn add_foreign_key(
     for (&first, &second) in own.iter().zip(&referred) {
         comparable(&name, &relation.columns[first], &referred_table.columns[second])?;
     }
-    let characteristics = key.characteristics.as_ref();
-    let deferred = characteristics
-        .is_some_and(|given| given.initially == Some(ast::DeferrableInitial::Deferred));
-    let deferrable =
-        deferred || characteristics.is_some_and(|given| given.deferrable == Some(true));
+    let Deferral { deferrable, deferred } = indexes::deferral(key.characteristics.as_ref());
     let constraint = Constraint {
         oid: catalog.take_oid_in(table.relation.schema),
         name,
@@ -524,30 +489,12 @@ fn add_foreign_key(
     Ok(())
 }
 
-/// All but inverted indexes are built as B-trees.
-fn method(create: &CreateIndex, feature_level: u32) -> Result<&'static str> {
-    Ok(match &create.using {
-        None | Some(ast::IndexType::BTree) => "btree",
-        Some(ast::IndexType::Hash) => "hash",
-        Some(ast::IndexType::BRIN) if create.unique => {
-            let message = "access method \"brin\" does not support unique indexes";
-            return refuse(state::FEATURE_NOT_SUPPORTED, message);
-        }
-        // Members below that level do not know the name.
-        Some(ast::IndexType::BRIN) if feature_level >= STAGES_LEVEL => "brin",
-        // What finds texts by their words is one kind of index.
-        Some(ast::IndexType::GIN | ast::IndexType::GiST) => crate::inverted::METHOD,
-        Some(other) => return Err(Error::unsupported(format!("An index with {other}")).into()),
-    })
-}
-
 pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fill) -> Result<()> {
     let before = super::find_table(context, &create.table_name)?;
     if !before.has_rows() {
         let message = format!("cannot create index on relation \"{}\"", before.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     }
-    let method = method(create, context.transaction()?.feature_level())?;
     let given = create.name.as_ref().and_then(|name| parts(name).pop());
     if let Some(name) = &given
         && create.if_not_exists
@@ -570,10 +517,8 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fi
             partitions::refuse_partial_key(&relation, &index.keys, "UNIQUE")?;
         }
         index.nulls_not_distinct = create.nulls_distinct == Some(false);
-        method.clone_into(&mut index.method);
-        if index.is_inverted() {
-            super::inverted::settle(context, catalog, &relation, create, &mut index)?;
-        }
+        methods::settle(context, catalog, &relation, create, &mut index)?;
+        alter_index::set_options(context, &mut index.options, index_options(create))?;
         if let Some(predicate) = &create.predicate {
             index.predicate = Some(condition(context, &relation, predicate)?);
         }

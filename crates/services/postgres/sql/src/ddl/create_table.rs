@@ -13,7 +13,7 @@ use sqlparser::ast::{
 
 use super::constraints::{self, Table};
 use super::expression_text::Writer;
-use super::inheritance::Checks;
+use super::inheritance::{Checks, parents};
 use super::rebuild::{Work, finish_witnesses};
 use super::{any_target, partitions, sequences, skipping, table_like};
 use crate::bind::{self, Binder};
@@ -29,18 +29,7 @@ use crate::write::TableWriter;
 
 /// Returns the command tag, which tells how many rows CREATE TABLE AS has written.
 pub(super) fn run(context: &mut Context, create: &ast::CreateTable) -> Result<String> {
-    let on_commit = match &create.on_commit {
-        None | Some(ast::OnCommit::PreserveRows) => None,
-        Some(ast::OnCommit::DeleteRows) => Some(OnCommit::DeleteRows),
-        Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),
-    };
-    if create.on_commit.is_some() && !create.temporary {
-        let message = "ON COMMIT can only be used on temporary tables";
-        return refuse(state::INVALID_TABLE_DEFINITION, message);
-    }
-    if create.inherits.is_some() {
-        return Err(Error::unsupported("Inheritance").into());
-    }
+    let on_commit = on_commit(create)?;
     if let Some(query) = &create.query {
         return create_as(context, create, query, on_commit);
     }
@@ -57,6 +46,7 @@ pub(super) fn run(context: &mut Context, create: &ast::CreateTable) -> Result<St
         if let Some(parent) = &parent {
             relation.columns = partitions::columns_of(parent);
         }
+        parents::add_columns(context, catalog, &mut relation, create)?;
         let (mut later, mut likes) = (Vec::new(), Vec::new());
         for definition in &create.columns {
             if definition.name.value == LIKE_COLUMN {
@@ -65,7 +55,9 @@ pub(super) fn run(context: &mut Context, create: &ast::CreateTable) -> Result<St
             }
             match &parent {
                 Some(_) => change_column(context, catalog, &mut relation, definition, &mut later)?,
-                None => add_column(context, catalog, &mut relation, definition, &mut later)?,
+                None => {
+                    parents::define_column(context, catalog, &mut relation, definition, &mut later)?
+                }
             }
         }
         if let Some(by) = &create.partition_by {
@@ -84,7 +76,10 @@ pub(super) fn run(context: &mut Context, create: &ast::CreateTable) -> Result<St
             partitions::join(context, catalog, parent, &mut table, values, checks)?;
             new_partition = Some((parent.clone(), table.relation.oid));
         }
+        parents::add_checks(context, catalog, &mut table)?;
+        let inherited = table.relation.parents.clone();
         catalog.put_relation(table.relation);
+        catalog.renew_parents(&inherited);
         Ok(table.work)
     })?;
     finish_witnesses(context, &work)?;
@@ -92,6 +87,18 @@ pub(super) fn run(context: &mut Context, create: &ast::CreateTable) -> Result<St
         partitions::check_default(context, &parent, new)?;
     }
     Ok("CREATE TABLE".to_owned())
+}
+
+fn on_commit(create: &ast::CreateTable) -> Result<Option<OnCommit>> {
+    if create.on_commit.is_some() && !create.temporary {
+        let message = "ON COMMIT can only be used on temporary tables";
+        return refuse(state::INVALID_TABLE_DEFINITION, message);
+    }
+    Ok(match &create.on_commit {
+        None | Some(ast::OnCommit::PreserveRows) => None,
+        Some(ast::OnCommit::DeleteRows) => Some(OnCommit::DeleteRows),
+        Some(ast::OnCommit::Drop) => Some(OnCommit::Drop),
+    })
 }
 
 /// A table without columns; `None` if there is one with this name, and that is fine.

@@ -8,6 +8,7 @@ use sql_types::value::data_type::{relation_of_rows, row_type};
 use sqlparser::ast::{CascadeOption, ObjectName, ObjectType, Truncate, TruncateIdentityOption};
 use transactions::{Check, Direction};
 
+use super::inheritance::children;
 use super::{dependents, find_in, kind_name, rebuild, sequences, skipping};
 use crate::bind::{views_of, views_of_column};
 use crate::catalog::{
@@ -198,8 +199,13 @@ pub(super) fn drop_relations(
         let view =
             |(view, on): &(Arc<Relation>, String)| (shown(context, catalog, view), on.clone());
         dependents.extend(views.iter().map(view));
+        let children = children::dependents(catalog, relation, relations);
+        let named = |table: &Relation| shown(context, catalog, table);
+        dependents.extend(children.iter().map(|(child, parent)| (named(child), named(parent))));
         settle_dependents(context, &what, &dependents, cascade)?;
         remove_views(context, catalog, &views)?;
+        let children: Vec<_> = children.into_iter().map(|(child, _)| child).collect();
+        drop_relations(context, catalog, &children, true)?;
         for routine in users {
             drop_routine(context, catalog, &routine, true)?;
         }
@@ -222,6 +228,8 @@ pub(super) fn drop_relations(
         }
         drop_owned_sequences(catalog, relation.oid, None);
         catalog.remove_relation(relation.oid);
+        catalog.renew_parents(&relation.parents);
+        super::triggers::drop_referencing(catalog, relation.oid);
     }
     Ok(())
 }
@@ -372,6 +380,7 @@ pub(super) fn settle_users_of_owned_sequences(
     for sequence in owned_sequences(catalog, table.oid, column) {
         let mut own = partitions::tree(catalog, &Arc::new(table.clone()));
         own.extend_from_slice(dropped);
+        own.extend(catalog.descendants(table));
         let users = dependents::of_sequence(catalog, &sequence, &own);
         let of_column = column.map(|place| format!("column {} of ", table.columns[place].name));
         let what = format!("{}table {}", of_column.unwrap_or_default(), table.name);
@@ -596,7 +605,12 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
             let hint = "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions.";
             return Err(Error::new(state::WRONG_OBJECT_TYPE, message).hint(hint).into());
         }
-        tables.push(table);
+        let below = if target.only { Vec::new() } else { context.catalog()?.descendants(&table) };
+        for table in std::iter::once(table).chain(below) {
+            if tables.iter().all(|known| known.oid != table.oid) {
+                tables.push(table);
+            }
+        }
     }
     let catalog = context.catalog()?;
     let mut position = 0;

@@ -1,4 +1,10 @@
 //! Inheritance: partitions have the columns, indexes and constraints of the table above them.
+//!
+//! Tables with INHERITS have only the columns and checks of their parents: see `parents` and
+//! `children`.
+
+pub(super) mod children;
+pub(super) mod parents;
 
 use std::sync::Arc;
 
@@ -6,7 +12,7 @@ use sql_types::error::state;
 use sqlparser::ast::{AlterColumnOperation, AlterTableOperation};
 
 use super::alter_table::{alter_column, drop_column, drop_constraint, fill_column, rename_column};
-use super::constraints::{Table, free_index_name, refuse_second_primary_key};
+use super::constraints::{Table, deferral, free_index_name, refuse_second_primary_key};
 use super::index_build::Fill;
 use super::partitions::refuse_partial_key;
 use super::rebuild::{self, Work};
@@ -18,6 +24,7 @@ use crate::catalog::{
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
+use crate::parser::indexes::altered_constraint;
 use crate::partitions::Layout;
 
 /// Whether a partition has to bring the checks of its table.
@@ -50,15 +57,19 @@ pub(super) fn settle(
             own.parent = Some(index.oid);
             continue;
         }
-        if index.primary {
+        if index.is_declared_primary() {
             refuse_second_primary_key(&table.relation)?;
         }
         add_index(catalog, Some(index.oid), wanted, table);
     }
     // The table may be divided again.
-    let unique = table.relation.indexes.iter().filter(|own| own.unique && own.parent.is_some());
+    let unique = table
+        .relation
+        .indexes
+        .iter()
+        .filter(|own| own.is_declared_unique() && own.parent.is_some());
     for index in unique {
-        let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE" };
+        let kind = if index.is_declared_primary() { "PRIMARY KEY" } else { "UNIQUE" };
         refuse_partial_key(&table.relation, &index.keys, kind)?;
     }
     Ok(())
@@ -87,7 +98,7 @@ fn settle_constraint(
             }
             _ => false,
         };
-        if !is_same && !own.is_inherited {
+        if !(is_same || (own.is_inherited && relation.partition.is_some())) {
             let (table, name) = (&relation.name, &constraint.name);
             let message = format!(
                 "child table \"{table}\" has different definition for check constraint \"{name}\""
@@ -99,7 +110,7 @@ fn settle_constraint(
             own.not_valid = false;
             table.work.enforced.push(own.oid);
         }
-        own.is_inherited = true;
+        own.is_inherited |= relation.partition.is_some();
         return Ok(());
     }
     let kind = match &constraint.kind {
@@ -149,6 +160,7 @@ fn is_equivalent(own: &Index, wanted: &Index) -> bool {
     };
     own.unique == wanted.unique
         && own.primary == wanted.primary
+        && own.rule == wanted.rule
         && (own.constraint || !wanted.constraint)
         && own.predicate == wanted.predicate
         && own.method == wanted.method
@@ -164,7 +176,7 @@ pub(super) fn add_index(
     table: &mut Table,
 ) {
     let relation = &mut table.relation;
-    let label = match (wanted.primary, wanted.constraint) {
+    let label = match (wanted.is_declared_primary(), wanted.constraint) {
         (true, _) => "pkey",
         (false, true) if wanted.excludes => "excl",
         (false, true) => "key",
@@ -176,10 +188,13 @@ pub(super) fn add_index(
     catalog.take_oid_in(relation.schema);
     let storage = if wanted.primary { relation.storage } else { oid };
     let index = Index { oid, name, storage, parent, comment: None, building: false, ..wanted };
-    if index.primary {
+    if index.is_declared_primary() {
         for column in index.keys.iter().filter_map(|key| key.column) {
             relation.columns[column].not_null = true;
         }
+        table.work.validate = true;
+    }
+    if index.primary {
         table.work.rewrite = true;
         relation.indexes.insert(0, index);
     } else {
@@ -230,6 +245,9 @@ fn inherit(
     table: &mut Table,
     operation: &AlterTableOperation,
 ) -> Result<()> {
+    if let Some((name, wanted)) = altered_constraint(operation) {
+        return deferral::alter(&mut table.relation, &name, wanted);
+    }
     match operation {
         AlterTableOperation::AddColumn { column_def, .. } => {
             let name = folded(&column_def.name);

@@ -2,7 +2,7 @@
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, category, display_name, oid};
-use sqlparser::ast::{CreateIndex, IndexType};
+use sqlparser::ast::CreateIndex;
 
 use crate::bind::typed_over;
 use crate::catalog::extensions::of_class;
@@ -29,9 +29,6 @@ pub(super) fn settle(
     create: &CreateIndex,
     index: &mut Index,
 ) -> Result<()> {
-    if create.using == Some(IndexType::GiST) && !is_of_texts(context, table, index)? {
-        return Err(Error::unsupported("An index with GIST, but for tsvector").into());
-    }
     let options = || create.columns.iter().map(|key| &key.column.options);
     let lacks = [
         (create.unique, "unique indexes"),
@@ -68,7 +65,7 @@ pub(super) fn settle(
     Ok(())
 }
 
-fn key_type(context: &mut Context, table: &Relation, key: &IndexKey) -> Result<u32> {
+pub(super) fn key_type(context: &mut Context, table: &Relation, key: &IndexKey) -> Result<u32> {
     match &key.expression {
         Some(text) => {
             let typed = typed_over(context, &parse_expression(text)?, &named_columns(table))?;
@@ -76,15 +73,6 @@ fn key_type(context: &mut Context, table: &Relation, key: &IndexKey) -> Result<u
         }
         None => Ok(table.columns[key.column.unwrap_or(0)].data_type.oid),
     }
-}
-
-fn is_of_texts(context: &mut Context, table: &Relation, index: &Index) -> Result<bool> {
-    for key in &index.keys {
-        if key_type(context, table, key)? != oid::TSVECTOR {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 fn settle_class(catalog: &Catalog, class: &str, data_type: u32) -> Result<()> {
@@ -116,14 +104,15 @@ fn is_installed(catalog: &Catalog, name: &str) -> bool {
 /// The name of an index that uses an extension's operator classes.
 pub(super) fn needing(catalog: &Catalog, extension: &str) -> Option<String> {
     let uses = |table: &Relation, index: &Index| {
-        index.is_inverted()
-            && index.keys.iter().any(|key| match (&key.operator_class, key.column) {
+        let method = crate::catalog::index_methods::named(&index.method);
+        method.is_some_and(|method| method.extension == Some(extension))
+            || index.keys.iter().any(|key| match (&key.operator_class, key.column) {
                 (Some(class), _) => of_class(class) == Some(extension),
                 (None, Some(column)) => {
                     let data_type = table.columns[column].data_type.oid;
                     let is_scalar = !matches!(data_type, oid::JSONB | oid::HSTORE)
                         && category(data_type) != 'A';
-                    extension == SCALARS && is_scalar
+                    extension == SCALARS && is_scalar && index.method == crate::inverted::METHOD
                 }
                 (None, None) => false,
             })

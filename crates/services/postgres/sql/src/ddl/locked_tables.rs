@@ -125,6 +125,11 @@ pub(super) fn run(context: &mut Context, lock: &Lock) -> Result<()> {
         let Some(mode) = mode else { continue };
         let catalog = context.catalog()?;
         add_with_partitions(&catalog, TableLock { table: table.clone(), mode }, &mut wanted);
+        if !target.only {
+            wanted.extend(
+                catalog.descendants(&table).into_iter().map(|table| TableLock { table, mode }),
+            );
+        }
         if table.is_view() {
             add_tables_behind(context, &table, mode, &mut wanted)?;
         }
@@ -203,6 +208,9 @@ fn add_tables_behind(
         let read = read.filter_map(|oid| catalog.relation(oid).cloned());
         for table in read.filter(|table| table.sequence.is_none()) {
             views.extend(table.is_view().then(|| table.clone()));
+            wanted.extend(
+                catalog.descendants(&table).into_iter().map(|table| TableLock { table, mode }),
+            );
             add_with_partitions(&catalog, TableLock { table, mode }, wanted);
         }
     }

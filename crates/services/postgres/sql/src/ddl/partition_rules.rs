@@ -8,6 +8,7 @@ use super::expression_text::mentions;
 use crate::catalog::{Catalog, PartitionKey, Relation};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
+use crate::parser::indexes::altered_constraint;
 
 /// Refuses a change of a partition that only its table may make.
 pub(super) fn check_partition(
@@ -22,6 +23,10 @@ pub(super) fn check_partition(
     let is_part_of_key = |name: &str| {
         table.indexes.iter().any(|own| own.constraint && own.parent.is_some() && own.name == name)
     };
+    if let Some((name, _)) = altered_constraint(operation).filter(|(name, _)| is_inherited(name)) {
+        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
+        return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
+    }
     let message = match operation {
         AlterTableOperation::AddColumn { column_def, .. }
             if table.column_named(&folded(&column_def.name)).is_none() =>
@@ -63,6 +68,9 @@ pub(super) fn check_partition(
 /// Refuses a change under ONLY that the partitions of the table would have to follow.
 pub(super) fn check_only(operation: &AlterTableOperation) -> Result<()> {
     let message = match operation {
+        _ if altered_constraint(operation).is_some() => {
+            "constraint must be altered in child tables too".to_owned()
+        }
         AlterTableOperation::AddColumn { .. } => {
             "column must be added to child tables too".to_owned()
         }

@@ -110,7 +110,7 @@ pub(super) fn refuse_partial_key(
     Ok(())
 }
 
-/// The columns of a new partition.
+/// The columns of a new partition or child.
 pub(super) fn columns_of(parent: &Relation) -> Vec<Column> {
     let column = |(_, column): (usize, &Column)| Column {
         default: column.default.clone().filter(|_| column.identity.is_none()),
@@ -254,6 +254,11 @@ pub(super) fn attach(
                 format!("\"{}\" is already a partition", before.name),
             );
         }
+        if before.has_children || !before.parents.is_empty() {
+            let role = if before.parents.is_empty() { "parent" } else { "child" };
+            let message = format!("cannot attach inheritance {role} as partition");
+            return refuse(state::WRONG_OBJECT_TYPE, message);
+        }
         let is_below = ancestors(catalog, &parent).iter().any(|table| table.oid == before.oid);
         if is_below || parent.oid == before.oid {
             let message = "circular inheritance not allowed";
@@ -341,6 +346,10 @@ fn refuse_other_columns(parent: &Relation, table: &Relation) -> Result<()> {
         let detail = "The new partition may contain only the columns present in parent.";
         return Err(Error::new(state::DATATYPE_MISMATCH, message).detail(detail).into());
     }
+    refuse_missing_columns(parent, table)
+}
+
+pub(super) fn refuse_missing_columns(parent: &Relation, table: &Relation) -> Result<()> {
     for (_, column) in parent.live_columns() {
         let Some(own) = table.column_named(&column.name) else {
             let message = format!("child table is missing column \"{}\"", column.name);

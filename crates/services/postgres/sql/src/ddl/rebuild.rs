@@ -18,7 +18,8 @@ use sql_types::value::datum::{Datum, Row};
 use transactions::{Check, Direction, Phase, RowSorter};
 
 use crate::catalog::{
-    ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Relation, storage_prefix,
+    ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Index, Relation, Structure,
+    storage_prefix,
 };
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
@@ -157,6 +158,9 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
     finish_witnesses(context, work)?;
     let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
     let mut work = work.clone();
+    for index in table.indexes.iter().filter(|one| one.structure == Some(Structure::Nothing)) {
+        work.new_indexes.retain(|oid| *oid != index.oid);
+    }
     for constraint in &table.constraints {
         if work.refers_to_nothing(before, constraint) {
             work.new_references.retain(|oid| *oid != constraint.oid);
@@ -201,6 +205,13 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
         Ok(())
     })?;
     writer.write_collected(entries, context).map_err(|fail| explained(fail, &table))?;
+    let is_new = |index: &&Index| work.rewrite || work.new_indexes.contains(&index.oid);
+    for index in table.indexes.iter().filter(is_new).filter(|index| index.rule.is_some()) {
+        each_row(context, &table, Check::Never, |context, key, value| {
+            let row = stored_row(&table, key, value, context)?;
+            writer.prove_key(index.oid, key, &row, context).map_err(|fail| explained(fail, &table))
+        })?;
+    }
     if has_entries && !work.new_references.is_empty() {
         each_row(context, &table, Check::Never, |context, key, value| {
             let row = stored_row(&table, key, value, context)?;

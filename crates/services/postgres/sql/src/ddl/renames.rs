@@ -5,21 +5,49 @@
 
 use std::sync::Arc;
 
+use sql_types::value::data_type::row_type;
+
 use super::expression_text::renamed;
-use crate::bind::view_text_in;
+use crate::bind::{may_name, view_text_in};
 use crate::catalog::stored_names::with_names_of;
-use crate::catalog::{Catalog, ConstraintKind, Relation};
+use crate::catalog::{Catalog, Column, ConstraintKind, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
 
 /// Has all that is stored use the names of `catalog`. The context still knows the catalog before.
 pub(super) fn follow(context: &mut Context, catalog: &mut Catalog) -> Result<()> {
+    follow_in(context, catalog, |_| true)
+}
+
+/// As [`follow`], if only one table has another name or other columns.
+pub(super) fn follow_table(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    before: &Relation,
+    after: &Relation,
+) -> Result<()> {
+    // A view can have the columns of a row type without naming it.
+    let is_type = |column: &Column| {
+        [0, 1].map(|array| row_type(before.oid) + array).contains(&column.data_type.oid)
+    };
+    let is_used_as_type = catalog.routines_with_rows_of(before.oid).next().is_some()
+        || catalog.relations.values().flat_map(|one| &one.columns).any(is_type);
+    follow_in(context, catalog, |view| {
+        is_used_as_type || may_name(view, &before.name) || may_name(view, &after.name)
+    })
+}
+
+fn follow_in(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    may_change: impl Fn(&Relation) -> bool,
+) -> Result<()> {
     let before = context.catalog()?;
     let relations: Vec<Arc<Relation>> = catalog.relations.values().cloned().collect();
     for relation in relations {
         let mut changed = false;
         let mut after = (*relation).clone();
-        if relation.is_view() {
+        if relation.is_view() && may_change(&relation) {
             let query = after.query.take().unwrap_or_default();
             let text = view_text_in(context, &query, catalog)?;
             changed = text != query;

@@ -291,6 +291,15 @@ fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]
             RoutineOption::Cost(cost) => routine.cost = Some(*cost),
             RoutineOption::Rows(rows) => routine.rows = Some(*rows),
             RoutineOption::ResetAll => routine.settings.clear(),
+            RoutineOption::SetFromCurrent(name) => {
+                let Some(value) = context.settings.get(name) else {
+                    let message = format!("unrecognized configuration parameter \"{name}\"");
+                    return refuse(state::UNDEFINED_OBJECT, message);
+                };
+                context.settings.clone().set(name, value)?;
+                routine.settings.retain(|(known, _)| known != name);
+                routine.settings.push((name.clone(), value.to_owned()));
+            }
             RoutineOption::Set(name, value) => {
                 routine.settings.retain(|(known, _)| known != name);
                 if let Some(value) = value {

@@ -6,7 +6,7 @@ use sql_types::error::state;
 use sqlparser::ast::{ColumnDef, DataType};
 
 use super::constraints::Table;
-use super::inheritance::{add_index, placed};
+use super::inheritance::{add_index, parents, placed};
 use super::{find_in, sequences};
 use crate::catalog::{Catalog, Check, Column, Constraint, ConstraintKind, Relation};
 use crate::context::Context;
@@ -44,7 +44,8 @@ pub(super) fn add_columns(
     let like = Like { source, options: options.collect() };
     let source = like.source.clone();
     for (_, column) in source.live_columns() {
-        if relation.column_named(&column.name).is_some() {
+        let inherited = parents::inherited_column(relation, &column.name);
+        if inherited.is_none() && relation.column_named(&column.name).is_some() {
             let message = format!("column \"{}\" specified more than once", column.name);
             return refuse(state::DUPLICATE_COLUMN, message);
         }
@@ -54,16 +55,21 @@ pub(super) fn add_columns(
             (false, None) => like.includes("defaults"),
         };
         let identity = column.identity.filter(|_| like.includes("identity"));
-        relation.columns.push(Column {
+        let own = Column {
+            is_inherited: false,
             default: column.default.clone().filter(|_| keeps_value),
             generated: column.generated && keeps_value,
             identity,
             missing: None,
             comment: column.comment.clone().filter(|_| like.includes("comments")),
             ..column.clone()
-        });
+        };
+        match inherited {
+            Some(position) => parents::merge_column(context, relation, position, own)?,
+            None => relation.columns.push(own),
+        }
         if identity.is_some() {
-            let position = relation.columns.len() - 1;
+            let position = inherited.unwrap_or(relation.columns.len() - 1);
             let default = sequences::create_owned(context, catalog, relation, position, &[])?;
             relation.columns[position].default = Some(default);
         }

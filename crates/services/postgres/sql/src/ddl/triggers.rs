@@ -7,8 +7,9 @@ use sql_types::error::{Error, SqlState, state};
 use sqlparser::ast::{Ident, ObjectName};
 
 use super::expression_text::Writer;
-use super::{find_in, skipping};
+use super::{find_in, require_level_6, skipping};
 use crate::bind::{column_of, trigger_condition};
+use crate::catalog::routine::TriggerConstraint;
 use crate::catalog::{Catalog, ConstraintKind, Relation, RelationKind, Trigger, TriggerEvent};
 use crate::context::Context;
 use crate::names::{self, folded};
@@ -45,18 +46,17 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
     let condition = condition(context, &table, create)?;
     let name = folded(&create.name);
     let owner = context.owner_of_new_code()?;
+    if create.deferral.is_some() {
+        require_level_6(context, "a constraint trigger")?;
+    }
+    if table.partitioning.is_some() && (create.old_table.is_some() || create.new_table.is_some()) {
+        require_level_6(context, "a transition table of a partitioned table")?;
+    }
     context.change_catalog(|context, catalog| {
         let mut table = (*find_in(catalog, context, &create.table)?).clone();
-        let known = table.triggers.iter().position(|trigger| trigger.name == name);
-        if known.is_some() && !create.replaces {
-            let message =
-                format!("trigger \"{name}\" for relation \"{}\" already exists", table.name);
-            return refuse(state::DUPLICATE_OBJECT, message);
-        }
-        let oid = match known {
-            Some(place) => table.triggers.remove(place).oid,
-            None => catalog.take_oid_in(table.schema),
-        };
+        let replaced = remove_replaced(&mut table, create)?;
+        let oid = replaced.unwrap_or_else(|| catalog.take_oid_in(table.schema));
+        let constraint = constraint(context, catalog, &table, create)?;
         table.triggers.push(Trigger {
             oid,
             name,
@@ -71,12 +71,54 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
             arguments: create.arguments.clone(),
             old_table: create.old_table.as_ref().map(folded),
             new_table: create.new_table.as_ref().map(folded),
+            constraint,
             disabled: false,
             comment: None,
         });
         catalog.put_relation(table);
         Ok(())
     })
+}
+
+/// Returns the number of the trigger that OR REPLACE removes.
+fn remove_replaced(table: &mut Relation, create: &CreateTrigger) -> Result<Option<u32>> {
+    let name = folded(&create.name);
+    let Some(place) = table.triggers.iter().position(|one| one.name == name) else {
+        return Ok(None);
+    };
+    let fault = match (create.replaces, table.triggers[place].constraint) {
+        (false, _) => "already exists",
+        (true, Some(_)) => "is a constraint trigger",
+        (true, None) => return Ok(Some(table.triggers.remove(place).oid)),
+    };
+    let message = format!("trigger \"{name}\" for relation \"{}\" {fault}", table.name);
+    refuse(state::DUPLICATE_OBJECT, message)
+}
+
+fn constraint(
+    context: &Context,
+    catalog: &mut Catalog,
+    table: &Relation,
+    create: &CreateTrigger,
+) -> Result<Option<TriggerConstraint>> {
+    let Some(deferral) = create.deferral else { return Ok(None) };
+    let referenced = create.referenced.as_ref().map(|name| find_in(catalog, context, name));
+    let referenced = referenced.transpose()?;
+    if let Some(referenced) = &referenced {
+        super::constraints::refuse_mixed(table, referenced)?;
+    }
+    let referenced = referenced.map(|other| other.oid);
+    Ok(Some(TriggerConstraint { oid: catalog.take_oid_in(table.schema), deferral, referenced }))
+}
+
+/// Drops the constraint triggers that name a table after FROM.
+pub(super) fn drop_referencing(catalog: &mut Catalog, dropped: u32) {
+    let names_it = |one: &Trigger| one.constraint.is_some_and(|it| it.referenced == Some(dropped));
+    let tables = catalog.relations.values().filter(|table| table.triggers.iter().any(names_it));
+    for mut table in tables.map(|table| Relation::clone(table)).collect::<Vec<_>>() {
+        table.triggers.retain(|trigger| !names_it(trigger));
+        catalog.put_relation(table);
+    }
 }
 
 /// Refuses triggers that a table or view cannot have.
@@ -118,8 +160,10 @@ fn refuse_wrong_tables(table: &Relation, create: &CreateTrigger) -> Result<()> {
         let detail = "Triggers on views cannot have transition tables.";
         return Err(Error::new(state::WRONG_OBJECT_TYPE, message).detail(detail).into());
     }
-    if table.partitioning.is_some() || create.per_row && table.partition.is_some() {
-        return Err(Error::unsupported("Transition tables of a partitioned table").into());
+    let is_child = table.partition.is_some() || !table.parents.is_empty();
+    if create.per_row && (is_child || table.partitioning.is_some()) {
+        let what = "A row trigger with transition tables on a partitioned or child table";
+        return Err(Error::unsupported(what).into());
     }
     let (code, message) = if create.is_before {
         (INVALID_DEFINITION, "transition table name can only be specified for an AFTER trigger")

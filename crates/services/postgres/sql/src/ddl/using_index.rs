@@ -3,18 +3,19 @@
 use sql_types::error::{Error, state};
 use sqlparser::ast::ConstraintUsingIndex;
 
-use super::constraints::{Table, add_characteristics, is_taken, refuse_second_primary_key};
+use super::constraints::deferral::add_characteristics;
+use super::constraints::{Table, is_taken, refuse_second_primary_key};
 use super::rebuild;
-use crate::catalog::{Catalog, ConstraintKind, Index, IndexKey, Relation};
+use crate::catalog::{Catalog, ConstraintKind, Index, IndexKey, KeyRule};
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
-/// Reads no rows. Returns the position of the index.
+/// Reads no rows, unless the key is deferrable. Returns the position of the index.
 pub(super) fn add_unique(
     context: &mut Context,
-    catalog: &Catalog,
-    table: &mut Relation,
+    catalog: &mut Catalog,
+    Table { relation: table, work }: &mut Table,
     key: &ConstraintUsingIndex,
 ) -> Result<usize> {
     if table.partitioning.is_some() {
@@ -43,7 +44,13 @@ pub(super) fn add_unique(
     }
     let index = &mut table.indexes[position];
     (index.constraint, index.name) = (true, new);
-    add_characteristics(context, index, key.characteristics.as_ref());
+    let storage = index.storage;
+    add_characteristics(context, index, key.characteristics.as_ref())?;
+    if index.rule.is_some() {
+        rebuild::abandon(context, storage)?;
+        index.storage = catalog.take_oid_in(table.schema);
+        work.new_indexes.push(index.oid);
+    }
     Ok(position)
 }
 
@@ -51,17 +58,23 @@ pub(super) fn add_unique(
 pub(super) fn add_primary_key(
     context: &mut Context,
     catalog: &mut Catalog,
-    Table { relation, work }: &mut Table,
+    table: &mut Table,
     key: &ConstraintUsingIndex,
 ) -> Result<()> {
-    let position = add_unique(context, catalog, relation, key)?;
+    let position = add_unique(context, catalog, table, key)?;
+    let Table { relation, work } = table;
     refuse_second_primary_key(relation)?;
     let mut index = relation.indexes.remove(position);
-    rebuild::abandon(context, index.storage)?;
-    (index.primary, index.storage) = (true, relation.storage);
     for column in index.keys.iter().filter_map(|key| key.column) {
         relation.columns[column].not_null = true;
     }
+    if index.rule.is_some() {
+        (index.rule, work.validate) = (Some(KeyRule::PrimaryKey), true);
+        relation.indexes.insert(0, index);
+        return Ok(());
+    }
+    rebuild::abandon(context, index.storage)?;
+    (index.primary, index.storage) = (true, relation.storage);
     let is_referred = catalog.referring(relation.oid).iter().any(|(_, constraint)| {
         matches!(&constraint.kind, ConstraintKind::ForeignKey(key) if key.index == index.oid)
     });

@@ -180,7 +180,8 @@ fn references(referring: &Relation, referred: &Relation, pairs: &[(usize, usize)
             || types.iter().all(is_text);
         is_alike.then_some(*other)
     };
-    let is_whole = |one: &&Index| !one.building && one.predicate.is_none() && !one.is_inverted();
+    let is_whole =
+        |one: &&Index| one.is_searchable() && one.predicate.is_none() && !one.is_inverted();
     let whole = referring.indexes.iter().filter(is_whole);
     let useful = whole.map(|index| Entries::of(index, place)).filter(|one| !one.parts.is_empty());
     let best = useful.max_by_key(|entries| entries.parts.len());

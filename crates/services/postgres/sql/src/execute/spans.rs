@@ -407,6 +407,22 @@ fn clauses_of(
         spans: ranges.into_iter().map(span).collect(),
         needed,
     };
+    if let (ElementSearch::ANY, Datum::Array(array)) = (search.operator, &value) {
+        let mut ranges = Vec::new();
+        for value in array.values.iter().filter(|value| !value.is_null()) {
+            context.burn(1)?;
+            match key.fitted(value.clone(), context)? {
+                KeyValue::Fits(value) => {
+                    ranges.extend(Elements::Whole.search("=", &value).concat())
+                }
+                KeyValue::Never => {}
+                KeyValue::Unknown => return Ok(Vec::new()),
+            }
+        }
+        ranges.sort_unstable();
+        ranges.dedup();
+        return Ok(vec![clause(ranges, 1)]);
+    }
     if search.operator == "%" && !value.is_null() {
         let shared = similar(value.as_text(), context.settings.similarity_threshold);
         return Ok(Vec::from_iter(shared.map(|(ranges, needed)| clause(ranges, needed))));

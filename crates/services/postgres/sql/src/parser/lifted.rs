@@ -29,6 +29,11 @@ pub(crate) fn is_on_only(create: &CreateIndex) -> bool {
     create.with.iter().any(|option| matches!(option, Expr::Identifier(name) if name.value == ONLY))
 }
 
+/// What WITH says in CREATE INDEX.
+pub(crate) fn index_options(create: &CreateIndex) -> &[Expr] {
+    &create.with[..create.with.len() - usize::from(is_on_only(create))]
+}
+
 /// The name that the options of an identity column give to its sequence.
 pub(crate) fn sequence_name(options: &[SequenceOptions]) -> Option<&ObjectName> {
     options.iter().find_map(|option| match option {

@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::indexes::{self, IndexChange};
 use super::utility::{SequenceChange, Utility, parse_sequence_change, take_words};
 
 type Parsing<T> = Result<T, ParserError>;
@@ -18,7 +19,7 @@ pub(crate) enum ObjectChange {
     CreateDomain(Box<NewDomain>),
     AlterDomain { name: ObjectName, change: Box<DomainChange> },
     DropDomains { names: Vec<ObjectName>, if_exists: bool, cascade: bool },
-    AttachIndex { index: ObjectName, part: ObjectName },
+    AlterIndex { name: ObjectName, if_exists: bool, change: IndexChange },
     AlterIdentity { table: ObjectName, column: Ident, changes: Vec<IdentityChange> },
 }
 
@@ -82,21 +83,14 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
         let cascade = take_words(parser, &["cascade"]);
         take_words(parser, &["restrict"]);
         ObjectChange::DropDomains { names, if_exists, cascade }
-    } else if let Some(change) = parser.maybe_parse(parse_index)? {
-        change
+    } else if take_words(parser, &["alter", "index"]) {
+        indexes::parse_alter(parser)?
     } else if let Some(change) = parser.maybe_parse(parse_identity)? {
         change
     } else {
         return Ok(None);
     };
     Ok(Some(Utility::Object(change)))
-}
-
-fn parse_index(parser: &mut Parser<'_>) -> Parsing<ObjectChange> {
-    parser.expect_keywords(&[Keyword::ALTER, Keyword::INDEX])?;
-    let index = parser.parse_object_name(false)?;
-    parser.expect_keywords(&[Keyword::ATTACH, Keyword::PARTITION])?;
-    Ok(ObjectChange::AttachIndex { index, part: parser.parse_object_name(false)? })
 }
 
 fn parse_identity(parser: &mut Parser<'_>) -> Parsing<ObjectChange> {

@@ -6,6 +6,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::utility::{Utility, take_words};
+use crate::catalog::Deferral;
 use crate::catalog::routine::{Mode, TriggerEvent, Volatility};
 use crate::catalog::stored_text::printed;
 
@@ -45,6 +46,7 @@ pub(crate) enum RoutineOption {
     Rows(f64),
     /// Without a value, the function no longer changes the setting.
     Set(String, Option<String>),
+    SetFromCurrent(String),
     ResetAll,
 }
 
@@ -85,6 +87,9 @@ pub(crate) struct CreateTrigger {
     pub(crate) arguments: Vec<String>,
     pub(crate) old_table: Option<Ident>,
     pub(crate) new_table: Option<Ident>,
+    /// Of a constraint trigger: when it fires, and the table after FROM.
+    pub(crate) deferral: Option<Deferral>,
+    pub(crate) referenced: Option<ObjectName>,
 }
 
 #[derive(Debug)]
@@ -238,11 +243,14 @@ fn parse_definition(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
             return Ok(Some(Program::Alter { kind, routine, change }));
         }
     }
-    for (words, replaces) in
-        [(&["create", "trigger"][..], false), (&["create", "or", "replace", "trigger"], true)]
-    {
+    let triggers = [
+        (&["create", "trigger"][..], TriggerForm::Plain),
+        (&["create", "or", "replace", "trigger"], TriggerForm::Replacing),
+        (&["create", "constraint", "trigger"], TriggerForm::Constraint),
+    ];
+    for (words, form) in triggers {
         if take_words(parser, words) {
-            return parse_trigger(parser, replaces).map(Some);
+            return parse_trigger(parser, form).map(Some);
         }
     }
     Ok(None)
@@ -447,6 +455,9 @@ fn parse_setting_name(parser: &mut Parser<'_>) -> Parsing<String> {
 /// `SET name TO a, b`.
 fn parse_setting(parser: &mut Parser<'_>) -> Parsing<RoutineOption> {
     let name = parse_setting_name(parser)?;
+    if take_words(parser, &["from", "current"]) {
+        return Ok(RoutineOption::SetFromCurrent(name));
+    }
     if !parser.consume_token(&Token::Eq) {
         parser.expect_keyword(Keyword::TO)?;
     }
@@ -479,13 +490,15 @@ fn parse_change(parser: &mut Parser<'_>) -> Parsing<RoutineChange> {
     Ok(RoutineChange::Options(options))
 }
 
-fn parse_trigger(parser: &mut Parser<'_>, replaces: bool) -> Parsing<Program> {
-    let name = parser.parse_identifier()?;
-    let is_instead = take_words(parser, &["instead", "of"]);
-    let is_before = is_instead || take_words(parser, &["before"]);
-    if !is_before {
-        expect_words(parser, &["after"])?;
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TriggerForm {
+    Plain,
+    Replacing,
+    Constraint,
+}
+
+/// The events of a trigger, and the columns after UPDATE OF.
+fn parse_events(parser: &mut Parser<'_>) -> Parsing<(Vec<TriggerEvent>, Vec<Ident>)> {
     let (mut events, mut columns) = (Vec::new(), Vec::new());
     loop {
         events.push(if take_words(parser, &["insert"]) {
@@ -503,14 +516,37 @@ fn parse_trigger(parser: &mut Parser<'_>, replaces: bool) -> Parsing<Program> {
             return parser.expected("INSERT, UPDATE, DELETE or TRUNCATE", parser.peek_token());
         });
         if !take_words(parser, &["or"]) {
-            break;
+            return Ok((events, columns));
         }
     }
+}
+
+fn parse_trigger(parser: &mut Parser<'_>, form: TriggerForm) -> Parsing<Program> {
+    let (replaces, is_constraint) =
+        (form == TriggerForm::Replacing, form == TriggerForm::Constraint);
+    let name = parser.parse_identifier()?;
+    let is_instead = !is_constraint && take_words(parser, &["instead", "of"]);
+    let is_before = is_instead || (!is_constraint && take_words(parser, &["before"]));
+    if !is_before {
+        expect_words(parser, &["after"])?;
+    }
+    let (events, columns) = parse_events(parser)?;
     parser.expect_keyword(Keyword::ON)?;
     let table = parser.parse_object_name(false)?;
-    let (old_table, new_table) = parse_changed_rows(parser)?;
-    let mut per_row = false;
-    if take_words(parser, &["for"]) {
+    let (old_table, new_table) =
+        if is_constraint { (None, None) } else { parse_changed_rows(parser)? };
+    let (mut per_row, mut deferral, mut referenced) = (is_constraint, None, None);
+    if is_constraint {
+        if take_words(parser, &["from"]) {
+            referenced = Some(parser.parse_object_name(false)?);
+        }
+        let given = parser.parse_constraint_characteristics()?;
+        if given.is_some_and(|given| given.enforced.is_some()) {
+            parser.prev_token();
+        }
+        deferral = Some(super::indexes::deferral(given.as_ref()));
+        ["for", "each", "row"].into_iter().try_for_each(|word| expect_words(parser, &[word]))?;
+    } else if take_words(parser, &["for"]) {
         let _ = take_words(parser, &["each"]);
         per_row = take_words(parser, &["row"]);
         if !per_row {
@@ -545,6 +581,8 @@ fn parse_trigger(parser: &mut Parser<'_>, replaces: bool) -> Parsing<Program> {
         arguments,
         old_table,
         new_table,
+        deferral,
+        referenced,
     })))
 }
 

@@ -282,6 +282,7 @@ fn create_table(create: &CreateTable) -> Result<(), Error> {
         (create.default_ddl_collation.is_some(), "DEFAULT_DDL_COLLATION"),
         (has_policy, "a policy in CREATE TABLE"),
         (query.is_some() && has_rules, "a constraint or default in CREATE TABLE AS"),
+        (query.is_some() && create.inherits.is_some(), "INHERITS in CREATE TABLE AS"),
         (query.is_some() && has_partitions, "PARTITION in CREATE TABLE AS"),
     ])?;
     columns.iter().try_for_each(column)?;
@@ -449,7 +450,6 @@ fn foreign_key(key: &ForeignKeyConstraint) -> Result<(), Error> {
 }
 
 fn check_constraint(check: &CheckConstraint) -> Result<(), Error> {
-    // `ddl` rejects NO INHERIT on partitioned tables, and no other table has children.
     let CheckConstraint { name: _, expr: _, no_inherit: _, enforced } = check;
     reject_not_enforced(*enforced)
 }

@@ -48,6 +48,16 @@ impl Layout {
         found
     }
 
+    /// A child's row with the values of its parent's row.
+    pub(crate) fn overlaid(&self, mut child: Row, row: &[Datum]) -> Row {
+        for (value, place) in row.iter().zip(&self.places) {
+            if let Some(place) = place {
+                child[*place] = value.clone();
+            }
+        }
+        child
+    }
+
     pub(crate) fn for_table(&self, mut row: Row) -> Row {
         if self.is_same() {
             return row;

@@ -75,6 +75,11 @@ pub(crate) struct ElementSearch {
     pub(crate) value: Expr,
 }
 
+impl ElementSearch {
+    /// The operator for a column that equals any element of an array.
+    pub(crate) const ANY: &str = "= any";
+}
+
 /// Keys whose first columns have certain values, and whose next one meets the bounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyRange {

@@ -41,7 +41,7 @@ type Numbered<'a> = Vec<(usize, &'a Expr)>;
 pub(super) fn usable_indexes(table: &Relation) -> Vec<Option<Usable>> {
     let usable = |(position, index): (usize, &Index)| {
         let indexed = index.indexed(table).filter(|one| one.dependence != Dependence::Session)?;
-        (!index.building).then(|| Usable {
+        index.is_searchable().then(|| Usable {
             position,
             keys: index.entry_keys(table),
             predicate: indexed.predicate.clone(),
@@ -233,9 +233,12 @@ impl Usable {
         for (place, (stored, key)) in keys.enumerate() {
             let elements = Elements::of(stored, key.data_type);
             let serves = |one: &Expr, guards: &mut Vec<Guard>| {
-                let (operator, value) = searched(one, &key.value, guards)?;
+                let list =
+                    matches!(elements, Elements::Whole).then(|| any_of(one, &key.value, guards));
+                let list = list.flatten().map(|array| (ElementSearch::ANY, array));
+                let (operator, value) = list.or_else(|| searched(one, &key.value, guards))?;
                 let search = ElementSearch { index: self.position, key: place, operator, value };
-                elements.serves(operator).then_some(search)
+                (operator == ElementSearch::ANY || elements.serves(operator)).then_some(search)
             };
             searches.extend(conditions.iter().filter_map(|one| path.find(&[*one], serves)));
         }

@@ -338,7 +338,7 @@ impl Planner<'_> {
             };
             let rows = self.rows_in(table.storage)?;
             for (position, index) in table.indexes.iter().enumerate() {
-                let is_readable = index.is_plain() && !index.is_inverted() && !index.building;
+                let is_readable = index.is_plain() && !index.is_inverted() && index.is_searchable();
                 if !is_readable || index.keys[0].column != Some(column) {
                     continue;
                 }

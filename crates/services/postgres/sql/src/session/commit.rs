@@ -9,8 +9,10 @@ use transactions::Phase;
 
 use super::Session;
 use super::transaction_block::End;
+use crate::context::Run;
 use crate::outcome::{Fail, Result, refuse};
 use crate::step::{Need, Outcome};
+use crate::write::check_deferred;
 
 impl Session {
     /// Answers [`Need::Stage`]. An error is the outcome of the whole transaction.
@@ -58,7 +60,10 @@ impl Session {
     fn prepare_commit(&mut self) -> Result<Option<Commit>> {
         if !self.committing {
             self.detach_portals()?;
-            crate::write::check_deferred(&mut self.context)?;
+            if !self.context.transaction.deferred.is_empty() {
+                self.attempt(Run::default(), |session| check_deferred(&mut session.context))?;
+                self.context.end_attempts(true);
+            }
             self.context.check_guard()?;
             self.context.prepare_listens()?;
             self.context.commit_table_locks()?;

@@ -244,21 +244,35 @@ impl Session {
             }
             None => self.prepare_portal(portal)?,
         }
+        let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
+        let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
+            if matches!(**statement, Statement::Lock(_)));
+        let running = self.attempt(run, |session| {
+            match session.may_run_as_procedure(&portal.statement.command) {
+                true => session.run_procedure(portal),
+                false => session.execute(&portal.statement.clone()),
+            }
+        })?;
+        self.context.end_attempts(!only_locks);
+        portal.run = std::mem::take(&mut self.context.statement.run);
+        portal.running = Some(running);
+        Ok(())
+    }
+
+    /// Runs work that may call functions of users. After an error or a wait, it has no effects.
+    pub(super) fn attempt<T>(
+        &mut self,
+        run: Run,
+        work: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let savepoint = self.context.savepoint();
         let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
-        let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
-        let result = match self.may_run_as_procedure(&portal.statement.command) {
-            true => self.run_procedure(portal),
-            false => self.execute(&portal.statement.clone()),
-        };
+        let result = work(self);
         let result = self.context.lock_postponed(result);
         match self.context.claim_postponed(result) {
-            Ok(running) => {
-                let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
-                    if matches!(**statement, Statement::Lock(_)));
-                self.context.end_attempts(!only_locks);
+            Ok(done) => {
                 let changed = std::mem::take(&mut self.context.changed_settings);
                 if !changed.is_empty() {
                     self.context.settings = settings;
@@ -266,11 +280,9 @@ impl Session {
                 for (name, value, local) in changed {
                     self.change_setting(&name, Some(value), local)?;
                 }
-                portal.run = std::mem::take(&mut self.context.statement.run);
-                portal.running = Some(running);
                 self.context.sequences.end_statement();
                 self.context.end_session_locks();
-                Ok(())
+                Ok(done)
             }
             Err(fail) => {
                 if !std::mem::take(&mut self.context.changed_settings).is_empty() {
@@ -280,7 +292,10 @@ impl Session {
                     self.context.roll_back_to(&savepoint);
                 }
                 if matches!(fail, Fail::Pause(_)) {
-                    self.context.notices.truncate(notices);
+                    // Deferred triggers do not run again once the commit is on its way.
+                    if !self.committing {
+                        self.context.notices.truncate(notices);
+                    }
                     self.context.forget_reliance_since(&reliance);
                 }
                 Err(fail)

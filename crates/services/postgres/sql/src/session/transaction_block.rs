@@ -172,7 +172,7 @@ impl Session {
     }
 
     fn warn_if_none(&mut self) {
-        if !self.block.as_ref().is_some_and(|block| block.explicit) {
+        if !self.committing && !self.block.as_ref().is_some_and(|block| block.explicit) {
             let error =
                 Error::new(state::NO_ACTIVE_TRANSACTION, "there is no transaction in progress");
             self.context.notice("WARNING", error);

@@ -7,7 +7,7 @@ use sql_types::value::datum::Row;
 use transactions::spill::TempSpace;
 
 use super::Queue;
-use super::triggers::QueuedTrigger;
+use super::event::Event;
 use crate::catalog::TriggerEvent;
 use crate::context::Context;
 use crate::execute::RowSpool;
@@ -16,10 +16,10 @@ use crate::outcome::Result;
 /// By table and event: the rows as they were before the statement, and after it.
 pub(super) type TransitionTables = BTreeMap<(u32, TriggerEvent), [Arc<RowSpool>; 2]>;
 
-/// AFTER triggers that fire when the statement ends.
+/// AFTER triggers and checks of keys that run when the statement ends.
 #[derive(Clone, Default)]
 pub(crate) struct AfterTriggers {
-    pub(super) queue: Queue<QueuedTrigger>,
+    pub(super) queue: Queue<Event>,
     /// What becomes [`TransitionTables`]. Only for tables with triggers that name them.
     changed: BTreeMap<(u32, TriggerEvent), [Queue<Row>; 2]>,
 }
@@ -83,7 +83,16 @@ impl AfterTriggers {
         for (place, [old, new]) in self.changed {
             tables.insert(place, [spooled(old, context)?, spooled(new, context)?]);
         }
-        self.queue.into_items().try_for_each(|trigger| trigger?.fire(&tables, context))
+        for event in self.queue.into_items() {
+            let event = event?;
+            if context.transaction.deferred.has(event.subject()) {
+                context.transaction.deferred.push(event);
+                context.spill_queues()?;
+            } else {
+                event.run(&tables, context)?;
+            }
+        }
+        Ok(())
     }
 }
 

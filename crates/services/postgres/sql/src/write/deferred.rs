@@ -1,4 +1,4 @@
-//! Deferred: the checks of foreign keys that wait for COMMIT, or for SET CONSTRAINTS IMMEDIATE.
+//! Deferred: the checks and triggers that wait for COMMIT, or for SET CONSTRAINTS IMMEDIATE.
 //!
 //! Invariant: a rollback to a savepoint opens the checks again that were made since, because it may
 //! take back what they have found. A savepoint copies no checks.
@@ -6,20 +6,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_types::error::state;
 use transactions::spill::TempSpace;
 
-use super::{DeferredCheck, Queue};
-use crate::catalog::{Constraint, Relation};
-use crate::outcome::Result;
+use super::after::TransitionTables;
+use super::event::{Event, Subject};
+use super::{Queue, end_statement};
+use crate::catalog::Relation;
+use crate::context::Context;
+use crate::limits;
+use crate::outcome::{Result, refuse};
 
 /// By table and constraint: the first check that is yet to be made, and its position. So are all
 /// later ones of the constraint.
-pub(super) type OpenChecks = BTreeMap<(u32, u32), (usize, DeferredCheck)>;
+type OpenChecks = BTreeMap<(u32, u32), (usize, Event)>;
 
 #[derive(Default)]
 pub(crate) struct Deferred {
     /// Also those that were made.
-    checks: Queue<DeferredCheck>,
+    checks: Queue<Event>,
     open: Option<Arc<OpenChecks>>,
     /// What SET CONSTRAINTS said, by constraint; 0 stands for all.
     modes: Arc<BTreeMap<u32, bool>>,
@@ -33,21 +38,58 @@ pub(crate) struct DeferredMark {
     modes: Arc<BTreeMap<u32, bool>>,
 }
 
+/// Runs what was left for COMMIT. After an error or a wait, the caller must roll back.
+pub(crate) fn check_deferred(context: &mut Context) -> Result<()> {
+    run(Deferred::all, context)
+}
+
+/// Runs what SET CONSTRAINTS no longer leaves for COMMIT.
+pub(crate) fn check_immediate(context: &mut Context) -> Result<()> {
+    run(Deferred::immediate, context)
+}
+
+/// Triggers may defer further events, which run in the next round.
+fn run(due: fn(&Deferred) -> OpenChecks, context: &mut Context) -> Result<()> {
+    for _ in 0..limits::CASCADES {
+        let open = due(&context.transaction.deferred);
+        if open.is_empty() {
+            return Ok(());
+        }
+        context.transaction.deferred.close(&open);
+        for event in context.transaction.deferred.each(&open) {
+            context.burn(1)?;
+            event?.run(&TransitionTables::new(), context)?;
+        }
+        end_statement(context)?;
+    }
+    refuse(state::TOO_COMPLEX, "deferred triggers cascade too far")
+}
+
+fn place(event: &Event) -> (u32, u32) {
+    let Subject { table, constraint, .. } = event.subject();
+    (table, constraint)
+}
+
 impl Deferred {
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether the transaction has deferred anything, open or not.
+    pub(super) fn is_used(&self) -> bool {
+        !self.checks.is_empty()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
         self.open.as_ref().is_none_or(|open| open.is_empty())
     }
 
     /// Whether open checks hold values of this column, or are compared with them.
     pub(crate) fn has_checks_of(&self, table: &Relation, column: usize) -> bool {
         let mut open = self.open.iter().flat_map(|open| open.values());
-        open.any(|(_, check)| check.concerns(table, column))
+        open.any(|(_, one)| matches!(one, Event::Reference(check) if check.concerns(table, column)))
     }
 
-    pub(super) fn push(&mut self, check: DeferredCheck) {
+    pub(super) fn push(&mut self, check: Event) {
         let open = self.open.get_or_insert_default();
-        if !open.contains_key(&check.subject()) {
-            Arc::make_mut(open).insert(check.subject(), (self.checks.len(), check.clone()));
+        if !open.contains_key(&place(&check)) {
+            Arc::make_mut(open).insert(place(&check), (self.checks.len(), check.clone()));
         }
         self.checks.push(check);
     }
@@ -60,41 +102,38 @@ impl Deferred {
         self.checks.spill_if_full(space)
     }
 
-    pub(super) fn all(&self) -> OpenChecks {
+    fn all(&self) -> OpenChecks {
         self.open.as_deref().cloned().unwrap_or_default()
     }
 
     /// Checks of constraints that SET CONSTRAINTS has made immediate.
-    pub(super) fn immediate(&self) -> OpenChecks {
+    fn immediate(&self) -> OpenChecks {
         let mut checks = self.all();
-        checks.retain(|_, (_, check)| !self.has(&check.constraint));
+        checks.retain(|_, (_, check)| !self.has(check.subject()));
         checks
     }
 
     /// In the order in which they were queued.
-    pub(super) fn each<'a>(
-        &self,
-        open: &'a OpenChecks,
-    ) -> impl Iterator<Item = Result<DeferredCheck>> + use<'a> {
+    fn each<'a>(&self, open: &'a OpenChecks) -> impl Iterator<Item = Result<Event>> + use<'a> {
         let first = open.values().map(|(first, _)| *first).min().unwrap_or(self.checks.len());
-        let is_open = |check: &DeferredCheck, position: usize| {
-            open.get(&check.subject()).is_some_and(|(first, _)| *first <= position)
+        let is_open = |check: &Event, position: usize| {
+            open.get(&place(check)).is_some_and(|(first, _)| *first <= position)
         };
         self.checks.copies(first).zip(first..).filter_map(move |(check, position)| {
             check.map(|check| is_open(&check, position).then_some(check)).transpose()
         })
     }
 
-    pub(super) fn close(&mut self, made: &OpenChecks) {
+    fn close(&mut self, made: &OpenChecks) {
         if let Some(open) = &mut self.open {
             Arc::make_mut(open).retain(|subject, _| !made.contains_key(subject));
         }
     }
 
     /// Whether a constraint waits until COMMIT.
-    pub(super) fn has(&self, constraint: &Constraint) -> bool {
-        let said = self.modes.get(&constraint.oid).or(self.modes.get(&0));
-        constraint.deferrable && said.copied().unwrap_or(constraint.deferred)
+    pub(super) fn has(&self, Subject { constraint, deferral, .. }: Subject) -> bool {
+        let said = self.modes.get(&constraint).or(self.modes.get(&0));
+        deferral.deferrable && said.copied().unwrap_or(deferral.deferred)
     }
 
     pub(crate) fn set_all(&mut self, deferred: bool) {

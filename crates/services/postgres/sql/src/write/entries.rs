@@ -6,23 +6,25 @@
 
 use bytes::Bytes;
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::{self, is_same};
 use sql_types::value::text_form::to_text;
 use transactions::Check;
 
 use super::{Change, TableWriter, evaluate_stored};
+use crate::bind::{Dependence, bind_over};
 use crate::catalog::definition::{Form, index_key};
-use crate::catalog::{Index, storage_prefix};
+use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::{row_key, stored_row};
 use crate::inverted;
 use crate::locks::Strength;
 use crate::outcome::Result;
+use crate::parser::parse_expression;
 use crate::plan::Expr;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct IndexWriter {
     pub(super) index: Index,
     /// Value, whether it descends, and whether NULL comes first.
@@ -44,12 +46,41 @@ pub(super) struct Entry {
 }
 
 impl IndexWriter {
-    fn values(&self, row: &[Datum], context: &mut Context) -> Result<Vec<Datum>> {
+    /// For the indexes of a table that are built.
+    pub(super) fn all(
+        context: &mut Context,
+        table: &Relation,
+        columns: &[(String, DataType)],
+    ) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for index in table.indexes.iter().filter(|one| one.structure != Some(Structure::Nothing)) {
+            let mut bind = |text: &str, data_type| {
+                bind_over(context, &parse_expression(text)?, columns, data_type)
+            };
+            let mut keys = Vec::new();
+            for key in &index.keys {
+                let expr = match (&key.expression, key.column) {
+                    (Some(text), _) => bind(text, DataType::plain(oid::ANY))?,
+                    (None, column) => Expr::Column(column.unwrap_or(0)),
+                };
+                keys.push((expr, key.descending, key.nulls_first));
+            }
+            let predicate = index.predicate.as_ref();
+            let predicate = predicate.map(|text| bind(text, DataType::BOOL)).transpose()?;
+            let exprs = keys.iter().map(|(key, _, _)| key).chain(&predicate);
+            let varies =
+                !index.is_plain() && Dependence::of(context, exprs)? == Dependence::Session;
+            all.push(Self { index: index.clone(), keys, predicate, varies });
+        }
+        Ok(all)
+    }
+
+    pub(super) fn values(&self, row: &[Datum], context: &mut Context) -> Result<Vec<Datum>> {
         self.keys.iter().map(|(expr, _, _)| evaluate_stored(expr, row, context)).collect()
     }
 
     /// Whether a partial index leaves the row out.
-    fn leaves_out(&self, row: &[Datum], context: &mut Context) -> Result<bool> {
+    pub(super) fn leaves_out(&self, row: &[Datum], context: &mut Context) -> Result<bool> {
         let Some(predicate) = &self.predicate else { return Ok(false) };
         Ok(!evaluate_stored(predicate, row, context)?.is_true())
     }
@@ -166,39 +197,16 @@ impl TableWriter {
         row: &[Datum],
         context: &mut Context,
     ) -> Result<()> {
-        let index = &writer.index;
         let values = writer.values(row, context)?;
-        let forms = context.forms();
-        let names = index.keys.iter().map(|key| index_key(&self.table, key, false, Form::Pretty));
-        let shown = values.iter().zip(&index.keys).map(|(value, key)| {
-            let data_type = key.column.map(|column| self.table.columns[column].data_type);
-            let of_expression = match value {
-                Datum::Int(_) => DataType::INT8,
-                Datum::Bool(_) => DataType::BOOL,
-                _ => DataType::TEXT,
-            };
-            to_text(value, data_type.unwrap_or(of_expression), &forms)
-        });
-        let key = format!(
-            "({})=({})",
-            names.collect::<Vec<_>>().join(", "),
-            shown.collect::<Vec<_>>().join(", ")
-        );
-        let name = &index.name;
-        let (code, message, detail) = match index.excludes {
-            false => (
-                state::UNIQUE_VIOLATION,
-                format!("duplicate key value violates unique constraint \"{name}\""),
-                format!("Key {key} already exists."),
-            ),
-            true => (
-                state::EXCLUSION_VIOLATION,
-                format!("conflicting key value violates exclusion constraint \"{name}\""),
-                format!("Key {key} conflicts with existing key {key}."),
-            ),
-        };
-        let error = Error::new(code, message).detail(detail).of_constraint(name);
-        Err(self.located(error, context).into())
+        let types =
+            values.iter().zip(&writer.index.keys).map(|(value, key)| match (key.column, value) {
+                (Some(column), _) => self.table.columns[column].data_type,
+                (None, Datum::Int(_)) => DataType::INT8,
+                (None, Datum::Bool(_)) => DataType::BOOL,
+                (None, _) => DataType::TEXT,
+            });
+        let types: Vec<DataType> = types.collect();
+        Err(violation(&self.table, &writer.index, &types, [&values, &values], context).into())
     }
 
     pub(super) fn write_entries(
@@ -306,7 +314,7 @@ impl TableWriter {
                 return Ok(Some((key, row)));
             }
         }
-        Ok(None)
+        self.find_checked_conflict(row, indexes, context)
     }
 
     /// Writes a row's entries in an index that writers keep up meanwhile. It takes no locks, so no
@@ -335,7 +343,7 @@ impl TableWriter {
 }
 
 impl IndexWriter {
-    fn is_unchanged(&self, old: &[Datum], new: &[Datum]) -> bool {
+    pub(super) fn is_unchanged(&self, old: &[Datum], new: &[Datum]) -> bool {
         let plain = self.predicate.is_none();
         plain
             && self.keys.iter().all(|(expr, _, _)| match expr {
@@ -343,4 +351,38 @@ impl IndexWriter {
                 _ => false,
             })
     }
+}
+
+/// The error for the key of a new row that conflicts with that of another row.
+pub(super) fn violation(
+    table: &Relation,
+    index: &Index,
+    types: &[DataType],
+    keys: [&[Datum]; 2],
+    context: &Context,
+) -> Error {
+    let names = index.keys.iter().map(|key| index_key(table, key, false, Form::Pretty));
+    let names = names.collect::<Vec<_>>().join(", ");
+    let [key, other] = keys.map(|values| {
+        let shown = values.iter().zip(types).map(|(value, data_type)| match value {
+            Datum::Null => "null".to_owned(),
+            value => to_text(value, *data_type, &context.forms()),
+        });
+        format!("({names})=({})", shown.collect::<Vec<_>>().join(", "))
+    });
+    let name = &index.name;
+    let (code, message, detail) = match index.excludes {
+        false => (
+            state::UNIQUE_VIOLATION,
+            format!("duplicate key value violates unique constraint \"{name}\""),
+            format!("Key {key} already exists."),
+        ),
+        true => (
+            state::EXCLUSION_VIOLATION,
+            format!("conflicting key value violates exclusion constraint \"{name}\""),
+            format!("Key {key} conflicts with existing key {other}."),
+        ),
+    };
+    let error = Error::new(code, message).detail(detail).of_constraint(name);
+    error.of_table(context.known_catalog.schema_name(table.schema), &table.name)
 }

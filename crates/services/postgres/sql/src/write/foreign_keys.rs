@@ -14,11 +14,11 @@ use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
 use transactions::{Check, KeySet};
 
-use super::deferred::OpenChecks;
+use super::event::{Event, Subject};
 use super::keys::is_witnessed;
 use super::{Change, Queue, Queued, Referring, TableWriter};
 use crate::catalog::{
-    Constraint, ConstraintKind, ForeignKey, ReferentialAction, Relation, TriggerEvent,
+    Constraint, ConstraintKind, Deferral, ForeignKey, ReferentialAction, Relation, TriggerEvent,
     storage_prefix,
 };
 use crate::context::{ChangedRows, Context, TableMode, TableUse};
@@ -77,9 +77,13 @@ impl Queued for DeferredCheck {
 }
 
 impl DeferredCheck {
-    /// The numbers of its table and its constraint.
-    pub(super) fn subject(&self) -> (u32, u32) {
-        (self.table.oid, self.constraint.oid)
+    pub(super) fn subject(&self) -> Subject {
+        let Constraint { oid, deferrable, deferred, .. } = *self.constraint;
+        Subject {
+            table: self.table.oid,
+            constraint: oid,
+            deferral: Deferral { deferrable, deferred },
+        }
     }
 
     fn new_values(&self) -> Option<&Row> {
@@ -258,10 +262,10 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
                     }
                     act(&check, alike, context)?;
                 }
-            } else if context.transaction.deferred.has(&check.constraint) {
+            } else if context.transaction.deferred.has(check.subject()) {
                 // The check keeps the table as it is now, and COMMIT has a newer view.
                 context.rely_on(&check.table)?;
-                context.transaction.deferred.push(check.into_owned());
+                context.transaction.deferred.push(Event::Reference(check.into_owned()));
                 context.spill_queues()?;
             } else {
                 run(&check, context)?;
@@ -272,36 +276,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
     Ok(())
 }
 
-/// Checks what was left for COMMIT.
-pub(crate) fn check_deferred(context: &mut Context) -> Result<()> {
-    make(context.transaction.deferred.all(), context)
-}
-
-/// Checks what SET CONSTRAINTS no longer leaves for COMMIT.
-pub(crate) fn check_immediate(context: &mut Context) -> Result<()> {
-    make(context.transaction.deferred.immediate(), context)
-}
-
-fn make(checks: OpenChecks, context: &mut Context) -> Result<()> {
-    if checks.is_empty() {
-        return Ok(());
-    }
-    for check in context.transaction.deferred.each(&checks) {
-        context.burn(1)?;
-        run(&check?, context)?;
-    }
-    // The checks stay open until all are done, with what follows from them: this may run again
-    // after a wait.
-    let before = context.transaction.deferred.mark();
-    context.transaction.deferred.close(&checks);
-    let ended = end_statement(context);
-    if ended.is_err() {
-        context.transaction.deferred.go_back_to(&before);
-    }
-    ended
-}
-
-fn run(check: &DeferredCheck, context: &mut Context) -> Result<()> {
+pub(super) fn run(check: &DeferredCheck, context: &mut Context) -> Result<()> {
     let Some(check) = check.renewed(context)? else { return Ok(()) };
     let check = &*check;
     match &check.kind {
@@ -331,7 +306,7 @@ fn is_there(
     if referred.partitioning.is_some() {
         return is_among_rows(referred, check, context);
     }
-    let index = referred.indexes.iter().find(|index| index.oid == key.index);
+    let index = referred.indexes.iter().find(|index| index.oid == key.index && index.unique);
     let storage =
         index.map(|index| if index.primary { referred.witness } else { Some(index.storage) });
     let same_form = key.columns.iter().zip(&key.referred).all(|(&own, &other)| {
@@ -412,7 +387,7 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
         return Ok(());
     }
     // A deferred check counts only if the row is still there.
-    if !context.transaction.deferred.is_empty()
+    if context.transaction.deferred.is_used()
         && first_row(&check.table, &key.columns, &check.values, context)?.is_none()
     {
         return Ok(());

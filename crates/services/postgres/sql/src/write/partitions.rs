@@ -185,7 +185,7 @@ impl Parts {
 }
 
 impl Layout {
-    fn change_for_table(&self, change: Change) -> Change {
+    pub(super) fn change_for_table(&self, change: Change) -> Change {
         Change { old: self.for_table(change.old), new: self.for_table(change.new), ..change }
     }
 
@@ -197,7 +197,7 @@ impl Layout {
         }
     }
 
-    fn set_columns(&self, columns: &[usize]) -> Vec<usize> {
+    pub(super) fn set_columns(&self, columns: &[usize]) -> Vec<usize> {
         columns.iter().filter_map(|&column| self.place(column)).collect()
     }
 }

@@ -11,6 +11,7 @@ use sql_types::value::datum::{Datum, Record, Row};
 
 use super::Queued;
 use super::after::TransitionTables;
+use super::event::{Event, Subject};
 use crate::bind::{self, Fields, GivenTable};
 use crate::catalog::{Relation, Routine, Trigger, TriggerEvent};
 use crate::context::Context;
@@ -95,7 +96,7 @@ impl Triggers {
         Datum::Record(Arc::new(Record { fields, values }))
     }
 
-    fn values(&self, row: &Row) -> Row {
+    fn values(&self, row: &[Datum]) -> Row {
         self.table.live_columns().map(|(position, _)| row[position].clone()).collect()
     }
 
@@ -221,6 +222,23 @@ impl Triggers {
         Ok(row)
     }
 
+    /// Keeps a row for the transition tables, if a trigger names them.
+    pub(super) fn capture(
+        &self,
+        event: TriggerEvent,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+        context: &mut Context,
+    ) {
+        if self.all.iter().any(|BoundTrigger { trigger, .. }| {
+            trigger.events.contains(&event)
+                && (trigger.old_table.is_some() || trigger.new_table.is_some())
+        }) {
+            let (old, new) = (old.map(|row| self.values(row)), new.map(|row| self.values(row)));
+            context.statement.after.keep(self.table.oid, event, old, new);
+        }
+    }
+
     /// Has the AFTER triggers of a row fire when the statement ends.
     pub(super) fn after_row(
         self: &Arc<Self>,
@@ -230,25 +248,14 @@ impl Triggers {
         set: &[usize],
         context: &mut Context,
     ) -> Result<()> {
-        if self.all.iter().any(|BoundTrigger { trigger, .. }| {
-            trigger.events.contains(&event)
-                && (trigger.old_table.is_some() || trigger.new_table.is_some())
-        }) {
-            let (old, new) = (old.map(|row| self.values(row)), new.map(|row| self.values(row)));
-            context.statement.after.keep(self.table.oid, event, old, new);
-        }
+        self.capture(event, old.map(Vec::as_slice), new.map(Vec::as_slice), context);
         for (position, bound) in self.all.iter().enumerate() {
             let is_one = !bound.trigger.is_before && bound.trigger.per_row;
             if is_one && self.fits(bound, event, set) && self.fires(bound, old, new, context)? {
                 let (old, new) = (old.cloned(), new.cloned());
                 let triggers = self.clone();
-                context.statement.after.queue.push(QueuedTrigger {
-                    triggers,
-                    position,
-                    event,
-                    old,
-                    new,
-                });
+                let queued = QueuedTrigger { triggers, position, event, old, new };
+                context.statement.after.queue.push(Event::Trigger(queued));
             }
         }
         context.spill_queues()
@@ -274,13 +281,8 @@ impl Triggers {
                 self.fire(bound, event, None, None, Vec::new(), context)?;
             } else {
                 let (triggers, old, new) = (self.clone(), None, None);
-                context.statement.after.queue.push(QueuedTrigger {
-                    triggers,
-                    position,
-                    event,
-                    old,
-                    new,
-                });
+                let queued = QueuedTrigger { triggers, position, event, old, new };
+                context.statement.after.queue.push(Event::Trigger(queued));
             }
         }
         Ok(())
@@ -300,8 +302,25 @@ pub(crate) fn fire_for_truncate(
 }
 
 impl QueuedTrigger {
+    pub(super) fn subject(&self) -> Subject {
+        let own = self.triggers.all[self.position].trigger.constraint;
+        let (constraint, deferral) = own.map(|own| (own.oid, own.deferral)).unwrap_or_default();
+        Subject { table: self.triggers.table.oid, constraint, deferral }
+    }
+
+    /// A later statement may have dropped a deferred trigger, or its table.
+    fn is_dropped(&self, context: &mut Context) -> Result<bool> {
+        let (oid, catalog) = (self.triggers.all[self.position].trigger.oid, context.catalog()?);
+        let Some(table) = catalog.relation(self.triggers.table.oid) else { return Ok(true) };
+        let mut owners = std::iter::once(table.clone()).chain(ancestors(&catalog, table));
+        Ok(!owners.any(|owner| owner.triggers.iter().any(|trigger| trigger.oid == oid)))
+    }
+
     pub(super) fn fire(self, changed: &TransitionTables, context: &mut Context) -> Result<()> {
         let bound = &self.triggers.all[self.position];
+        if bound.trigger.constraint.is_some() && self.is_dropped(context)? {
+            return Ok(());
+        }
         let (old, new) = (self.old.as_ref(), self.new.as_ref());
         let tables = self.triggers.tables(&bound.trigger, self.event, changed);
         self.triggers.fire(bound, self.event, old, new, tables, context).map(drop)

@@ -113,6 +113,19 @@ impl TableWriter {
         set: &[usize],
         context: &mut Context,
     ) -> Result<Queue<Change>> {
+        match self.children.is_empty() {
+            true => self.update_own(changes, set, context),
+            false => self.update_with_children(changes, set, context),
+        }
+    }
+
+    /// As [`Self::update`], for rows that lie in no child.
+    pub(super) fn update_own(
+        &self,
+        changes: Queue<Change>,
+        set: &[usize],
+        context: &mut Context,
+    ) -> Result<Queue<Change>> {
         if changes.len() < 2 || !self.precede_updates() {
             return self.update_at_once(changes, set, context);
         }
@@ -129,7 +142,7 @@ impl TableWriter {
         set: &[usize],
         context: &mut Context,
     ) -> Result<Option<Row>> {
-        let written = self.update_at_once(Queue::of(change), set, context)?.into_items().next();
+        let written = self.update(Queue::of(change), set, context)?.into_items().next();
         Ok(written.transpose()?.map(|change| change.new))
     }
 
@@ -160,12 +173,16 @@ impl TableWriter {
                 }
             }
         }
-        if !some_leave {
+        let Some(parts) = self.parts.as_ref().filter(|_| some_leave || self.has_triggers()) else {
             return Ok(changes);
-        }
-        map(changes, context, |change, context| match change.leaves {
-            true => Ok(self.insert(change.new, context)?.map(|new| Change { new, ..change })),
-            false => Ok(Some(change)),
+        };
+        map(changes, context, |mut change, context| {
+            if change.leaves {
+                let Some(new) = parts.prepared(change.new, context)? else { return Ok(None) };
+                change.new = parts.insert_prepared(new, context)?;
+            }
+            self.capture(TriggerEvent::Update, Some(&change.old), Some(&change.new), context)?;
+            Ok(Some(change))
         })
     }
 
@@ -249,6 +266,8 @@ impl TableWriter {
             context.note_written(&key)?;
         }
         self.write_changed_entries(&key, change, context)?;
+        let kept = (key == change.key).then_some(&change.old[..]);
+        self.queue_key_checks(&key, &change.new, kept, context)?;
         context.put_row(key, &change.new)?;
         self.queue_references(&change.new, Some(&change.old), context)?;
         self.queue_referring(&change.old, Some(&change.new), context)

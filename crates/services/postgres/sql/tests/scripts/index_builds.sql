@@ -27,7 +27,9 @@ create index concurrently own_n on own (n);
 reindex index concurrently own_n;
 select * from own where n = 2;
 create unique index on copied using brin (note);
+set client_min_messages = warning;
 create index concurrently ranges on copied using brin (note);
+reset client_min_messages;
 select pg_get_indexdef(c.oid), amname from pg_class c join pg_am a on a.oid = relam where relname = 'ranges';
 -- An index becomes that of a constraint.
 create index plain on labels (note);

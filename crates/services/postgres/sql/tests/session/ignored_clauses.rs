@@ -127,8 +127,7 @@ fn what_users_rely_on_and_is_not_built_raises_one_warning() {
         // The second one finds the plan of the first.
         r#"select 'a' < 'B' collate "en_US""#,
         r#"select 'a' < 'C' collate "en_US""#,
-        "alter table t add constraint late unique (b) deferrable initially deferred",
-        "set constraints late deferred",
+        "update pg_index set indisready = false where indrelid = 0",
         "set lc_monetary = 'de_DE.UTF-8'",
         "set transaction_timeout = '1s'",
     ] {

@@ -1,5 +1,6 @@
 //! Schema changes beside writers, and what dumps need.
 
+mod constraints;
 mod index_builds;
 
 use crate::concurrency::{fails, run};

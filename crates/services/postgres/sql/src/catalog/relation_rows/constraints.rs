@@ -48,10 +48,10 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
                 ("indrelid", number(relation.oid)),
                 ("indnatts", int(index.keys.len() + index.included.len())),
                 ("indnkeyatts", int(index.keys.len())),
-                ("indisunique", Datum::Bool(index.unique && !index.excludes)),
+                ("indisunique", Datum::Bool(index.is_declared_unique())),
                 ("indisexclusion", Datum::Bool(index.excludes)),
                 ("indnullsnotdistinct", Datum::Bool(index.nulls_not_distinct)),
-                ("indisprimary", Datum::Bool(index.primary)),
+                ("indisprimary", Datum::Bool(index.is_declared_primary())),
                 ("indimmediate", Datum::Bool(!index.deferrable)),
                 (
                     "indisvalid",
@@ -82,7 +82,9 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
         for index in relation.indexes.iter().filter(|index| index.constraint) {
             key_constraint(relation, index, table);
         }
+        trigger_constraints(relation, table);
         for constraint in &relation.constraints {
+            let parents = catalog.parents_with_check(relation, &constraint.name);
             let mut values = vec![
                 ("oid", number(constraint.oid)),
                 ("conname", Datum::text(&constraint.name)),
@@ -92,7 +94,7 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
                 ("condeferred", Datum::Bool(constraint.deferred)),
                 ("convalidated", Datum::Bool(!constraint.not_valid)),
                 ("conislocal", Datum::Bool(!constraint.is_inherited)),
-                ("coninhcount", Datum::Int(i64::from(constraint.is_inherited))),
+                ("coninhcount", int(parents.max(constraint.is_inherited.into()))),
                 ("conparentid", number(parent_constraint(catalog, relation, constraint))),
             ];
             match &constraint.kind {
@@ -100,6 +102,7 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
                     let columns = check.columns.iter().map(|&column| attribute(column));
                     values.extend([
                         ("contype", letter('c')),
+                        ("connoinherit", Datum::Bool(check.no_inherit)),
                         ("conkey", list(oid::INT2, columns)),
                         ("conbin", Datum::text(Form::Full.condition(&check.condition))),
                     ]);
@@ -121,6 +124,24 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
             }
             table.add(&values);
         }
+    }
+}
+
+fn trigger_constraints(relation: &Relation, table: &mut Table) {
+    for trigger in &relation.triggers {
+        let Some(constraint) = trigger.constraint else { continue };
+        table.add(&[
+            ("oid", number(constraint.oid)),
+            ("conname", Datum::text(&trigger.name)),
+            ("connamespace", number(relation.schema)),
+            ("contype", letter('t')),
+            ("condeferrable", Datum::Bool(constraint.deferral.deferrable)),
+            ("condeferred", Datum::Bool(constraint.deferral.deferred)),
+            ("convalidated", Datum::Bool(true)),
+            ("conrelid", number(relation.oid)),
+            ("conislocal", Datum::Bool(true)),
+            ("connoinherit", Datum::Bool(true)),
+        ]);
     }
 }
 
@@ -164,7 +185,7 @@ fn action(action: ReferentialAction) -> char {
 
 fn key_constraint(relation: &Relation, index: &Index, table: &mut Table) {
     let columns = index.keys.iter().map(|key| key.column.map_or(0, attribute));
-    let kind = match (index.primary, index.excludes) {
+    let kind = match (index.is_declared_primary(), index.excludes) {
         (true, _) => 'p',
         (false, true) => 'x',
         (false, false) => 'u',

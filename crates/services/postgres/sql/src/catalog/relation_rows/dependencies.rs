@@ -138,6 +138,9 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
     programs(catalog, table);
     for relation in catalog.relations.values() {
         indexes_and_constraints(relation, table);
+        for parent in &relation.parents {
+            add_whole(table, (PG_CLASS, relation.oid), (PG_CLASS, *parent), 'n');
+        }
         let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
         if let Some((owner, column)) = owner {
             let is_identity = |table: &Relation| table.columns[column].identity.is_some();

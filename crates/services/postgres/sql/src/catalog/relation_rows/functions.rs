@@ -94,6 +94,8 @@ pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
                 + event(TriggerEvent::Truncate, 32);
             let columns =
                 trigger.columns.iter().map(|column| i64::try_from(column + 1).unwrap_or(0));
+            let constraint = trigger.constraint;
+            let deferral = constraint.map(|one| one.deferral).unwrap_or_default();
             let arguments = trigger.arguments.iter().flat_map(|one| one.bytes().chain([0]));
             table.add(&[
                 ("oid", number(trigger.oid)),
@@ -102,6 +104,10 @@ pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
                 ("tgfoid", number(trigger.function)),
                 ("tgtype", Datum::Int(kind)),
                 ("tgenabled", letter(if trigger.disabled { 'D' } else { 'O' })),
+                ("tgconstraint", number(constraint.map_or(0, |one| one.oid))),
+                ("tgconstrrelid", number(constraint.and_then(|one| one.referenced).unwrap_or(0))),
+                ("tgdeferrable", Datum::Bool(deferral.deferrable)),
+                ("tginitdeferred", Datum::Bool(deferral.deferred)),
                 ("tgnargs", int(trigger.arguments.len())),
                 ("tgattr", vector(oid::INT2, columns)),
                 ("tgargs", Datum::Bytes(arguments.collect::<Vec<u8>>().into())),

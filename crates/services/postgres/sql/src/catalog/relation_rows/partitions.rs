@@ -9,20 +9,23 @@ use crate::catalog::definition::{Form, shown_edge, shown_value};
 use crate::catalog::{Bound, Catalog, PartitionKey, Relation, Strategy, operator_classes};
 
 pub(super) fn inheritance(catalog: &Catalog, table: &mut Table) {
-    let mut add = |child: u32, parent: u32| {
+    let mut add = |child: u32, parent: u32, position: i64| {
         table.add(&[
             ("inhrelid", number(child)),
             ("inhparent", number(parent)),
-            ("inhseqno", Datum::Int(1)),
+            ("inhseqno", Datum::Int(position)),
         ]);
     };
     for relation in catalog.relations.values() {
         if let Some(partition) = &relation.partition {
-            add(relation.oid, partition.parent);
+            add(relation.oid, partition.parent, 1);
+        }
+        for (parent, position) in relation.parents.iter().zip(1..) {
+            add(relation.oid, *parent, position);
         }
         for index in &relation.indexes {
             if let Some(parent) = index.parent {
-                add(index.oid, parent);
+                add(index.oid, parent, 1);
             }
         }
     }

@@ -111,7 +111,7 @@ fn class(
         RelationKind::Sequence => 0,
         _ => data_type::row_type(relation.oid),
     };
-    let options = relation.options.iter().map(Datum::text).collect::<Vec<_>>();
+    let has_partitions = kind == 'p' && catalog.partitions_of(relation.oid).next().is_some();
     table.add(&[
         ("oid", number(relation.oid)),
         ("relname", Datum::text(&relation.name)),
@@ -124,6 +124,7 @@ fn class(
         // Given pages, DuckDB reads a table by ranges of them. But `ctid` is a key here.
         ("relpages", Datum::Int(0)),
         ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
+        ("relhassubclass", Datum::Bool(relation.has_children || has_partitions)),
         ("relhasrules", Datum::Bool(relation.is_view())),
         ("relhastriggers", Datum::Bool(foreign > 0 || is_referred || has_triggers)),
         ("relpersistence", persistence(relation)),
@@ -134,8 +135,15 @@ fn class(
         ("relpartbound", optional(partitions::bound(catalog, relation, forms))),
         ("relreplident", letter(if relation.has_rows() { 'd' } else { 'n' })),
         ("relispopulated", Datum::Bool(!relation.is_unpopulated)),
-        ("reloptions", if options.is_empty() { Datum::Null } else { Datum::array(25, options) }),
+        ("reloptions", options(&relation.options)),
     ]);
+}
+
+fn options(options: &[String]) -> Datum {
+    match options {
+        [] => Datum::Null,
+        options => Datum::array(oid::TEXT, options.iter().map(Datum::text).collect()),
+    }
 }
 
 fn persistence(relation: &Relation) -> Datum {
@@ -153,6 +161,7 @@ fn index_class(relation: &Relation, index: &Index, table: &mut Table) {
         ("relpersistence", persistence(relation)),
         ("relkind", letter(if relation.partitioning.is_some() { 'I' } else { 'i' })),
         ("relispartition", Datum::Bool(index.parent.is_some())),
+        ("reloptions", options(&index.options)),
         ("relnatts", int(index.keys.len() + index.included.len())),
         ("relreplident", letter('n')),
         ("relispopulated", Datum::Bool(true)),
@@ -237,7 +246,7 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
     }
     for relation in catalog.relations.values() {
         if table.wanted.has("attrelid", relation.oid) {
-            own_attributes(relation, table);
+            own_attributes(catalog, relation, table);
         }
         for index in &relation.indexes {
             if !table.wanted.has("attrelid", index.oid) {
@@ -254,7 +263,7 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
     }
 }
 
-fn own_attributes(relation: &Relation, table: &mut Table) {
+fn own_attributes(catalog: &Catalog, relation: &Relation, table: &mut Table) {
     if relation.has_rows() || relation.kind == RelationKind::Sequence {
         system_attributes(relation.oid, table);
     }
@@ -271,12 +280,15 @@ fn own_attributes(relation: &Relation, table: &mut Table) {
             Some(Identity::ByDefault) => "d",
             None => "",
         };
+        let parents = catalog.parents_with_column(relation, name);
         let has_default = column.default.is_some() && column.identity.is_none();
         let (relation, stored_as) = (relation.oid, column.data_type);
         Attribute { relation, position, name, data_type, stored_as }.add(
             table,
             &[
                 ("attnotnull", Datum::Bool(column.not_null)),
+                ("attislocal", Datum::Bool(!column.is_inherited)),
+                ("attinhcount", int(parents)),
                 ("atthasdef", Datum::Bool(has_default && !column.dropped)),
                 ("atthasmissing", Datum::Bool(column.missing.is_some())),
                 ("attidentity", Datum::text(identity)),

@@ -1,0 +1,72 @@
+//! EXCLUDE: no two rows may match by all operators of the constraint.
+//!
+//! With only `=`, it is a unique index with another message. Not here: the check for other
+//! operators (`write::key_checks`).
+
+use sql_types::error::{Error, state};
+use sqlparser::ast::{ExcludeConstraint, ExcludeConstraintOperator, IndexColumn};
+
+use super::deferral::add_characteristics;
+use super::{Table, Use, Wanted, condition, methods, new_index};
+use crate::catalog::{Catalog, KeyRule, Structure};
+use crate::context::Context;
+use crate::ddl::require_level_6;
+use crate::names::folded;
+use crate::outcome::{Result, refuse};
+use crate::write::Comparison;
+
+/// Those that give the same result for both orders of two rows.
+const OPERATORS: [&str; 5] = ["=", "<>", "&&", "-|-", "~="];
+
+pub(super) fn add(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Table,
+    exclude: &ExcludeConstraint,
+) -> Result<()> {
+    let relation = &table.relation;
+    if relation.partitioning.is_some() {
+        let what = "exclusion constraints are not supported on partitioned tables";
+        return refuse(state::FEATURE_NOT_SUPPORTED, what);
+    }
+    let keys: Vec<IndexColumn> =
+        exclude.elements.iter().map(|element| element.column.clone()).collect();
+    let wanted = Wanted { given: exclude.name.as_ref(), keys: &keys, included: &exclude.include };
+    let mut index = new_index(context, catalog, relation, wanted, Use::Exclusion)?;
+    if let Some(method) = exclude.index_method.as_ref().map(folded).filter(|one| one != "btree") {
+        methods::refuse_missing(catalog, &method)?;
+        if !matches!(method.as_str(), "gist" | "spgist" | "hash") {
+            let message =
+                format!("access method \"{method}\" does not support exclusion constraints");
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+        require_level_6(context, &format!("EXCLUDE USING {method}"))?;
+        index.method = method;
+    }
+    let operators = exclude.elements.iter().map(|one| operator(&one.operator, &index.method));
+    let operators = operators.collect::<Result<Vec<String>>>()?;
+    if operators.iter().any(|operator| operator != "=") {
+        (index.unique, index.rule) = (false, Some(KeyRule::Exclusion(operators)));
+        let stored = Comparison::of(context, relation, &index)?.stored_keys();
+        let is_plain = stored.into_iter().eq(0..index.keys.len());
+        index.structure = Some(if is_plain { Structure::Tree } else { Structure::Exclusion });
+    }
+    add_characteristics(context, &mut index, exclude.characteristics.as_ref())?;
+    if let Some(wanted) = &exclude.where_clause {
+        index.predicate = Some(condition(context, relation, wanted)?);
+    }
+    table.work.new_indexes.push(index.oid);
+    table.relation.indexes.push(index);
+    Ok(())
+}
+
+fn operator(given: &ExcludeConstraintOperator, method: &str) -> Result<String> {
+    let name = match given {
+        ExcludeConstraintOperator::Token(name) => name.clone(),
+        ExcludeConstraintOperator::PGOperator(parts) => parts.last().cloned().unwrap_or_default(),
+    };
+    if name == "=" || (OPERATORS.contains(&name.as_str()) && matches!(method, "gist" | "spgist")) {
+        return Ok(name);
+    }
+    Err(Error::unsupported(format!("EXCLUDE USING {method} with the operator {name}")).into())
+}

@@ -1,0 +1,27 @@
+create table stays (id int primary key, room int4range, during daterange, is_open bool default true, exclude using gist (room with =, during with &&) where (is_open));
+insert into stays values (1, '[1,1]', '[2024-01-01,2024-01-10)'), (2, '[1,1]', '[2024-01-10,2024-01-12)'), (3, '[2,2]', '(,)'), (4, '[1,1]', 'empty'), (5, '[1,1]', 'empty'), (6, '[1,1]', null);
+insert into stays values (7, '[1,1]', '[2024-01-05,2024-01-06)');
+insert into stays values (7, '[1,1]', '(,2024-01-02)');
+insert into stays values (7, '[2,2]', '[2030-01-01,)');
+insert into stays values (7, '[2,2]', '[2030-01-01,)', false);
+update stays set is_open = true where id = 7;
+update stays set during = '[2024-01-02,2024-01-10)' where id = 1;
+update stays set id = 20 where id = 2;
+insert into stays values (8, '[2,2]', '(,)'), (9, '[3,3]', '(,)'), (10, '[3,3]', '(,)') on conflict do nothing returning id;
+select pg_get_constraintdef(oid), pg_get_indexdef(conindid) from pg_constraint where contype = 'x';
+-- Several ranges, and expressions.
+create table plots (x int4range, south int, north int);
+insert into plots values ('[0,5)', 0, 5), ('[1,2)', 7, 9), ('[4,9)', 4, 6);
+alter table plots add constraint apart exclude using gist (x with &&, int4range(south, north) with &&);
+update plots set south = 5 where south = 4;
+alter table plots add constraint apart exclude using gist (x with &&, int4range(south, north) with &&) deferrable;
+update plots set south = 4 where south = 5;
+select * from plots where x = '[1,2)';
+begin;
+set constraints apart deferred;
+update plots set south = 4 where south = 5;
+update plots set north = 4 where south = 0;
+commit;
+create table gaps (span numrange, exclude using spgist (span with -|-));
+insert into gaps values ('[1,2)'), ('[1.5,3)');
+insert into gaps values ('[3,4)');
