@@ -110,6 +110,8 @@ pub mod state {
     pub const AMBIGUOUS_COLUMN: SqlState = SqlState("42702");
     pub const UNDEFINED_COLUMN: SqlState = SqlState("42703");
     pub const UNDEFINED_OBJECT: SqlState = SqlState("42704");
+    pub const NAME_TOO_LONG: SqlState = SqlState("42622");
+    pub const EXTERNAL_ROUTINE: SqlState = SqlState("39000");
     pub const RESERVED_NAME: SqlState = SqlState("42939");
     pub const DUPLICATE_OBJECT: SqlState = SqlState("42710");
     pub const DUPLICATE_ALIAS: SqlState = SqlState("42712");

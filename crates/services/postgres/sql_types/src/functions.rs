@@ -4,6 +4,7 @@
 //! (`sql`).
 
 pub mod aggregate;
+pub mod armor;
 pub mod array;
 pub mod bits;
 pub mod bytes;
@@ -17,6 +18,7 @@ pub mod json_path;
 pub mod json_record;
 pub mod math;
 pub mod network;
+pub mod normalization;
 mod number_format;
 pub mod numeric;
 pub mod operator;

@@ -7,10 +7,13 @@
 
 pub mod error;
 pub mod functions;
+pub mod geometry;
 pub mod identifier;
 pub mod json_path;
 pub mod limits;
+pub mod ltree;
 pub mod matcher;
 pub mod search;
 pub mod value;
+pub mod vector;
 pub mod work;

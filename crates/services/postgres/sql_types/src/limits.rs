@@ -19,3 +19,18 @@ pub const SHORT_TURN: usize = 4000;
 pub const VALUE_BYTES: usize = 256 << 20;
 /// Bytes of the text of a value, or of a row that is sent, as in PostgreSQL.
 pub const TEXT_BYTES: usize = 1 << 30;
+
+/// Records, arrays and ranges within each other in a stored value.
+pub const STORED_DEPTH: usize = 8;
+
+/// Elements of a `vector` or `halfvec`, as in pgvector.
+pub const VECTOR_DIMENSIONS: usize = 16_000;
+
+/// Labels of an `ltree` or of a query for one, as in PostgreSQL.
+pub const LTREE_LABELS: usize = 65_535;
+
+/// Characters of one such label, as in PostgreSQL 15.
+pub const LTREE_LABEL_CHARACTERS: usize = 255;
+
+/// Parentheses and negations within each other in an `ltxtquery`.
+pub const LTXTQUERY_DEPTH: usize = 100;

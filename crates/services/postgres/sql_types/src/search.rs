@@ -11,6 +11,7 @@ pub mod matching;
 pub mod query;
 pub mod query_text;
 pub mod ranking;
+pub mod rewrite;
 pub mod tokens;
 pub mod vector;
 mod words;

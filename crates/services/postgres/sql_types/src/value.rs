@@ -4,6 +4,7 @@ pub mod array_text;
 pub mod binary_form;
 pub mod bits;
 pub mod cast;
+pub mod composite;
 pub mod data_type;
 mod date_fields;
 pub mod date_style;

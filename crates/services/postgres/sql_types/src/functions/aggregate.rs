@@ -11,6 +11,7 @@ use crate::value::interval::Interval;
 use crate::value::json::Json;
 use crate::value::numeric::{Numeric, square_root_to};
 use crate::value::range::{self, Range};
+use crate::vector::{Precision, functions as vectors, is_vector};
 use crate::work::{Result, Stop};
 
 use super::bits;
@@ -174,6 +175,7 @@ impl Aggregate {
         let number = category(first.oid) == 'N';
         let result = match self.kind {
             Kind::CountRows | Kind::Count => oid::INT8,
+            Kind::Sum | Kind::Average if is_vector(first.oid) => first.oid,
             Kind::Sum => match first.oid {
                 oid::INT2 | oid::INT4 => oid::INT8,
                 oid::INT8 | oid::NUMERIC => oid::NUMERIC,
@@ -279,7 +281,7 @@ impl Accumulator {
     pub fn is_divisible(&self) -> bool {
         match self.kind {
             Kind::Sum | Kind::Average | Kind::Variance { .. } => {
-                !matches!(self.result.oid, oid::FLOAT4 | oid::FLOAT8)
+                !matches!(self.result.oid, oid::FLOAT4 | oid::FLOAT8) && !is_vector(self.result.oid)
             }
             Kind::CountRows
             | Kind::Count
@@ -366,6 +368,10 @@ impl Accumulator {
         self.count += 1;
         let first = self.value.is_null();
         match self.kind {
+            Kind::Average if is_vector(self.result.oid) => {
+                self.value =
+                    vectors::add_to_totals(Precision::of(self.result.oid), &self.value, value)?;
+            }
             Kind::Sum | Kind::Average => self.value = self.sum(value)?,
             // Of equal values, such as 1 and 1.0, PostgreSQL keeps the last.
             Kind::Least if first || *value <= self.value => self.value = value.clone(),
@@ -431,6 +437,9 @@ impl Accumulator {
                 Datum::numeric(value.as_numeric())
             }
             (Datum::Null, _) => value.clone(),
+            (Datum::Bytes(_), _) => {
+                vectors::add(Precision::of(self.result.oid), &self.value, value)?
+            }
             (Datum::Int(left), Datum::Int(right)) => {
                 let sum = left.checked_add(*right).filter(|&sum| fits(sum, self.result.oid));
                 Datum::Int(sum.ok_or_else(|| integer_out_of_range(self.result.oid))?)
@@ -490,6 +499,9 @@ impl Accumulator {
             Kind::Average if self.value.is_null() => Ok(Datum::Null),
             Kind::Average => Ok(match &self.value {
                 Datum::Float(sum) => Datum::Float(sum / self.count as f64),
+                sums @ Datum::Bytes(_) => {
+                    vectors::average(Precision::of(self.result.oid), sums, self.count)?
+                }
                 Datum::Interval(sum) => {
                     let average = sum.divide(self.count as f64);
                     Datum::Interval(average.unwrap_or(Interval::default()))

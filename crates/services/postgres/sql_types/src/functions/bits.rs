@@ -41,6 +41,8 @@ pub static FUNCTIONS: &[Function] = &[
     function("strpos", &[BIT, BIT], INT4, |_, a, _| {
         Ok(count(a[0].as_text().find(a[1].as_text()).map_or(0, |at| at + 1)))
     }),
+    function("overlay", &[BIT, BIT, INT4], BIT, |_, a, _| overlay(a)),
+    function("overlay", &[BIT, BIT, INT4, INT4], BIT, |_, a, _| overlay(a)),
 ];
 
 fn count(value: usize) -> Datum {
@@ -99,4 +101,11 @@ fn part(arguments: &[Datum]) -> Result<Datum> {
     let place = |value: i64| usize::try_from(value.max(1) - 1).unwrap_or(0).min(text.len());
     let (start, end) = (place(start), place(end));
     Ok(Datum::text(&text[start..end.max(start)]))
+}
+
+fn overlay(arguments: &[Datum]) -> Result<Datum> {
+    let (bits, new) = (arguments[0].as_text(), arguments[1].as_text());
+    let (start, end) = super::text::replaced_part(arguments, new.len())?;
+    let [start, end] = [start, end].map(|place| place.min(bits.len()));
+    Ok(Datum::text([&bits[..start], new, &bits[end..]].concat()))
 }

@@ -16,14 +16,11 @@ pub static FUNCTIONS: &[Function] = &[
     function("octet_length", &[BYTEA], INT4, |_, a, _| Ok(int(bytes(&a[0]).len()))),
     function("encode", &[BYTEA, TEXT], TEXT, |_, a, _| encode(a)),
     function("decode", &[TEXT, TEXT], BYTEA, |_, a, _| decode(a)),
-    function("convert_from", &[BYTEA, TEXT], TEXT, |_, a, _| {
-        refuse_other_encoding(a[1].as_text())?;
-        match std::str::from_utf8(&bytes(&a[0])) {
-            Ok(text) => Ok(Datum::text(text)),
-            Err(_) => {
-                refuse(state::INVALID_CHARACTER, "invalid byte sequence for encoding \"UTF8\"")
-            }
-        }
+    function("convert_from", &[BYTEA, TEXT], TEXT, |_, a, _| decoded(a).map(Datum::text)),
+    function("length", &[BYTEA, TEXT], INT4, |_, a, _| Ok(int(decoded(a)?.chars().count()))),
+    function("convert", &[BYTEA, TEXT, TEXT], BYTEA, |_, a, _| {
+        refuse_other_encoding(a[2].as_text())?;
+        decoded(a).map(|_| a[0].clone())
     }),
     function("convert_to", &[TEXT, TEXT], BYTEA, |_, a, _| {
         refuse_other_encoding(a[1].as_text())?;
@@ -136,6 +133,14 @@ fn bit(bytes: &[u8], index: &Datum) -> Result<usize> {
         let last = bytes.len() as i64 * 8 - 1;
         let message = format!("index {index} out of valid range, 0..{last}");
         Error::new(state::ARRAY_SUBSCRIPT, message).into()
+    })
+}
+
+/// The text that bytes are in the encoding that follows them.
+fn decoded(arguments: &[Datum]) -> Result<&str> {
+    refuse_other_encoding(arguments[1].as_text())?;
+    std::str::from_utf8(arguments[0].as_bytes()).or_else(|_| {
+        refuse(state::INVALID_CHARACTER, "invalid byte sequence for encoding \"UTF8\"")
     })
 }
 

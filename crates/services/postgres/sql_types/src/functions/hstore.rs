@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::error::state;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::oid::*;
-use crate::value::datum::{Datum, Record};
+use crate::value::datum::{Array, Datum, Record};
 use crate::value::hstore::of_pairs;
 use crate::value::json::Json;
-use crate::value::text_form::to_text;
+use crate::value::text_form::{input, to_text};
 use crate::work::Result;
 
 use super::operator::elements;
@@ -66,15 +66,31 @@ pub static FUNCTIONS: &[Function] = &[
     function("skeys", &[HSTORE], TEXT, |_, a, _| Ok(keys(&a[0]))).set(),
     function("svals", &[HSTORE], TEXT, |_, a, _| Ok(values(&a[0]))).set(),
     function("each", &[HSTORE], RECORD, |_, a, s| Ok(each(&a[0], s))).set(),
-    function("hstore_to_array", &[HSTORE], 1009, |_, a, _| {
-        let both =
-            pairs(&a[0]).into_iter().flat_map(|(key, value)| [Datum::text(key), text(&value)]);
-        Ok(Datum::array(TEXT, both.collect()))
+    function("hstore_to_array", &[HSTORE], 1009, |_, a, _| Ok(Datum::array(TEXT, in_turns(&a[0])))),
+    function("hstore_to_matrix", &[HSTORE], 1009, |_, a, _| {
+        let mut array = Array::list(TEXT, 1, in_turns(&a[0]));
+        if let [(length, _)] = array.dimensions[..] {
+            array.dimensions = vec![(length / 2, 1), (2, 1)];
+        }
+        Ok(Datum::Array(Arc::new(array)))
     }),
     function("hstore_to_json", &[HSTORE], JSON, |_, a, _| {
         Ok(Datum::text(Json::Object(pairs(&a[0])).to_string()))
     }),
     function("hstore_to_jsonb", &[HSTORE], JSONB, |_, a, _| Ok(a[0].clone())),
+    function("hstore_to_json_loose", &[HSTORE], JSON, |_, a, _| {
+        Ok(Datum::text(loose(&a[0]).to_string()))
+    }),
+    function("hstore_to_jsonb_loose", &[HSTORE], JSONB, |_, a, _| {
+        Ok(Datum::Json(Arc::new(loose(&a[0]))))
+    }),
+    function("subscript", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
+    function(super::part::WITH_PART, &[HSTORE, TEXT, TEXT], HSTORE, |_, a, _| {
+        Ok(of_pairs([vec![(key(&a[2])?, value(&a[1]))], pairs(&a[0])].concat()))
+    })
+    .lenient(),
+    function("populate_record", &[ANYELEMENT, HSTORE], ANYELEMENT, populate).lenient().stable(),
+    function("#=", &[ANYELEMENT, HSTORE], ANYELEMENT, populate).lenient().stable(),
 ];
 
 fn value(value: &Datum) -> Json {
@@ -194,4 +210,42 @@ fn each(value: &Datum, signature: &Signature) -> Datum {
         Datum::Record(Arc::new(Record { fields: fields.clone(), values }))
     };
     Datum::array(RECORD, pairs(value).into_iter().map(row).collect())
+}
+
+fn in_turns(value: &Datum) -> Vec<Datum> {
+    pairs(value).into_iter().flat_map(|(key, value)| [Datum::text(key), text(&value)]).collect()
+}
+
+/// A document in which the values that look like numbers or booleans are such.
+fn loose(value: &Datum) -> Json {
+    let guessed = |value: Json| match &value {
+        Json::String(text) if text == "t" || text == "f" => Json::Bool(text == "t"),
+        Json::String(text) if text.trim() == text => {
+            Json::parse(text).ok().filter(|json| matches!(json, Json::Number(_))).unwrap_or(value)
+        }
+        _ => value,
+    };
+    Json::Object(pairs(value).into_iter().map(|(key, value)| (key, guessed(value))).collect())
+}
+
+/// A record whose fields have the values of the keys with their names.
+fn populate(
+    context: &mut CallContext<'_>,
+    arguments: &[Datum],
+    signature: &Signature,
+) -> Result<Datum> {
+    let mut record = match (&arguments[0], context.forms.catalog.row_fields(signature.result.oid)) {
+        (Datum::Record(record), _) => Record::clone(record),
+        (_, Some(fields)) => Record { values: vec![Datum::Null; fields.len()], fields },
+        _ => return refuse(state::DATATYPE_MISMATCH, "first argument must be a rowtype"),
+    };
+    let Datum::Json(pairs) = &arguments[1] else { return Ok(arguments[0].clone()) };
+    for ((name, kind), value) in record.fields.iter().zip(&mut record.values) {
+        match pairs.get(name) {
+            Some(Json::String(text)) => *value = input(text, *kind, &context.forms)?,
+            Some(_) => *value = Datum::Null,
+            None => {}
+        }
+    }
+    Ok(Datum::Record(Arc::new(record)))
 }

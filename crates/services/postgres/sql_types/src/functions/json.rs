@@ -7,8 +7,8 @@ use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::{DataType, category, oid::*};
 use crate::value::datum::{Array, Datum};
 use crate::value::json::Json;
-use crate::value::json_text;
 use crate::value::text_form::{Forms, to_text};
+use crate::value::{json_text, range};
 use crate::work::Result;
 
 use super::operator::{document, elements, plain};
@@ -127,7 +127,7 @@ pub(super) fn to_json(
             let one = |values: &[Json]| Json::Array(values.to_vec());
             nested(values, array, one).unwrap_or_else(|| Json::Array(Vec::new()))
         }
-        Datum::Record(record) => {
+        Datum::Record(record) if !range::is_any(data_type.oid) => {
             let fields = record.fields.iter().zip(&record.values);
             let fields = fields
                 .map(|((name, kind), value)| Ok((name.clone(), to_json(value, *kind, forms)?)));
@@ -191,7 +191,7 @@ pub(super) fn compact(
             let one = |values: &[String]| format!("[{}]", values.join(","));
             nested(values, array, one).unwrap_or_else(|| "[]".to_owned())
         }
-        Datum::Record(record) => {
+        Datum::Record(record) if !range::is_any(data_type.oid) => {
             let fields = record.fields.iter().zip(&record.values).map(|((name, kind), value)| {
                 let mut field = String::new();
                 crate::value::json::write_string(name, &mut field);

@@ -60,6 +60,14 @@ pub static FUNCTIONS: &[Function] = &[
     function("&&", &[INET, INET], BOOL, |_, a, _| {
         compare(a, |one, other| one.contains(other) || other.contains(one))
     }),
+    function("~", &[MACADDR], MACADDR, |_, a, _| Ok(each_byte(a, |byte, _| !byte))),
+    function("&", &[MACADDR, MACADDR], MACADDR, |_, a, _| Ok(each_byte(a, |x, y| x & y))),
+    function("|", &[MACADDR, MACADDR], MACADDR, |_, a, _| Ok(each_byte(a, |x, y| x | y))),
+    function("trunc", &[MACADDR], MACADDR, |_, a, _| Ok(manufacturer(&a[0]))),
+    function("~", &[MACADDR8], MACADDR8, |_, a, _| Ok(each_byte(a, |byte, _| !byte))),
+    function("&", &[MACADDR8, MACADDR8], MACADDR8, |_, a, _| Ok(each_byte(a, |x, y| x & y))),
+    function("|", &[MACADDR8, MACADDR8], MACADDR8, |_, a, _| Ok(each_byte(a, |x, y| x | y))),
+    function("trunc", &[MACADDR8], MACADDR8, |_, a, _| Ok(manufacturer(&a[0]))),
 ];
 
 fn network(value: &Datum) -> Option<Network> {
@@ -159,4 +167,16 @@ fn with_prefix(arguments: &[Datum]) -> Result<Datum> {
         Ok(prefix) if prefix <= network.width() => Ok(Network { prefix, ..network }.to_datum()),
         _ => refuse(state::INVALID_PARAMETER_VALUE, format!("invalid mask length: {prefix}")),
     }
+}
+
+/// Of one MAC address, or of two.
+fn each_byte(arguments: &[Datum], compute: fn(u8, u8) -> u8) -> Datum {
+    let pairs = arguments[0].as_bytes().iter().zip(arguments[arguments.len() - 1].as_bytes());
+    Datum::Bytes(pairs.map(|(one, other)| compute(*one, *other)).collect())
+}
+
+/// A MAC address with only its first three bytes.
+fn manufacturer(address: &Datum) -> Datum {
+    let bytes = address.as_bytes().iter().enumerate();
+    Datum::Bytes(bytes.map(|(at, byte)| if at < 3 { *byte } else { 0 }).collect())
 }

@@ -155,6 +155,22 @@ pub static FUNCTIONS: &[Function] = &[
     function("^@", &[TEXT, TEXT], BOOL, |_, a, _| {
         Ok(Datum::Bool(a[0].as_text().starts_with(a[1].as_text())))
     }),
+    function("~<~", &[TEXT, TEXT], BOOL, |_, a, _| {
+        Ok(Datum::Bool(a[0].as_text() < a[1].as_text()))
+    }),
+    function("~<=~", &[TEXT, TEXT], BOOL, |_, a, _| {
+        Ok(Datum::Bool(a[0].as_text() <= a[1].as_text()))
+    }),
+    function("~>=~", &[TEXT, TEXT], BOOL, |_, a, _| {
+        Ok(Datum::Bool(a[0].as_text() >= a[1].as_text()))
+    }),
+    function("~>~", &[TEXT, TEXT], BOOL, |_, a, _| {
+        Ok(Datum::Bool(a[0].as_text() > a[1].as_text()))
+    }),
+    function("~<~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] < a[1]))),
+    function("~<=~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] <= a[1]))),
+    function("~>=~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] >= a[1]))),
+    function("~>~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] > a[1]))),
     function("like_escape", &[TEXT, TEXT], TEXT, |_, a, _| like_escape(a)),
     function("similar_to", &[TEXT, TEXT], BOOL, |_, a, _| is_similar(a)),
     function("any_matches", &[TEXT, TEXT, ANYARRAY], BOOL, |c, a, _| quantified(c, a, true)),
@@ -162,6 +178,11 @@ pub static FUNCTIONS: &[Function] = &[
     function("has_no_null", &[RECORD], BOOL, |_, a, _| match &a[0] {
         Datum::Record(record) => Ok(Datum::Bool(!record.values.iter().any(Datum::is_null))),
         value => Ok(Datum::Bool(!value.is_null())),
+    })
+    .lenient(),
+    function("has_only_nulls", &[RECORD], BOOL, |_, a, _| match &a[0] {
+        Datum::Record(record) => Ok(Datum::Bool(record.values.iter().all(Datum::is_null))),
+        value => Ok(Datum::Bool(value.is_null())),
     })
     .lenient(),
     // Documents.

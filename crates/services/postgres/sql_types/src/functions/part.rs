@@ -7,7 +7,7 @@ use crate::error::state;
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::value::array_text::check_bounds;
 use crate::value::data_type::{element_of, oid::*};
-use crate::value::datum::{Array, Datum};
+use crate::value::datum::{Array, Datum, Record};
 use crate::work::Result;
 
 use super::json_change;
@@ -17,6 +17,9 @@ pub const WITH_PART: &str = "with_part";
 
 /// The same for a part of an array. Two numbers for each dimension tell where it begins and ends.
 pub const WITH_SLICE: &str = "with_slice";
+
+/// The same for a field of a composite value, with its position.
+pub const WITH_FIELD: &str = "with field";
 
 pub static FUNCTIONS: &[Function] = &[
     function(WITH_PART, &[JSONB, JSONB, ANY], JSONB, |_, a, _| {
@@ -38,6 +41,18 @@ pub static FUNCTIONS: &[Function] = &[
         with_slice(&a[0], element, &a[1], &a[2..], c)
     })
     .variadic()
+    .lenient(),
+    function(WITH_FIELD, &[ANYELEMENT, ANY, INT4], ANYELEMENT, |c, a, s| {
+        let fields = c.forms.catalog.row_fields(s.result.oid).unwrap_or_default();
+        let mut values = match &a[0] {
+            Datum::Record(record) => record.values.clone(),
+            _ => vec![Datum::Null; fields.len()],
+        };
+        if let Some(field) = a[2].as_int().and_then(|position| values.get_mut(position as usize)) {
+            *field = a[1].clone();
+        }
+        Ok(Datum::Record(Arc::new(Record { fields, values })))
+    })
     .lenient(),
 ];
 

@@ -71,10 +71,50 @@ pub static FUNCTIONS: &[Function] = &[
     function("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, |c, a, _| {
         position(c, a, for_one("regexp_instr", &a[5])?)
     }),
+    function("regexp_match", &[CITEXT, CITEXT], TEXTS, |_, a, _| first_match(a, &folding(a, 2))),
+    function("regexp_match", &[CITEXT, CITEXT, TEXT], TEXTS, |_, a, _| {
+        first_match(a, &folding(a, 2))
+    }),
+    function("regexp_matches", &[CITEXT, CITEXT], TEXTS, |c, a, _| matches(c, a, &folding(a, 2)))
+        .set(),
+    function("regexp_matches", &[CITEXT, CITEXT, TEXT], TEXTS, |c, a, _| {
+        matches(c, a, &folding(a, 2))
+    })
+    .set(),
+    function("regexp_split_to_array", &[CITEXT, CITEXT], TEXTS, |c, a, _| {
+        split(c, a, &folding(a, 2))
+    }),
+    function("regexp_split_to_array", &[CITEXT, CITEXT, TEXT], TEXTS, |c, a, _| {
+        split(c, a, &folding(a, 2))
+    }),
+    function("regexp_split_to_table", &[CITEXT, CITEXT], TEXT, |c, a, _| {
+        split(c, a, &folding(a, 2))
+    })
+    .set(),
+    function("regexp_split_to_table", &[CITEXT, CITEXT, TEXT], TEXT, |c, a, _| {
+        split(c, a, &folding(a, 2))
+    })
+    .set(),
+    function("regexp_replace", &[CITEXT, CITEXT, TEXT], TEXT, |c, a, _| replace(c, a, 1, 1, "i")),
+    function("regexp_replace", &[CITEXT, CITEXT, TEXT, TEXT], TEXT, |c, a, _| {
+        replace(c, a, 1, i64::from(!a[3].as_text().contains('g')), &folding(a, 3))
+    }),
+    function("similar_to_escape", &[TEXT], TEXT, |_, a, _| {
+        Ok(Datum::text(similar_pattern(a[0].as_text(), Some('\\'))))
+    }),
+    function("similar_to_escape", &[TEXT, TEXT], TEXT, |_, a, _| {
+        let pattern = super::operator::like_escape(a)?;
+        Ok(Datum::text(similar_pattern(pattern.as_text(), Some('\\'))))
+    }),
 ];
 
 fn int(arguments: &[Datum], at: usize, absent: i64) -> i64 {
     arguments.get(at).and_then(Datum::as_int).unwrap_or(absent)
+}
+
+/// The flags of a function over `citext`, which ignores case unless they have `c`.
+fn folding(arguments: &[Datum], at: usize) -> String {
+    format!("i{}", arguments.get(at).map_or("", Datum::as_text))
 }
 
 /// The flags of a function for which `g` means nothing.

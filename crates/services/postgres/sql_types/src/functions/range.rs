@@ -27,7 +27,14 @@ macro_rules! both_kinds {
     };
 }
 
+/// The constructors of all types that users create. The binder gives a call its types.
+pub const USER_RANGE: &str = "user range";
+pub const USER_MULTIRANGE: &str = "user multirange";
+
 pub static FUNCTIONS: &[Function] = &[
+    constructor(USER_RANGE, &[ANY, ANY], ANYRANGE),
+    constructor(USER_RANGE, &[ANY, ANY, TEXT], ANYRANGE),
+    of_many(USER_MULTIRANGE, &[ANY], ANYMULTIRANGE).variadic(),
     constructor("int4range", &[INT4, INT4], INT4RANGE),
     constructor("int4range", &[INT4, INT4, TEXT], INT4RANGE),
     constructor("int8range", &[INT8, INT8], INT8RANGE),

@@ -27,19 +27,9 @@ pub static FUNCTIONS: &[Function] = &[
         _ => Ok(Datum::Null),
     })
     .set(),
-    function("generate_subscripts", &[ANYARRAY, INT4], INT4, |_, a, _| {
-        let Datum::Array(array) = &a[0] else { return Ok(Datum::Null) };
-        let number = usize::try_from(a[1].as_int().unwrap_or(0) - 1).ok();
-        let (length, lower) =
-            number.and_then(|number| array.dimensions.get(number)).copied().unwrap_or((0, 1));
-        Ok(Datum::array(
-            INT4,
-            (lower..lower.saturating_add(length))
-                .map(|index| Datum::Int(i64::from(index)))
-                .collect(),
-        ))
-    })
-    .set(),
+    function("generate_subscripts", &[ANYARRAY, INT4], INT4, |_, a, _| Ok(subscripts(a))).set(),
+    function("generate_subscripts", &[ANYARRAY, INT4, BOOL], INT4, |_, a, _| Ok(subscripts(a)))
+        .set(),
     function("_pg_expandarray", &[ANYARRAY], RECORD, |_, a, s| {
         let fields = record_fields("_pg_expandarray", s).unwrap_or_else(|| Arc::from([]));
         let row = |(value, number): (&Datum, i64)| {
@@ -138,7 +128,7 @@ pub fn record_fields(name: &str, signature: &Signature) -> Option<Arc<[(String, 
         "unnest" if signature.arguments.first().is_some_and(|kind| kind.oid == TSVECTOR) => {
             fields(&[("lexeme", TEXT), ("positions", 1005), ("weights", 1009)])
         }
-        "each" => fields(&[("key", TEXT), ("value", TEXT)]),
+        "each" | "pgp_armor_headers" => fields(&[("key", TEXT), ("value", TEXT)]),
         "ts_token_type" => fields(&[("tokid", INT4), ("alias", TEXT), ("description", TEXT)]),
         "ts_parse" => fields(&[("tokid", INT4), ("token", TEXT)]),
         "ts_debug" => fields(&[
@@ -272,4 +262,15 @@ fn each(
         Ok(Datum::Record(Arc::new(Record { fields: fields.clone(), values })))
     };
     Ok(Datum::array(RECORD, members.iter().map(row).collect::<Result<_>>()?))
+}
+
+/// The subscripts of one dimension. A third argument reverses them.
+fn subscripts(arguments: &[Datum]) -> Datum {
+    let Datum::Array(array) = &arguments[0] else { return Datum::Null };
+    let number = usize::try_from(arguments[1].as_int().unwrap_or(0) - 1).ok();
+    let (length, lower) =
+        number.and_then(|number| array.dimensions.get(number)).copied().unwrap_or((0, 1));
+    let all = (lower..lower.saturating_add(length)).map(|index| Datum::Int(index.into()));
+    let is_reversed = arguments.get(2).is_some_and(Datum::is_true);
+    Datum::array(INT4, if is_reversed { all.rev().collect() } else { all.collect() })
 }

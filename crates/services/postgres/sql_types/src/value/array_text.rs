@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::data_type::{DataType, element_of, oid};
+use super::data_type::{DataType, delimiter, element_of, oid};
 use super::datum::{Array, Datum, Record};
 use super::text_form::{self, Forms, input, to_text};
 use crate::error::{Error, state};
@@ -113,7 +113,7 @@ impl Reader<'_, '_> {
             length += 1;
             self.skip_blanks();
             match self.peek() {
-                Some(b',') => self.at += 1,
+                Some(sign) if sign == delimiter(self.element.oid) => self.at += 1,
                 Some(b'}') => break,
                 Some(_) => return Err(malformed(self.text, "Unexpected array element.")),
                 None => return Err(malformed(self.text, "Unexpected end of input.")),
@@ -154,7 +154,8 @@ impl Reader<'_, '_> {
                     self.at += escaped.len_utf8();
                     continue;
                 }
-                ',' | '{' | '}' if !in_quotes => break,
+                '{' | '}' if !in_quotes => break,
+                sign if !in_quotes && sign == char::from(delimiter(self.element.oid)) => break,
                 letter => text.push(letter),
             }
             self.at += letter.len_utf8();
@@ -213,7 +214,7 @@ fn write_level<E>(
     out.push(b'{');
     for position in 0..length {
         if position > 0 {
-            out.push(b',');
+            out.push(delimiter(element.oid));
         }
         if !inner.is_empty() {
             write_level(inner, values, element, forms, check, out)?;
@@ -226,7 +227,9 @@ fn write_level<E>(
                 let plain = !text.is_empty()
                     && !text.eq_ignore_ascii_case("null")
                     && !text.contains(|letter: char| {
-                        matches!(letter, '{' | '}' | ',' | '"' | '\\') || letter.is_whitespace()
+                        matches!(letter, '{' | '}' | '"' | '\\')
+                            || letter == char::from(delimiter(element.oid))
+                            || letter.is_whitespace()
                     });
                 write_quoted(&text, plain, "\\", out);
             }

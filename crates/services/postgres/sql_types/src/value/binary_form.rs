@@ -13,6 +13,8 @@ use super::range;
 use super::text_form::{Forms, to_text};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
+use crate::geometry::{self, is_geometric};
+use crate::vector;
 
 fn invalid(data_type: DataType) -> Error {
     let name = display_name(data_type);
@@ -48,6 +50,11 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         }
         (Datum::Bytes(bytes), oid::TSVECTOR) => crate::search::vector::write_binary(bytes, out),
         (Datum::Bytes(bytes), oid::TSQUERY) => crate::search::query::write_binary(bytes, out),
+        (_, oid::VECTOR | oid::HALFVEC) => vector::write_binary(value, data_type.oid, out),
+        (_, oid::JSONPATH | oid::LTREE | oid::LQUERY | oid::LTXTQUERY) => {
+            out.push(1);
+            super::text_form::output(value, data_type, forms, out);
+        }
         (Datum::Bytes(bytes), _) => out.extend_from_slice(bytes),
         (Datum::Interval(interval), _) => {
             out.extend_from_slice(&interval.micros.to_be_bytes());
@@ -72,10 +79,6 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
             }
         }
         (Datum::Text(text), oid::BIT | oid::VARBIT) => super::bits::write_binary(text, out),
-        (Datum::Text(text), oid::JSONPATH) => {
-            out.push(1);
-            out.extend_from_slice(text.as_bytes());
-        }
         (Datum::Text(_), _) => super::text_form::output(value, data_type, forms, out),
     }
 }
@@ -168,7 +171,11 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::BYTEA => Datum::Bytes(bytes.into()),
         oid::INET | oid::CIDR => super::network::read_binary(bytes, data_type)?,
         oid::BIT | oid::VARBIT => super::bits::read_binary(bytes).ok_or_else(bad)?,
-        oid::JSONPATH => {
+        oid::VECTOR | oid::HALFVEC => {
+            vector::read_binary(bytes, data_type.oid).ok_or_else(bad)??
+        }
+        kind if is_geometric(kind) => geometry::read_binary(bytes, data_type).ok_or_else(bad)?,
+        oid::JSONPATH | oid::LTREE | oid::LQUERY | oid::LTXTQUERY => {
             let text = text()?.strip_prefix('\u{1}').ok_or_else(bad)?;
             return super::text_form::input(text, data_type, forms);
         }

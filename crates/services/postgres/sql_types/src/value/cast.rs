@@ -234,6 +234,10 @@ fn to_row(
     let values = values.map(|((value, (_, from)), (_, to))| {
         // A literal has no type yet.
         let from = if from.oid == oid::UNKNOWN { DataType::TEXT } else { *from };
+        if !value.is_null() && strictness(from.oid, to.oid).is_none() {
+            // Without a cast, only the text can give a valid value of the field's type.
+            return input(&to_text_within(value, from, forms, limits::TEXT_BYTES)?, *to, forms);
+        }
         cast(value.clone(), from, *to, how, forms)
     });
     let values = values.collect::<Result<_, _>>()?;
@@ -357,6 +361,7 @@ pub fn fit(value: Datum, to: DataType, how: Strictness) -> Result<Datum, Error> 
             let fitting = fit_text(trimmed, to, how)?;
             Ok(if fitting.len() == text.len() { value } else { Datum::text(fitting) })
         }
+        (Datum::Bytes(_), oid::VECTOR | oid::HALFVEC) => crate::vector::fit(value, to),
         (Datum::Text(_), oid::BIT | oid::VARBIT) => {
             bits::fit(value, to, how == Strictness::Explicit)
         }

@@ -26,13 +26,17 @@ pub mod oid {
     pub const OIDVECTOR: u32 = 30;
     pub const JSON: u32 = 114;
     pub const PG_NODE_TREE: u32 = 194;
+    pub const POINT: u32 = 600;
+    pub const BOX: u32 = 603;
     pub const CIDR: u32 = 650;
     pub const FLOAT4: u32 = 700;
     pub const FLOAT8: u32 = 701;
     pub const UNKNOWN: u32 = 705;
+    pub const CIRCLE: u32 = 718;
     pub const MACADDR8: u32 = 774;
     pub const MACADDR: u32 = 829;
     pub const INET: u32 = 869;
+    pub const FLOAT4_ARRAY: u32 = 1021;
     pub const BPCHAR: u32 = 1042;
     pub const VARCHAR: u32 = 1043;
     pub const DATE: u32 = 1082;
@@ -84,6 +88,11 @@ pub mod oid {
     /// Types of extensions, which have no fixed numbers in PostgreSQL.
     pub const CITEXT: u32 = 16_000;
     pub const HSTORE: u32 = 16_002;
+    pub const VECTOR: u32 = 16_004;
+    pub const HALFVEC: u32 = 16_006;
+    pub const LTREE: u32 = 16_008;
+    pub const LQUERY: u32 = 16_010;
+    pub const LTXTQUERY: u32 = 16_012;
     /// Numbers from here on belong to what users create.
     pub const FIRST_USER: u32 = 16_384;
 }
@@ -266,8 +275,14 @@ pub fn category(oid: u32) -> char {
         Some(entry) => entry.category,
         None if element_of(oid).is_some() => 'A',
         None if relation_of_rows(oid).is_some() => 'C',
+        None if super::range::is_user_defined(oid) => 'R',
         None => 'E',
     }
+}
+
+/// What stands between the elements in the text of an array. The text of a box has a comma.
+pub fn delimiter(element: u32) -> u8 {
+    if element == oid::BOX { b';' } else { b',' }
 }
 
 pub fn is_integer(oid: u32) -> bool {
@@ -318,6 +333,8 @@ pub fn display_name(data_type: DataType) -> String {
         oid::VARCHAR => length("character varying", 4),
         oid::BPCHAR => length(if modifier < 0 { "bpchar" } else { "character" }, 4),
         oid::BIT => length("bit", 0),
+        oid::VECTOR => length("vector", 0),
+        oid::HALFVEC => length("halfvec", 0),
         oid::VARBIT => length("bit varying", 0),
         oid::TIMESTAMP => fraction("timestamp", "without time zone"),
         oid::TIMESTAMPTZ => fraction("timestamp", "with time zone"),

@@ -130,6 +130,11 @@ impl Datum {
         }
     }
 
+    /// The bytes of a value that is kept as bytes, empty for others.
+    pub fn as_bytes(&self) -> &[u8] {
+        if let Self::Bytes(bytes) = self { bytes } else { &[] }
+    }
+
     pub fn as_float(&self) -> f64 {
         match self {
             Self::Int(value) => *value as f64,

@@ -135,6 +135,34 @@ pub fn without_nulls(text: &str) -> String {
     }
 }
 
+/// The text without blanks, and with other strings as values. Keys keep their order.
+pub fn with_strings<E>(
+    text: &str,
+    change: &mut dyn FnMut(&str) -> Result<String, E>,
+) -> Result<String, E> {
+    let quoted = |text: &str| {
+        let mut out = String::new();
+        super::json::write_string(text, &mut out);
+        out
+    };
+    if let Some(members) = members(text) {
+        let member = |(key, value): (String, &str)| {
+            Ok(format!("{}:{}", quoted(&key), with_strings(value, change)?))
+        };
+        let members: Vec<String> = members.into_iter().map(member).collect::<Result<_, E>>()?;
+        return Ok(format!("{{{}}}", members.join(",")));
+    }
+    if let Some(elements) = elements(text) {
+        let elements = elements.into_iter().map(|element| with_strings(element, change));
+        return Ok(format!("[{}]", elements.collect::<Result<Vec<_>, E>>()?.join(",")));
+    }
+    let text = text.trim();
+    match plain(text).filter(|_| text.starts_with('"')) {
+        Some(string) => Ok(quoted(&change(&string)?)),
+        None => Ok(text.to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -41,7 +41,7 @@ pub fn sorts_as_value(value: &Datum) -> bool {
 /// Whether the keys of all values of a type sort as the values do, and only equal values share one.
 pub fn keeps_order(data_type: u32) -> bool {
     matches!(category(data_type), 'B' | 'D' | 'E' | 'N' | 'S' | 'T')
-        || matches!(data_type, oid::UUID | oid::BYTEA)
+        || matches!(data_type, oid::UUID | oid::BYTEA | oid::LTREE)
 }
 
 /// Appends what the keys of all values but NULL begin with.

@@ -23,18 +23,47 @@ const TYPES: [[u32; 3]; 6] = [
     [oid::TSTZRANGE, oid::TIMESTAMPTZ, oid::TSTZMULTIRANGE],
 ];
 
+/// Numbers of the range types that users create. Such a number tells all that values need to know.
+/// From the highest bit on it has: a serial number, the built-in type of the bounds, whether it is
+/// the multirange, and whether it is an array.
+const USER_TYPES: std::ops::Range<u32> = 0x4000_0000..0x8000_0000;
+const MULTIRANGE_BIT: u32 = 2;
+
+/// The number of serial numbers: range types of one database with the same type of bounds.
+pub const USER_TYPES_PER_SUBTYPE: u32 = 1 << 14;
+
+/// The number for a user's range type over a built-in type.
+pub fn user_type(serial: u32, bound: u32) -> u32 {
+    assert!(bound < oid::FIRST_USER, "the bounds have a built-in type");
+    USER_TYPES.start + 4 * (serial % USER_TYPES_PER_SUBTYPE * oid::FIRST_USER + bound)
+}
+
+/// Whether it is a range or multirange that a user has created.
+pub fn is_user_defined(kind: u32) -> bool {
+    USER_TYPES.contains(&kind) && kind.is_multiple_of(2)
+}
+
+/// The row of [`TYPES`], or its like for a user's type, that has `kind` in this column.
+fn family(column: usize, kind: u32) -> Option<[u32; 3]> {
+    if is_user_defined(kind) {
+        let types = [kind & !MULTIRANGE_BIT, kind / 4 % oid::FIRST_USER, kind | MULTIRANGE_BIT];
+        return Some(types).filter(|types| types[column] == kind);
+    }
+    TYPES.into_iter().find(|types| types[column] == kind)
+}
+
 /// The type of the bounds of a range.
 pub fn bound_type(range: u32) -> Option<u32> {
-    TYPES.iter().find(|types| types[0] == range).map(|types| types[1])
+    family(0, range).map(|types| types[1])
 }
 
 /// The type of the ranges of a multirange.
 pub fn range_of(multirange: u32) -> Option<u32> {
-    TYPES.iter().find(|types| types[2] == multirange).map(|types| types[0])
+    family(2, multirange).map(|types| types[0])
 }
 
 pub fn multirange_of(range: u32) -> Option<u32> {
-    TYPES.iter().find(|types| types[0] == range).map(|types| types[2])
+    family(0, range).map(|types| types[2])
 }
 
 /// The first range type over these bounds.
@@ -82,7 +111,7 @@ impl Range {
             }
         }
         let bound = bound_type(range).unwrap_or(oid::NUMERIC);
-        if matches!(bound, oid::INT4 | oid::INT8 | oid::DATE) {
+        if matches!(range, oid::INT4RANGE | oid::INT8RANGE | oid::DATERANGE) {
             if !lower.is_included {
                 step(&mut lower, bound)?;
                 lower.is_included = lower.value.is_some();

@@ -9,6 +9,7 @@ use super::range;
 use super::text_form::Forms;
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
+use crate::{geometry, vector};
 
 /// How freely `from` becomes `to`; `None` if this is no cast of such a type.
 pub(super) fn strictness(from: u32, to: u32) -> Option<Strictness> {
@@ -21,7 +22,7 @@ pub(super) fn strictness(from: u32, to: u32) -> Option<Strictness> {
         (oid::TIMETZ, oid::TIME) | (oid::TIMESTAMPTZ, oid::TIMETZ) => Assignment,
         (oid::MACADDR8, oid::MACADDR) => Implicit,
         _ if range::multirange_of(from) == Some(to) => Strictness::Explicit,
-        _ => return None,
+        _ => return vector::strictness(from, to).or(geometry::strictness(from, to)),
     })
 }
 
@@ -36,6 +37,10 @@ pub(super) fn cast(
     let zone = &forms.style.zone;
     Some(Ok(match (from.oid, to.oid, value) {
         (oid::HSTORE, oid::JSONB, _) => value.clone(),
+        (from, to, _) if vector::strictness(from, to).is_some() => {
+            return Some(vector::cast(value, from, to));
+        }
+        (_, to, _) if geometry::is_geometric(to) => geometry::cast(value, to),
         _ if range::multirange_of(from.oid) == Some(to.oid) => {
             range::multirange([range::Range::of(value)])
         }

@@ -240,7 +240,7 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Option<Datum> {
-        if depth > 8 {
+        if depth > crate::limits::STORED_DEPTH {
             return None;
         }
         Some(match *self.take(1)?.first()? {

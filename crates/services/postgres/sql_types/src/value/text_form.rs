@@ -19,6 +19,7 @@ use super::type_catalog::TypeCatalog;
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
 use crate::work::check_written;
+use crate::{geometry, ltree, vector};
 
 /// The settings that forms depend on.
 #[derive(Clone, Debug)]
@@ -92,6 +93,9 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         oid::CITEXT => Datum::Folded(super::folded::Folded::new(text)),
         oid::HSTORE => super::hstore::read_text(text)?,
         oid::MACADDR | oid::MACADDR8 => super::mac_address::read_text(text, data_type)?,
+        oid::VECTOR | oid::HALFVEC => vector::read_text(text, data_type)?,
+        oid::LTREE | oid::LQUERY | oid::LTXTQUERY => ltree::read_text(text, data_type.oid)?,
+        oid::POINT | oid::BOX | oid::CIRCLE => geometry::read_text(text, data_type)?,
         oid::TIMETZ => read_zoned_time(text, forms)?,
         oid::TSVECTOR => crate::search::vector::read_text(text)?,
         other if range::bound_type(other).is_some() => range::read(text, data_type, forms)?,
@@ -106,18 +110,7 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
             let range = interval_text::Range::of_modifier(data_type.modifier);
             Datum::Interval(interval_text::read(text, range, forms.style.interval_style)?)
         }
-        oid::JSON => {
-            // The text stays, whatever its numbers are.
-            match Json::parse(text) {
-                Err(error)
-                    if ![state::NUMERIC_OUT_OF_RANGE, state::UNTRANSLATABLE]
-                        .contains(&error.code) =>
-                {
-                    return Err(error);
-                }
-                _ => Datum::text(text),
-            }
-        }
+        oid::JSON => read_json(text)?,
         oid::JSONB => Datum::Json(Arc::new(Json::parse(text)?)),
         oid::CHAR => Datum::text(one_byte(text)),
         oid::NAME => Datum::text(cut(text, 63)),
@@ -135,6 +128,15 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         other => return forms.catalog.value_named(text, other, forms.search_path),
     };
     super::cast::fit(value, data_type, super::cast::Strictness::Assignment)
+}
+
+/// The text stays, whatever its numbers are.
+fn read_json(text: &str) -> Result<Datum, Error> {
+    let tolerated = [state::NUMERIC_OUT_OF_RANGE, state::UNTRANSLATABLE];
+    match Json::parse(text) {
+        Err(error) if !tolerated.contains(&error.code) => Err(error),
+        _ => Ok(Datum::text(text)),
+    }
 }
 
 /// The value of a "char": `\101` is A, and bytes that are no letters stay as they are written.
@@ -176,7 +178,7 @@ fn read_integer(text: &str, data_type: DataType) -> Result<Datum, Error> {
     value.map(Datum::Int).ok_or_else(|| out_of_range(text, data_type))
 }
 
-fn read_float(text: &str, data_type: DataType) -> Result<f64, Error> {
+pub(crate) fn read_float(text: &str, data_type: DataType) -> Result<f64, Error> {
     let trimmed = text.trim();
     let value: f64 = trimmed.parse().map_err(|_| invalid_text(data_type, text))?;
     let named = trimmed.contains(['n', 'N']);
@@ -366,7 +368,14 @@ pub(super) fn write<E>(
             out.extend_from_slice(crate::search::query::to_text(value).as_bytes());
         }
         Datum::Bytes(bytes) if data_type.oid == oid::TID => super::row_key::write_text(bytes, out),
-        Datum::Bytes(bytes) => write_bytea(bytes, forms.style, out),
+        Datum::Bytes(bytes) => match data_type.oid {
+            oid::VECTOR | oid::HALFVEC => vector::write_text(value, data_type.oid, out),
+            oid::LQUERY | oid::LTXTQUERY => out.extend_from_slice(bytes),
+            kind if geometry::is_geometric(kind) => {
+                geometry::write_text(bytes, kind, forms.style, out)
+            }
+            _ => write_bytea(bytes, forms.style, out),
+        },
         Datum::Interval(interval) => {
             interval_text::write(interval, forms.style.interval_style, out);
         }
@@ -465,7 +474,7 @@ fn write_decimal(value: i64, out: &mut Vec<u8>) {
 }
 
 /// The shortest text that reads back as the same number, with an exponent where PostgreSQL has one.
-fn write_float(value: f64, single: bool, style: &Style, out: &mut Vec<u8>) {
+pub(crate) fn write_float(value: f64, single: bool, style: &Style, out: &mut Vec<u8>) {
     let text = match value {
         _ if value.is_nan() => "NaN".to_owned(),
         _ if value.is_infinite() => if value < 0.0 { "-Infinity" } else { "Infinity" }.to_owned(),
