@@ -35,6 +35,7 @@ mod sequences;
 mod shards;
 mod table_like;
 mod triggers;
+mod user_types;
 mod using_index;
 mod widening;
 
@@ -50,6 +51,7 @@ pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring};
 pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
+pub(crate) use user_types::follow_type_changes;
 
 use crate::bind::{Binder, missing_relation};
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
@@ -261,7 +263,7 @@ fn run_program(context: &mut Context, program: &Program) -> Result<&'static str>
             "COMMENT"
         }
         Program::AlterComposite { name, changes } => {
-            objects::alter_composite(context, name, changes)?;
+            user_types::alter_composite(context, name, changes)?;
             "ALTER TYPE"
         }
     })

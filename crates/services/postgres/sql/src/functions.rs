@@ -2,28 +2,33 @@
 //!
 //! Those of this folder need the session. Not here: functions of values (`sql_types::functions`).
 
+mod advisory_lock;
 mod clock;
 mod cryptography;
 mod definition;
+mod distance;
 pub(crate) mod domain;
 mod effect;
 mod enums;
-mod extension;
 mod hash;
 mod information;
 mod notify;
+pub(crate) mod reshape;
 mod search;
 mod sequence;
 mod size;
 mod tools;
+mod trigram;
+mod uuid;
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use sql_types::error::{Error, state};
 use sql_types::functions::{
-    array, bits, bytes, citext, date, format, hstore, json, json_change, json_path, json_record,
-    math, network, numeric, operator, padded, part, pattern, range, set, text, time_arithmetic,
-    trigonometry, unaccent,
+    armor, array, bits, bytes, citext, date, format, hstore, json, json_change, json_path,
+    json_record, math, network, normalization, numeric, operator, padded, part, pattern, range,
+    set, text, time_arithmetic, trigonometry, unaccent,
 };
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{
@@ -31,9 +36,10 @@ use sql_types::value::data_type::{
 };
 use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
+use sql_types::{geometry, ltree, vector};
 
-pub(crate) use extension::trigrams as word_trigrams;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
+pub(crate) use trigram::trigrams as word_trigrams;
 
 use crate::catalog::procedures;
 use crate::context::Context;
@@ -107,50 +113,72 @@ pub(crate) fn reaches_outside(function: &Function) -> bool {
 }
 
 /// Of two functions that fit a call equally well, it means the earlier one.
-fn all() -> impl Iterator<Item = &'static Function> {
-    static LISTS: LazyLock<Vec<&[Function]>> = LazyLock::new(|| {
-        vec![
-            of_values(text::FUNCTIONS),
-            of_values(format::FUNCTIONS),
-            of_values(pattern::FUNCTIONS),
-            of_values(bytes::FUNCTIONS),
-            of_values(bits::FUNCTIONS),
-            of_values(math::FUNCTIONS),
-            of_values(numeric::FUNCTIONS),
-            of_values(trigonometry::FUNCTIONS),
-            of_values(network::FUNCTIONS),
-            of_values(date::FUNCTIONS),
-            of_values(time_arithmetic::FUNCTIONS),
-            of_values(array::FUNCTIONS),
-            of_values(json::FUNCTIONS),
-            of_values(json_record::FUNCTIONS),
-            of_values(json_change::FUNCTIONS),
-            of_values(part::FUNCTIONS),
-            of_values(json_path::FUNCTIONS),
-            of_values(set::FUNCTIONS),
-            clock::FUNCTIONS,
-            sequence::FUNCTIONS,
-            effect::FUNCTIONS,
-            notify::FUNCTIONS,
-            extension::FUNCTIONS,
-            information::FUNCTIONS,
-            definition::FUNCTIONS,
-            size::FUNCTIONS,
-            tools::FUNCTIONS,
-            enums::FUNCTIONS,
-            hash::FUNCTIONS,
-            of_values(operator::FUNCTIONS),
-            of_values(padded::FUNCTIONS),
-            search::FUNCTIONS,
-            of_values(citext::FUNCTIONS),
-            of_values(hstore::FUNCTIONS),
-            of_values(unaccent::FUNCTIONS),
-            cryptography::FUNCTIONS,
-            of_values(range::FUNCTIONS),
-            of_values(range::RELATIONS.as_flattened()),
-        ]
+fn lists() -> Vec<&'static [Function]> {
+    vec![
+        of_values(text::FUNCTIONS),
+        of_values(format::FUNCTIONS),
+        of_values(pattern::FUNCTIONS),
+        of_values(bytes::FUNCTIONS),
+        of_values(bits::FUNCTIONS),
+        of_values(math::FUNCTIONS),
+        of_values(numeric::FUNCTIONS),
+        of_values(trigonometry::FUNCTIONS),
+        of_values(network::FUNCTIONS),
+        of_values(date::FUNCTIONS),
+        of_values(time_arithmetic::FUNCTIONS),
+        of_values(array::FUNCTIONS),
+        of_values(json::FUNCTIONS),
+        of_values(json_record::FUNCTIONS),
+        of_values(json_change::FUNCTIONS),
+        of_values(part::FUNCTIONS),
+        of_values(json_path::FUNCTIONS),
+        of_values(set::FUNCTIONS),
+        clock::FUNCTIONS,
+        sequence::FUNCTIONS,
+        effect::FUNCTIONS,
+        notify::FUNCTIONS,
+        uuid::FUNCTIONS,
+        advisory_lock::FUNCTIONS.as_flattened(),
+        advisory_lock::UNLOCK_ALL,
+        trigram::FUNCTIONS,
+        information::FUNCTIONS,
+        definition::FUNCTIONS,
+        size::FUNCTIONS,
+        tools::FUNCTIONS,
+        enums::FUNCTIONS,
+        hash::FUNCTIONS,
+        of_values(operator::FUNCTIONS),
+        of_values(padded::FUNCTIONS),
+        search::FUNCTIONS,
+        of_values(citext::FUNCTIONS),
+        of_values(hstore::FUNCTIONS),
+        of_values(unaccent::FUNCTIONS),
+        cryptography::FUNCTIONS,
+        of_values(range::FUNCTIONS),
+        of_values(range::RELATIONS.as_flattened()),
+        cryptography::openpgp::FUNCTIONS,
+        of_values(armor::FUNCTIONS),
+        of_values(normalization::FUNCTIONS),
+        distance::FUNCTIONS,
+        of_values(vector::functions::FUNCTIONS.as_flattened()),
+        of_values(vector::functions::BIT_DISTANCES),
+        of_values(ltree::functions::FUNCTIONS),
+        of_values(geometry::functions::FUNCTIONS),
+        of_values(geometry::functions::OF_SHAPES.as_flattened()),
+        of_values(geometry::functions::OF_AREAS.as_flattened()),
+    ]
+}
+
+/// The functions with a name, in the order of [`lists`].
+pub(crate) fn named(name: &str) -> &'static [&'static Function] {
+    static BY_NAME: LazyLock<BTreeMap<&str, Vec<&Function>>> = LazyLock::new(|| {
+        let mut by_name = BTreeMap::<_, Vec<_>>::new();
+        for function in lists().into_iter().flatten() {
+            by_name.entry(function.name).or_default().push(function);
+        }
+        by_name
     });
-    LISTS.iter().copied().flatten()
+    BY_NAME.get(name).map_or(&[], Vec::as_slice)
 }
 
 /// Call it once for each list: the result lives as long as the process.
@@ -160,7 +188,7 @@ fn of_values(list: &[sql_types::functions::Function]) -> &'static [Function] {
 
 /// Whether a call with so many arguments means a function that PostgreSQL has as well.
 pub(crate) fn is_builtin(name: &str, arguments: usize) -> bool {
-    let has_one = || all().any(|function| function.name == name && function.takes(arguments));
+    let has_one = || named(name).iter().any(|function| function.takes(arguments));
     procedures::is_name(name) && (find_aggregate(name, arguments).is_some() || has_one())
 }
 
@@ -169,7 +197,7 @@ pub(crate) fn resolve(
     name: &str,
     types: &[DataType],
 ) -> Result<(&'static Function, Signature), Error> {
-    let candidates = all().filter(|function| function.name == name && function.takes(types.len()));
+    let candidates = named(name).iter().copied().filter(|function| function.takes(types.len()));
     let best = candidates
         .filter_map(|function| Some((fitness(function, types)?, function)))
         .reduce(|best, next| if next.0 > best.0 { next } else { best });
@@ -290,15 +318,18 @@ fn signature(function: &Function, types: &[DataType]) -> Signature {
         element = if settles { found.or(element) } else { element.or(found) };
     }
     let element = element.unwrap_or(oid::TEXT);
+    // Several range types can have the same bounds.
+    let range = || {
+        let mut given = types.iter().map(|given| range_of(given.oid).unwrap_or(given.oid));
+        let given = given.find(|kind| bound_type(*kind) == Some(element));
+        given.or(range_over(element)).unwrap_or(oid::NUMRANGE)
+    };
     let open = |wanted: u32, given: DataType| match wanted {
         oid::ANY => given,
         oid::ANYELEMENT => DataType::plain(element),
         oid::ANYARRAY => DataType::plain(array_of(element).unwrap_or(oid::ANYARRAY)),
-        oid::ANYRANGE => DataType::plain(range_over(element).unwrap_or(oid::NUMRANGE)),
-        oid::ANYMULTIRANGE => {
-            let range = range_over(element).unwrap_or(oid::NUMRANGE);
-            DataType::plain(multirange_of(range).unwrap_or(oid::NUMMULTIRANGE))
-        }
+        oid::ANYRANGE => DataType::plain(range()),
+        oid::ANYMULTIRANGE => DataType::plain(multirange_of(range()).unwrap_or(oid::NUMMULTIRANGE)),
         wanted if wanted == given.oid => given,
         wanted => DataType::plain(wanted),
     };

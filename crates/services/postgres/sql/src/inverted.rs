@@ -61,7 +61,7 @@ impl Elements {
     /// Of a column with this type.
     pub(crate) fn of(key: &IndexKey, data_type: u32) -> Self {
         match (key.operator_class.as_deref(), data_type) {
-            (Some("gin_trgm_ops"), _) => Self::Trigrams,
+            (Some("gin_trgm_ops" | "gist_trgm_ops"), _) => Self::Trigrams,
             (Some(LEXEME_CLASS), oid::TSVECTOR) => Self::Lexemes,
             (Some("jsonb_path_ops"), _) => Self::Paths,
             (_, oid::JSONB | oid::HSTORE) => Self::Document,
@@ -195,7 +195,7 @@ pub(crate) fn elements(key: &IndexKey, value: &Datum) -> Vec<u64> {
             found
         }
         (Datum::Array(_), _) => array(value),
-        (Datum::Text(text), Some("gin_trgm_ops")) => trigrams(text.chars()),
+        (Datum::Text(text), Some("gin_trgm_ops" | "gist_trgm_ops")) => trigrams(text.chars()),
         (Datum::Bytes(_), Some(LEXEME_CLASS)) => {
             vector::lexemes(value).iter().map(|one| lexeme(one.text)).collect()
         }

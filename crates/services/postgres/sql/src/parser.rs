@@ -13,6 +13,7 @@ mod leftovers;
 mod lifted;
 mod nesting;
 mod objects;
+mod operators;
 mod parts;
 pub(crate) mod query_clauses;
 mod reindex;
@@ -141,8 +142,11 @@ fn parse_each<T>(text: &str, finish: fn(Parsed, &[TokenWithSpan]) -> T) -> Resul
 /// Reads an expression that is stored as text, such as a default.
 pub(crate) fn parse_expression(text: &str) -> Result<sqlparser::ast::Expr, Error> {
     let dialect = PostgreSqlDialect {};
-    let parsed =
-        Parser::new(&dialect).try_with_sql(text).and_then(|mut parser| parser.parse_expr());
+    let tokens = Tokenizer::new(&dialect, text).tokenize_with_location();
+    let parsed = tokens.map_err(ParserError::from).and_then(|mut tokens| {
+        operators::join(&mut tokens);
+        Parser::new(&dialect).with_tokens_with_locations(tokens).parse_expr()
+    });
     parsed.map_err(|error| SyntaxError(error).located(text, None))
 }
 

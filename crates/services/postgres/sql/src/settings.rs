@@ -30,7 +30,9 @@ const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
-const SIMILARITY: &str = "pg_trgm.similarity_threshold";
+pub(crate) const SIMILARITY: &str = "pg_trgm.similarity_threshold";
+pub(crate) const WORD_SIMILARITY: &str = "pg_trgm.word_similarity_threshold";
+pub(crate) const STRICT_WORD_SIMILARITY: &str = "pg_trgm.strict_word_similarity_threshold";
 
 const PLAN_CHOICE: &str = "quorate.plan";
 
@@ -392,7 +394,9 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
             ["postgres", "postgres_verbose", "sql_standard", "iso_8601"].contains(&lower.as_str())
         }
         "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
-        SIMILARITY => lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
+        SIMILARITY | WORD_SIMILARITY | STRICT_WORD_SIMILARITY => {
+            lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share))
+        }
         PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
         "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
         "default_transaction_isolation" | "transaction_isolation" => {

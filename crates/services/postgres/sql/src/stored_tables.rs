@@ -9,6 +9,7 @@ use bytes::Bytes;
 use rows::Span;
 use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
+use sql_types::value::composite::name_fields;
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::decode_row;
 use sql_types::value::text_form::{Forms, Style, to_text_within};
@@ -182,7 +183,8 @@ impl StoredDatabase {
             match value {
                 _ if column.dropped => {}
                 Datum::Null => texts.push(None),
-                value => {
+                mut value => {
+                    name_fields(&mut value, column.data_type.oid, catalog);
                     let text = to_text_within(&value, column.data_type, &forms, room)?;
                     room = room.saturating_sub(text.len());
                     texts.push(Some(text));

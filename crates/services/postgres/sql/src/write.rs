@@ -132,9 +132,7 @@ impl TableWriter {
         let columns = named_columns(table);
         let mut domains = Vec::new();
         for (position, column) in table.live_columns() {
-            if let Some(domain) = column.domain {
-                domains.push((position, DomainRules::of(context, domain)?));
-            }
+            domains.extend(DomainRules::of_column(context, column)?.map(|rules| (position, rules)));
         }
         let mut bind = |text: &str, data_type| {
             bind::bind_over(context, &parse_expression(text)?, &columns, data_type)

@@ -1,14 +1,15 @@
-//! Assignments to parts of a column: `set list[2] = 7`, `set list[2:3] = '{7,8}'`, and
-//! `insert into t (list[1])`.
+//! Assignments to parts of a column: `set list[2] = 7`, `set list[2:3] = '{7,8}'`,
+//! `set address.city = 'Oslo'`, and `insert into t (list[1])`.
 
 use sql_types::error::{Error, state};
-use sql_types::functions::part::{WITH_PART, WITH_SLICE};
+use sql_types::functions::part::{WITH_FIELD, WITH_PART, WITH_SLICE};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
 use sql_types::value::datum::Datum;
 use sqlparser::ast::{AccessExpr, Expr as Ast};
 
 use super::expression::is_slice;
+use super::target::Target;
 use super::{Binder, Typed};
 use crate::catalog::Column;
 use crate::names;
@@ -17,9 +18,20 @@ use crate::parser::{self, PART};
 use crate::plan::Expr;
 
 /// The column and its subscripts, if a name stands for a part: see [`crate::parser::PART`].
-pub(super) fn written_part(name: &str) -> Result<Option<(String, Vec<AccessExpr>)>> {
+pub(super) fn written_part(
+    name: &str,
+    target: &Target,
+) -> Result<Option<(String, Vec<AccessExpr>)>> {
     let Some(text) = name.strip_prefix(PART) else { return Ok(None) };
     match parser::parse_expression(text)? {
+        // `set t.a = 1` may name the table.
+        Ast::CompoundIdentifier(path) if target.column(&names::folded(&path[0])).is_err() => {
+            Ok(path.last().map(|column| (names::folded(column), Vec::new())))
+        }
+        Ast::CompoundIdentifier(path) => {
+            let fields = path[1..].iter().cloned().map(Ast::Identifier).map(AccessExpr::Dot);
+            Ok(Some((names::folded(&path[0]), fields.collect())))
+        }
         Ast::CompoundFieldAccess { root, access_chain } => match *root {
             Ast::Identifier(column) => Ok(Some((names::folded(&column), access_chain))),
             other => Err(Error::unsupported(format!("Assignment to {other}")).into()),
@@ -30,7 +42,8 @@ pub(super) fn written_part(name: &str) -> Result<Option<(String, Vec<AccessExpr>
 
 /// Whether an expression is a column with another part, so that more parts can be changed.
 pub(super) fn changes_part(value: &Expr) -> bool {
-    matches!(value, Expr::Call(call) if [WITH_PART, WITH_SLICE].contains(&call.function.name))
+    let names = [WITH_PART, WITH_SLICE, WITH_FIELD];
+    matches!(value, Expr::Call(call) if names.contains(&call.function.name))
 }
 
 /// Where a value of INSERT goes.
@@ -68,12 +81,88 @@ impl Binder<'_> {
         subscripts: &[AccessExpr],
         value: Typed,
     ) -> Result<Typed> {
-        let kind = column.data_type;
+        self.with_path(
+            &column.name,
+            Typed { expr: whole, data_type: column.data_type },
+            subscripts,
+            value,
+        )
+    }
+
+    /// A value with another part, to which fields and subscripts lead.
+    fn with_path(
+        &mut self,
+        name: &str,
+        whole: Typed,
+        path: &[AccessExpr],
+        value: Typed,
+    ) -> Result<Typed> {
+        let count = path.iter().take_while(|step| matches!(step, AccessExpr::Subscript(_))).count();
+        match path.split_at(count) {
+            ([], []) => Ok(value),
+            ([], [AccessExpr::Dot(Ast::Identifier(field)), rest @ ..]) => {
+                self.with_field(name, whole, &names::folded(field), rest, value)
+            }
+            ([], [other, ..]) => Err(Error::unsupported(format!("Assignment to {other}")).into()),
+            (subscripts, []) => self.with_element(whole, subscripts, value),
+            (subscripts, rest) => {
+                let old = self.copy_of(&whole)?;
+                let old = self.subscripts(old, subscripts)?;
+                let new = self.with_path(name, old, rest, value)?;
+                self.with_element(whole, subscripts, new)
+            }
+        }
+    }
+
+    /// Each nested assignment to a column repeats the earlier ones, which counts as work.
+    fn copy_of(&mut self, whole: &Typed) -> Result<Typed> {
+        let mut size = 0;
+        whole.expr.walk(0, &mut |_, _| size += 1);
+        self.context.burn(size)?;
+        Ok(whole.clone())
+    }
+
+    fn with_field(
+        &mut self,
+        name: &str,
+        whole: Typed,
+        field: &str,
+        rest: &[AccessExpr],
+        value: Typed,
+    ) -> Result<Typed> {
+        let catalog = self.catalog()?;
+        let kind = catalog.shown_type(whole.data_type, &self.context.settings.search_path);
+        let refused = format!("cannot assign to field \"{field}\" of column \"{name}\" because");
+        let Some(fields) = catalog.row_fields(whole.data_type.oid) else {
+            let message = format!("{refused} its type {kind} is not a composite type");
+            return refuse(state::DATATYPE_MISMATCH, message);
+        };
+        let Some(position) = fields.iter().position(|(known, _)| known == field) else {
+            let message = format!("{refused} there is no such column in data type {kind}");
+            return refuse(state::UNDEFINED_COLUMN, message);
+        };
+        let data_type = fields[position].1;
+        let old = Expr::Field(Box::new(self.copy_of(&whole)?.expr), position);
+        let new = self.with_path(field, Typed { expr: old, data_type }, rest, value)?;
+        let new = Typed { expr: self.coerce(new, data_type, Strictness::Assignment)?, data_type };
+        let position = Typed::new(Expr::Constant(Datum::Int(position as i64)), oid::INT4);
+        self.call(WITH_FIELD, vec![whole, new, position])
+    }
+
+    fn with_element(
+        &mut self,
+        whole: Typed,
+        subscripts: &[AccessExpr],
+        value: Typed,
+    ) -> Result<Typed> {
+        let kind = whole.data_type;
         let is_slice = is_slice(subscripts);
         let part = match element_of(kind.oid) {
             Some(_) if is_slice => kind,
             Some(element) => DataType { oid: element, modifier: kind.modifier },
             None if kind.oid == oid::JSONB && !is_slice => DataType::plain(oid::JSONB),
+            None if kind.oid == oid::HSTORE && !is_slice => DataType::TEXT,
+            None if kind.oid == oid::POINT && !is_slice => DataType::plain(oid::FLOAT8),
             None if kind.oid == oid::JSONB => {
                 return refuse(state::DATATYPE_MISMATCH, "jsonb subscript does not support slices");
             }
@@ -86,8 +175,7 @@ impl Binder<'_> {
             }
         };
         let expr = self.coerce(value, part, Strictness::Assignment)?;
-        let mut arguments =
-            vec![Typed { expr: whole, data_type: kind }, Typed { expr, data_type: part }];
+        let mut arguments = vec![whole, Typed { expr, data_type: part }];
         arguments.extend(self.bounds(subscripts)?);
         self.call(if is_slice { WITH_SLICE } else { WITH_PART }, arguments)
     }

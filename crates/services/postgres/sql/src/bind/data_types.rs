@@ -1,9 +1,10 @@
 //! Types as SQL names them, and the type that several expressions have in common.
 
 use sql_types::error::{Error, state};
+use sql_types::geometry::is_geometric;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{
-    DataType, array_of, category, display_name, element_of, is_textual, oid,
+    DataType, array_of, builtin_by_name, category, display_name, element_of, is_textual, oid,
 };
 use sql_types::value::date_time::MICROS_PER_DAY;
 use sql_types::value::datum::Datum;
@@ -16,6 +17,7 @@ use sqlparser::ast::{
 
 use super::view_names::Named;
 use super::{Binder, Typed};
+use crate::catalog::extensions::of_type;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
@@ -60,6 +62,12 @@ fn numeric_modifier(info: &ExactNumberInfo) -> i32 {
         ExactNumberInfo::Precision(precision) => pack(*precision, 0),
         ExactNumberInfo::PrecisionAndScale(precision, scale) => pack(*precision, *scale),
     }
+}
+
+fn geometric_type(name: &ast::DataType) -> Result<u32, Error> {
+    let found =
+        builtin_by_name(&name.to_string().to_lowercase()).filter(|kind| is_geometric(*kind));
+    found.ok_or_else(|| Error::unsupported(format!("The type {name}")))
 }
 
 impl Binder<'_> {
@@ -133,7 +141,7 @@ impl Binder<'_> {
                 let numbers = modifiers.iter().map_while(|one| one.to_string().parse().ok());
                 return self.named_type(name, &numbers.collect::<Vec<i32>>());
             }
-            other => return Err(Error::unsupported(format!("The type {other}")).into()),
+            other => (geometric_type(other)?, -1),
         };
         with_checked_length(DataType { oid, modifier })
     }
@@ -156,31 +164,22 @@ impl Binder<'_> {
         let parts = names::parts(name);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let builtin = match &parts[..] {
-            [name] | ["pg_catalog", name] => sql_types::value::data_type::builtin_by_name(name),
-            // Types of extensions lie in a schema that the user has chosen.
-            [_, name] => {
-                let found = sql_types::value::data_type::builtin_by_name(name);
-                found.filter(|found| crate::catalog::extensions::of_type(*found).is_some())
-            }
+            [name] | ["pg_catalog", name] => builtin_by_name(name),
             _ => None,
         };
         let found = match builtin {
-            Some(found) if crate::catalog::extensions::of_type(found).is_some() => {
-                self.catalog()?.has_type(found).then_some(found)
-            }
-            Some(found) => Some(found),
-            None => {
-                let catalog = self.catalog()?;
-                catalog.find_type(&parts, &self.context.settings.search_path)
-            }
+            Some(found) if of_type(found).is_none() && !is_geometric(found) => Some(found),
+            _ => self.catalog()?.find_type(&parts, &self.context.settings.search_path),
         };
         let Some(oid) = found else {
             let message = format!("type \"{}\" does not exist", parts.join("."));
             return refuse(state::UNDEFINED_OBJECT, message);
         };
-        if builtin.is_none() {
+        if oid >= oid::FIRST_USER {
             self.note_name(name.span(), Named::Type(oid));
-            if let Some(domain) = self.context.known_catalog.domains.get(&oid) {
+            if let Some(domain) = self.context.known_catalog.domains.get(&oid)
+                && !domain.is_range()
+            {
                 self.domain = Some(oid);
                 return Ok(domain.base);
             }
@@ -197,6 +196,10 @@ impl Binder<'_> {
             (oid::VARCHAR | oid::BPCHAR, Some(length)) => length.saturating_add(4),
             (oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::TIME | oid::TIMETZ, Some(digits)) => digits,
             (oid::BIT | oid::VARBIT, Some(bits)) => bits,
+            (oid::VECTOR | oid::HALFVEC, Some(dimensions)) => {
+                sql_types::vector::check_modifier(oid, dimensions)?;
+                dimensions
+            }
             _ => -1,
         };
         with_checked_length(DataType { oid, modifier })
@@ -300,6 +303,13 @@ impl Binder<'_> {
                 if kind.modifier != common.modifier {
                     common.modifier = -1;
                 }
+                continue;
+            }
+            // A row without a type takes the composite type beside it.
+            if let [(oid::RECORD, _), (named, 'C')] | [(named, 'C'), (oid::RECORD, _)] =
+                [common, kind].map(|one| (one.oid, category(one.oid)))
+            {
+                common = DataType::plain(named);
                 continue;
             }
             let forward = strictness(common.oid, kind.oid) == Some(Strictness::Implicit);

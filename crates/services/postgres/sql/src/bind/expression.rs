@@ -50,6 +50,7 @@ impl Binder<'_> {
             }
             Ast::IsNull(value) => self.is_null(value),
             Ast::IsNotNull(value) => self.is_not_null(value),
+            Ast::IsNormalized { expr, form, negated } => self.is_normalized(expr, *form, *negated),
             Ast::In { expr, target, negated, global: _ } => self.is_in(expr, target, *negated),
             Ast::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
             Ast::Like { negated, expr, pattern, escape_char, any: false } => {
@@ -282,6 +283,7 @@ impl Binder<'_> {
             UnaryOperator::PGSquareRoot => "sqrt",
             UnaryOperator::PGCubeRoot => "cbrt",
             UnaryOperator::PGAbs => "abs",
+            UnaryOperator::DoubleAt => "center",
             UnaryOperator::PGPrefixFactorial => "!!",
             other => return Err(Error::unsupported(format!("The operator {other}")).into()),
         };
@@ -312,14 +314,30 @@ impl Binder<'_> {
     }
 
     fn is_null(&mut self, ast: &Ast) -> Result<Typed> {
-        let value = self.expression(ast)?.expr;
-        Ok(Typed::new(Expr::IsNull(Box::new(value)), oid::BOOL))
+        let value = self.expression(ast)?;
+        if is_record(value.data_type.oid) {
+            return self.call("has_only_nulls", vec![value]);
+        }
+        Ok(Typed::new(Expr::IsNull(Box::new(value.expr)), oid::BOOL))
+    }
+
+    fn is_normalized(
+        &mut self,
+        text: &Ast,
+        form: Option<ast::NormalizationForm>,
+        negated: bool,
+    ) -> Result<Typed> {
+        let mut arguments = vec![self.expression(text)?];
+        let form = form.map(|form| Expr::Constant(Datum::text(form.to_string())));
+        arguments.extend(form.map(|form| Typed::new(form, oid::TEXT)));
+        let found = self.call("is_normalized", arguments)?;
+        Ok(if negated { negate(found) } else { found })
     }
 
     /// For a record: whether no field is NULL. So it can be neither NULL nor not NULL.
     fn is_not_null(&mut self, ast: &Ast) -> Result<Typed> {
         let value = self.expression(ast)?;
-        if value.data_type.oid == oid::RECORD {
+        if is_record(value.data_type.oid) {
             return self.call("has_no_null", vec![value]);
         }
         Ok(negate(Typed::new(Expr::IsNull(Box::new(value.expr)), oid::BOOL)))
@@ -560,7 +578,7 @@ impl Binder<'_> {
 
     /// `array[1][2]`; or a part of the array, if any subscript is a range: then a number `n` among
     /// them stands for `1:n`.
-    fn subscripts(&mut self, value: Typed, subscripts: &[AccessExpr]) -> Result<Typed> {
+    pub(super) fn subscripts(&mut self, value: Typed, subscripts: &[AccessExpr]) -> Result<Typed> {
         let is_slice = is_slice(subscripts);
         let mut arguments = vec![value];
         arguments.extend(self.bounds(subscripts)?);
@@ -669,6 +687,10 @@ pub(super) fn set_fields(expr: &Expr) -> Option<Arc<[(String, DataType)]>> {
         Expr::Case { otherwise, .. } => set_fields(otherwise),
         _ => None,
     }
+}
+
+fn is_record(kind: u32) -> bool {
+    kind == oid::RECORD || category(kind) == 'C'
 }
 
 fn is_power(ast: &Ast) -> bool {

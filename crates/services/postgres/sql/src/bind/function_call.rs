@@ -1,10 +1,12 @@
 //! Function calls: plain functions, aggregates, window functions and functions that return rows.
 
+mod range_constructor;
 mod send_arguments;
 
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::functions::normalization::FORMS;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, array_of, element_of, oid};
 use sql_types::value::datum::Datum;
@@ -232,16 +234,35 @@ impl Binder<'_> {
         }
         let values = arguments.values.iter().map(|value| self.expression(value));
         let values = values.collect::<Result<Vec<Typed>>>()?;
+        self.plain_call(name, function, values)
+    }
+
+    /// Calls a function that is neither an aggregate nor a window function.
+    fn plain_call(
+        &mut self,
+        name: &str,
+        function: &ast::Function,
+        values: Vec<Typed>,
+    ) -> Result<Typed> {
         let values = if name == "make_interval" { all_units(values) } else { values };
         let location = self.location(function.name.span());
         if RANKING.iter().any(|(known, _)| *known == name) {
             let message = format!("window function {name} requires an OVER clause");
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
+        if functions::named(name).is_empty()
+            && !is_special(name)
+            && let Some(range) = self.range_constructor(&function.name, &values)?
+        {
+            return Ok(range);
+        }
         let called = self.call(name, values);
         called.map_err(|fail| match fail.spotted(state::UNDEFINED_FUNCTION, location) {
-            Fail::Error(error) if error.code == state::UNDEFINED_FUNCTION && parts.len() > 1 => {
-                let (plain, full) = (format!("function {name}("), parts.join("."));
+            Fail::Error(error)
+                if error.code == state::UNDEFINED_FUNCTION && function.name.0.len() > 1 =>
+            {
+                let (plain, full) =
+                    (format!("function {name}("), names::parts(&function.name).join("."));
                 let message = error.message.replace(&plain, &format!("function {full}("));
                 error.reworded(message).into()
             }
@@ -309,10 +330,23 @@ impl Binder<'_> {
     ) -> Result<Option<Vec<Typed>>> {
         match name {
             "make_interval" => self.units_by_name(function),
+            "normalize" => self.normalize_arguments(function),
             "quorate.send" => self.send_arguments(function),
             _ if name.starts_with("jsonb_path_") => self.path_arguments(function),
             _ => Ok(None),
         }
+    }
+
+    /// `normalize(text, NFKC)`: the form is a keyword.
+    fn normalize_arguments(&mut self, function: &ast::Function) -> Result<Option<Vec<Typed>>> {
+        let Some(&[text, Ast::Identifier(word)]) = plain_arguments(function).as_deref() else {
+            return Ok(None);
+        };
+        let Some(form) = FORMS.iter().find(|form| form.eq_ignore_ascii_case(&word.value)) else {
+            return Ok(None);
+        };
+        let form = Typed::new(Expr::Constant(Datum::text(form)), oid::TEXT);
+        Ok(Some(vec![self.expression(text)?, form]))
     }
 
     /// `make_interval(days => 3)`, the function that is mostly called so.

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::geometry::is_geometric;
+use sql_types::ltree::functions::SUBTREE_END;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
 };
+use sql_types::vector::is_vector;
 use sqlparser::ast::{self, BinaryOperator, Expr as Ast};
 
 use super::expression::negate;
@@ -30,6 +33,17 @@ fn comparison_named(symbol: &str) -> Option<Comparison> {
         ">=" => Comparison::GreaterOrEqual,
         _ => return None,
     })
+}
+
+fn comparison_symbol(comparison: Comparison) -> &'static str {
+    match comparison {
+        Comparison::Equal => "=",
+        Comparison::NotEqual => "<>",
+        Comparison::Less => "<",
+        Comparison::LessOrEqual => "<=",
+        Comparison::Greater => ">",
+        Comparison::GreaterOrEqual => ">=",
+    }
 }
 
 /// `OPERATOR(pg_catalog.~)` is `~`.
@@ -138,13 +152,24 @@ impl Binder<'_> {
         if let Some(known) = known
             && functions::takes_two(symbol, known)
         {
-            types = [known, known];
+            // A vector may have other dimensions than the one beside it.
+            types = [if is_vector(known.oid) { DataType::plain(known.oid) } else { known }; 2];
         }
         if types == [DataType::UNKNOWN; 2] && "+-*/%^&|#".contains(symbol) {
             let message = format!("operator is not unique: unknown {symbol} unknown");
             return Err(Error::new(state::AMBIGUOUS_FUNCTION, message)
                 .hint("You might need to add explicit type casts.")
                 .into());
+        }
+        let is_plain = |side: &Typed| {
+            side.expr.children().is_empty() && !side.expr.has_subquery() && !side.expr.is_volatile()
+        };
+        if types.map(|kind| kind.oid) == [oid::LTREE; 2] && is_plain(&left) && is_plain(&right) {
+            match symbol {
+                "<@" => return self.in_subtree(left, right),
+                "@>" => return self.in_subtree(right, left),
+                _ => {}
+            }
         }
         match functions::resolve(symbol, &types) {
             Ok((function, signature)) => self.call_function(function, signature, vec![left, right]),
@@ -159,6 +184,14 @@ impl Binder<'_> {
                     .into())
             }
         }
+    }
+
+    /// `path <@ root` as a range of paths, which an index can serve.
+    fn in_subtree(&mut self, path: Typed, root: Typed) -> Result<Typed> {
+        let end = self.call(SUBTREE_END, vec![root.clone()])?;
+        let from = self.compare_typed(Comparison::GreaterOrEqual, path.clone(), root)?;
+        let to = self.compare_typed(Comparison::Less, path, end)?;
+        Ok(Typed::new(Expr::And(vec![from.expr, to.expr]), oid::BOOL))
     }
 
     pub(super) fn compare(
@@ -220,6 +253,9 @@ impl Binder<'_> {
         mut left: Typed,
         right: Typed,
     ) -> Result<Typed> {
+        if is_geometric(left.data_type.oid) || is_geometric(right.data_type.oid) {
+            return self.call_operator(comparison_symbol(comparison), left, right);
+        }
         // The number of a transaction equals a number, and has no order.
         if left.data_type.oid == oid::XID
             && is_integer(right.data_type.oid)
@@ -229,14 +265,7 @@ impl Binder<'_> {
         }
         let (left, right) = self.comparable([left, right]).map_err(|fail| match fail {
             crate::outcome::Fail::Error(mut error) if error.code == state::UNDEFINED_FUNCTION => {
-                let symbol = match comparison {
-                    Comparison::Equal => "=",
-                    Comparison::NotEqual => "<>",
-                    Comparison::Less => "<",
-                    Comparison::LessOrEqual => "<=",
-                    Comparison::Greater => ">",
-                    Comparison::GreaterOrEqual => ">=",
-                };
+                let symbol = comparison_symbol(comparison);
                 error.message = error.message.replacen(" = ", &format!(" {symbol} "), 1);
                 (*error).into()
             }
@@ -296,7 +325,12 @@ impl Binder<'_> {
         let types = sides.each_ref().map(|side| side.data_type);
         let kinds = types.map(|kind| category(kind.oid));
         let all_known = types.iter().all(|kind| kind.oid != oid::UNKNOWN);
-        let has_order = |kind: &DataType| !matches!(kind.oid, oid::JSON | oid::JSONPATH);
+        let has_order = |kind: &DataType| {
+            !matches!(
+                kind.oid,
+                oid::JSON | oid::JSONPATH | oid::POINT | oid::LQUERY | oid::LTXTQUERY
+            )
+        };
         // What was stored while they were compared stays.
         if !types.iter().all(has_order) && !self.is_kept && self.views == 0 {
             let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));

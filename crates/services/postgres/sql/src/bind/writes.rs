@@ -380,8 +380,8 @@ impl Binder<'_> {
         result: &mut Vec<(usize, Expr)>,
     ) -> Result<()> {
         let written = names::parts(name).pop().unwrap_or_default();
-        let (name, part) = match written_part(&written)? {
-            Some((name, subscripts)) => (name, Some(subscripts)),
+        let (name, part) = match written_part(&written, target)? {
+            Some((name, subscripts)) => (name, Some(subscripts).filter(|it| !it.is_empty())),
             None => (written, None),
         };
         let position = target.column(&name)?;
@@ -570,7 +570,7 @@ pub(super) fn target_columns(target: &Target, names: &[ast::ObjectName]) -> Resu
     let mut targets: Vec<Goal> = Vec::new();
     for name in names {
         let written = names::parts(name).pop().unwrap_or_default();
-        let (name, part) = written_part(&written)?.unwrap_or((written, Vec::new()));
+        let (name, part) = written_part(&written, target)?.unwrap_or((written, Vec::new()));
         let column = target.column(&name)?;
         let is_same =
             |other: &Goal| other.column == column && (part.is_empty() || other.part.is_empty());

@@ -1,9 +1,9 @@
 //! Extensions that CREATE EXTENSION knows. What they add is built in.
 
 use sql_types::identifier::quoted;
-use sql_types::value::data_type::{element_of, oid};
+use sql_types::value::data_type::{builtins, element_of, oid};
 
-use super::{Catalog, Extension, PG_CATALOG};
+use super::{Catalog, Extension, PG_CATALOG, operator_classes};
 
 #[derive(Debug)]
 pub(crate) struct Known {
@@ -16,15 +16,18 @@ const fn known(name: &'static str, version: &'static str, comment: &'static str)
     Known { name, version, comment }
 }
 
-pub(crate) static KNOWN: [Known; 8] = [
+pub(crate) static KNOWN: [Known; 11] = [
     known("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
+    known("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     known("citext", "1.6", "data type for case-insensitive character strings"),
     known("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
+    known("ltree", "1.2", "data type for hierarchical tree-like structures"),
     known("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     known("pgcrypto", "1.3", "cryptographic functions"),
     known(PLPGSQL, "1.0", "PL/pgSQL procedural language"),
     known("unaccent", "1.1", "text search dictionary that removes accents"),
     known("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+    known("vector", "0.8.1", "vector data type and ivfflat and hnsw access methods"),
 ];
 
 /// Every database has it.
@@ -35,17 +38,21 @@ pub(crate) fn of_type(data_type: u32) -> Option<&'static str> {
     match element_of(data_type).unwrap_or(data_type) {
         oid::CITEXT => Some("citext"),
         oid::HSTORE => Some("hstore"),
+        oid::LTREE | oid::LQUERY | oid::LTXTQUERY => Some("ltree"),
+        oid::VECTOR | oid::HALFVEC => Some("vector"),
         _ => None,
     }
 }
 
+/// The types that an extension brings, without their arrays.
+pub(crate) fn types_of(extension: &str) -> impl Iterator<Item = u32> {
+    let plain = builtins().filter(|kind| kind.element == 0).map(|kind| kind.oid);
+    plain.filter(move |kind| of_type(*kind) == Some(extension))
+}
+
 /// The extension that brings an operator class.
 pub(crate) fn of_class(class: &str) -> Option<&'static str> {
-    match class {
-        "gin_trgm_ops" => Some("pg_trgm"),
-        "gin_hstore_ops" => Some("hstore"),
-        _ => None,
-    }
+    operator_classes::all().iter().find(|known| known.name == class)?.extension
 }
 
 impl Catalog {
@@ -71,6 +78,12 @@ impl Catalog {
 
     fn schema_of_class(&self, class: &str) -> u32 {
         let extension = of_class(class).and_then(|name| self.extension_named(name));
+        extension.map_or(PG_CATALOG, |extension| extension.schema)
+    }
+
+    /// The schema of a built-in type, which is that of its extension if it has one.
+    pub(crate) fn schema_of_builtin(&self, data_type: u32) -> u32 {
+        let extension = of_type(data_type).and_then(|name| self.extension_named(name));
         extension.map_or(PG_CATALOG, |extension| extension.schema)
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod search;
 mod server;
 mod session;
 mod shards;
+mod user_types;
 mod wanted;
 
 use std::sync::{Arc, LazyLock};
@@ -25,7 +26,7 @@ pub(crate) use self::wanted::{Wanted, key_columns};
 use super::databases::Databases;
 use super::index_methods;
 use super::system::{self, SystemRelation};
-use super::{Catalog, PG_CATALOG, PUBLIC, Relation, RelationKind};
+use super::{Catalog, PUBLIC, Relation, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -142,6 +143,7 @@ pub(crate) fn rows(
             }
         }
         "pg_type" => types(&catalog, &mut table),
+        "pg_range" => user_types::ranges(&catalog, &mut table),
         "pg_enum" => enum_labels(&catalog, &mut table),
         "pg_index" => constraints::indexes(&catalog, &mut table),
         "pg_constraint" => constraints::constraints(&catalog, &mut table),
@@ -160,7 +162,7 @@ pub(crate) fn rows(
         }
         name if name.starts_with("pg_ts_") => search::rows(&mut table),
         "pg_trigger" => functions::triggers(&catalog, &mut table),
-        "pg_opclass" => functions::operator_classes(&mut table),
+        "pg_opclass" => functions::operator_classes(&catalog, &mut table),
         "pg_collation" => functions::collations(&mut table),
         "pg_tablespace" => {
             for (oid, name) in [(1663, "pg_default"), (1664, "pg_global")] {
@@ -204,10 +206,11 @@ fn types(catalog: &Catalog, table: &mut Table) {
         if !table.wanted.has("oid", kind.oid) || !catalog.has_type(kind.oid) {
             continue;
         }
+        let element = data_type::element_of(kind.oid).unwrap_or(kind.oid);
         table.add(&[
             ("oid", number(kind.oid)),
             ("typname", Datum::text(&kind.name)),
-            ("typnamespace", number(PG_CATALOG)),
+            ("typnamespace", number(catalog.schema_of_builtin(kind.oid))),
             ("typowner", number(OWNER)),
             ("typlen", Datum::Int(i64::from(kind.size))),
             ("typbyval", Datum::Bool(kind.by_value)),
@@ -215,7 +218,7 @@ fn types(catalog: &Catalog, table: &mut Table) {
             ("typcategory", letter(kind.category)),
             ("typispreferred", Datum::Bool(kind.preferred)),
             ("typisdefined", Datum::Bool(true)),
-            ("typdelim", letter(',')),
+            ("typdelim", letter(data_type::delimiter(element).into())),
             ("typelem", number(kind.element)),
             ("typarray", number(kind.array)),
             ("typinput", number(kind.functions[0])),
@@ -237,6 +240,10 @@ fn types(catalog: &Catalog, table: &mut Table) {
 
 fn domain_types(catalog: &Catalog, table: &mut Table) {
     for domain in catalog.domains.values() {
+        if domain.is_range() {
+            user_types::range_type(domain, table);
+            continue;
+        }
         let base = data_type::builtin(domain.base.oid);
         let size = i64::from(domain.base.size());
         table.add(&[

@@ -4,10 +4,11 @@
 //! Not here: functions (`stored_calls`), and names in the queries of views (`bind::view_names`).
 
 use sql_types::value::cast::split_name;
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, oid};
 use sqlparser::tokenizer::Token;
 
 use super::Catalog;
+use super::extensions::of_type;
 use super::stored_calls::{folded, shown_calls, with_schemas_of};
 use super::stored_text::{Edit, edited, quoted_literal, string_in, tokens_of};
 
@@ -58,8 +59,9 @@ fn written(text: &str, catalog: &Catalog, after: &Catalog, search_path: &[String
             _ => return None,
         };
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let oid =
-            catalog.find_type(&parts, &home()).filter(|oid| catalog.enums.contains_key(oid))?;
+        let oid = catalog
+            .find_type(&parts, &home())
+            .filter(|kind| *kind >= oid::FIRST_USER || of_type(*kind).is_some())?;
         let text = format!("::{}", after.shown_type(DataType::plain(oid), search_path));
         Some(Edit { tokens: 2 * parts.len(), text })
     })

@@ -4,6 +4,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use sql_types::geometry::is_geometric;
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{
     self, DataType, builtin_by_name, display_name, element_of, oid, relation_of_rows, row_type,
@@ -125,11 +126,21 @@ impl Catalog {
         };
         // A parenthesis begins a modifier, unless it is a part of a quoted name.
         let user_type = |schema: u32| named(schema, whole).or_else(|| named(schema, name));
-        match rest.last() {
-            Some(&"pg_catalog") => builtin_by_name(name),
+        let of_user = || match rest.last() {
             Some(schema) => user_type(self.schema_named(schema)?),
-            None => builtin_by_name(name)
-                .or_else(|| self.searched(search_path).into_iter().find_map(user_type)),
+            None => self.searched(search_path).into_iter().find_map(user_type),
+        };
+        let is_created = |kind: &u32| {
+            let relation = relation_of_rows(*kind).and_then(|oid| self.relation(oid));
+            relation.is_none_or(|relation| relation.kind == RelationKind::Composite)
+        };
+        match builtin_by_name(name).filter(|kind| self.has_type(*kind)) {
+            // The type of an extension is found under any schema.
+            Some(kind) if super::extensions::of_type(kind).is_some() => Some(kind),
+            Some(_) if rest.last().is_some_and(|schema| *schema != "pg_catalog") => of_user(),
+            // A type that a user has named `point` before the built-in one existed keeps its name.
+            Some(kind) if is_geometric(kind) => of_user().filter(is_created).or(Some(kind)),
+            found => found.or_else(of_user),
         }
     }
 

@@ -90,6 +90,7 @@ impl Context {
         catalog::save(self.transaction()?, &before, &mut after)?;
         self.note_drops(&before, &after);
         self.known_catalog = Arc::new(after);
+        crate::ddl::follow_type_changes(self, &before)?;
         Ok(result)
     }
 

@@ -574,7 +574,7 @@ pub(super) fn alter_column(
         AlterColumnOperation::DropDefault => relation.columns[position].default = None,
         AlterColumnOperation::SetDataType { data_type: kind, using, .. } => {
             let (kind, domain) = Binder::new(context, Vec::new()).type_with_domain(kind)?;
-            create_table::refuse_unstorable(&relation.columns[position].name, kind)?;
+            create_table::refuse_unstorable(context, &relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
             super::identity::follow_type(catalog, &table.relation, position);

@@ -164,7 +164,7 @@ pub(super) fn add_column(
         Some(data_type) => (data_type, None),
         None => Binder::new(context, Vec::new()).type_with_domain(&definition.data_type)?,
     };
-    refuse_unstorable(&name, data_type)?;
+    refuse_unstorable(context, &name, data_type)?;
     let position = relation.columns.len();
     relation.columns.push(Column {
         domain,
@@ -190,13 +190,17 @@ pub(super) fn add_column(
     Ok(())
 }
 
-pub(super) fn refuse_unstorable(column: &str, data_type: DataType) -> Result<()> {
+pub(super) fn refuse_unstorable(
+    context: &mut Context,
+    column: &str,
+    data_type: DataType,
+) -> Result<()> {
     if builtin(data_type.oid).is_some_and(|found| found.kind == 'p') {
         let message = format!("column \"{column}\" has pseudo-type {}", display_name(data_type));
         return refuse(state::INVALID_TABLE_DEFINITION, message);
     }
     if relation_of_rows(element_of(data_type.oid).unwrap_or(data_type.oid)).is_some() {
-        return Err(Error::unsupported("A column with a composite type").into());
+        return super::user_types::require_level(context, "a column of a composite type");
     }
     Ok(())
 }

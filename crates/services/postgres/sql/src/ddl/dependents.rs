@@ -32,7 +32,8 @@ pub(super) struct Dependent {
     pub(super) shown: String,
 }
 
-fn find(catalog: &Catalog, uses: impl Fn(&str) -> bool) -> Vec<Dependent> {
+/// All whose text meets a condition.
+pub(super) fn find(catalog: &Catalog, uses: impl Fn(&str) -> bool) -> Vec<Dependent> {
     // As they were created.
     let mut found = Vec::new();
     for relation in catalog.relations.values() {

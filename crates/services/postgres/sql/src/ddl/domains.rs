@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
+use sql_types::value::range::{multirange_of, range_of};
 use sqlparser::ast::{Expr, Ident, ObjectName};
 
 use super::expression_text::Writer;
-use super::{drops, renames, skipping, target};
+use super::{renames, skipping, target, user_types};
 use crate::bind::{Binder, bind_over};
 use crate::catalog::{Catalog, Domain, DomainCheck, Relation};
 use crate::context::Context;
@@ -26,17 +27,8 @@ pub(super) fn create(context: &mut Context, create: &NewDomain) -> Result<()> {
         let (schema, name) = target(catalog, context, &create.name)?;
         refuse_if_taken(catalog, schema, &name)?;
         let oid = catalog.take_type_oid();
-        let mut domain = Domain {
-            oid,
-            schema,
-            name,
-            base,
-            parent,
-            not_null: create.not_null,
-            default,
-            checks: Vec::new(),
-            comment: None,
-        };
+        let plain = Domain::new(oid, schema, name, base);
+        let mut domain = Domain { parent, not_null: create.not_null, default, ..plain };
         for check in &create.checks {
             add_check(context, catalog, &mut domain, check)?;
         }
@@ -45,7 +37,24 @@ pub(super) fn create(context: &mut Context, create: &NewDomain) -> Result<()> {
     })
 }
 
-fn refuse_if_taken(catalog: &Catalog, schema: u32, name: &str) -> Result<()> {
+impl Domain {
+    /// One without conditions.
+    pub(super) fn new(oid: u32, schema: u32, name: String, base: DataType) -> Self {
+        Self {
+            oid,
+            schema,
+            name,
+            base,
+            parent: None,
+            not_null: false,
+            default: None,
+            checks: Vec::new(),
+            comment: None,
+        }
+    }
+}
+
+pub(super) fn refuse_if_taken(catalog: &Catalog, schema: u32, name: &str) -> Result<()> {
     let is_taken = catalog.domain_in(schema, name).is_some()
         || catalog.enum_in(schema, name).is_some()
         || catalog.relation_in(schema, name).is_some();
@@ -92,7 +101,7 @@ fn find(context: &Context, catalog: &Catalog, name: &ObjectName) -> Result<Arc<D
         let message = format!("type \"{}\" does not exist", parts.join("."));
         return refuse(state::UNDEFINED_OBJECT, message);
     };
-    match catalog.domains.get(&oid) {
+    match catalog.domains.get(&oid).filter(|domain| !domain.is_range()) {
         Some(domain) => Ok(domain.clone()),
         None => refuse(state::WRONG_OBJECT_TYPE, format!("{} is not a domain", parts.join("."))),
     }
@@ -175,6 +184,13 @@ fn tables_with(catalog: &Catalog, domain: u32) -> impl Iterator<Item = &Arc<Rela
 fn check_rows(context: &mut Context, domain: u32) -> Result<()> {
     let catalog = context.catalog()?;
     let tables: Vec<Arc<Relation>> = tables_with(&catalog, domain).cloned().collect();
+    let has_domain = |one: &Relation| tables.iter().any(|table| table.oid == one.oid);
+    if let Some((table, place)) = user_types::stored_columns(&catalog, has_domain).next() {
+        let name = &catalog.domains[&domain].name;
+        let column = format!("{}.{}", table.name, table.columns[place].name);
+        let message = format!("cannot alter type \"{name}\" because column \"{column}\" uses it");
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
     for table in tables.iter().filter(|table| table.is_table()) {
         super::rebuild::check_domains(context, table)?;
     }
@@ -198,37 +214,26 @@ pub(super) fn drop(
                 }
                 found => found?,
             };
-            drop_one(catalog, &domain, cascade)?;
+            drop_one(context, catalog, &domain, cascade)?;
         }
         Ok(())
     })
 }
 
-pub(super) fn drop_one(catalog: &mut Catalog, domain: &Domain, cascade: bool) -> Result<()> {
-    let users = users(catalog, domain);
-    if !users.is_empty() {
-        if cascade {
-            return Err(Error::unsupported("DROP DOMAIN … CASCADE").into());
-        }
-        return Err(drops::still_needed(&format!("type {}", domain.name), users.join("\n")));
-    }
-    catalog.domains.remove(&domain.oid);
-    Ok(())
-}
-
-/// What depends on a domain, each in a sentence.
-fn users(catalog: &Catalog, domain: &Domain) -> Vec<String> {
+/// Drops a domain, or a range type with its multirange.
+pub(super) fn drop_one(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    domain: &Domain,
+    cascade: bool,
+) -> Result<()> {
     let what = format!("type {}", domain.name);
-    let mut users = Vec::new();
-    for other in catalog.domains.values().filter(|other| other.parent == Some(domain.oid)) {
-        users.push(format!("type {} depends on {what}", other.name));
-        users.extend(self::users(catalog, other));
+    if let Some(range) = range_of(domain.oid).and_then(|oid| catalog.domains.get(&oid)) {
+        let message = format!("cannot drop {what} because type {} requires it", range.name);
+        return refuse(state::DEPENDENT_OBJECTS, message);
     }
-    for table in catalog.relations.values() {
-        let columns = table.live_columns().filter(|(_, column)| column.domain == Some(domain.oid));
-        users.extend(columns.map(|(_, column)| {
-            format!("column {} of table {} depends on {what}", column.name, table.name)
-        }));
-    }
-    users
+    let types: Vec<u32> = multirange_of(domain.oid).into_iter().chain([domain.oid]).collect();
+    user_types::drop_users(context, catalog, &types, &what, cascade)?;
+    catalog.domains.retain(|oid, _| !types.contains(oid));
+    Ok(())
 }

@@ -179,6 +179,9 @@ pub(super) fn drop_relations(
         };
         referring.retain(|(table, _)| !relations.iter().any(|other| other.oid == table.oid));
         let what = shown(context, catalog, relation);
+        super::user_types::drop_users_of_rows(
+            context, catalog, relation, relations, &what, cascade,
+        )?;
         let constraint = |(table, constraint): &(Arc<Relation>, Constraint)| {
             let name = format!("constraint {} on table {}", constraint.name, table.name);
             (name, what.clone())
@@ -540,8 +543,9 @@ fn drop_schema(
     let what = format!("schema {name}");
     let dependents: Vec<_> = dependents.into_iter().map(|object| (object, what.clone())).collect();
     settle_dependents(context, &what, &dependents, cascade)?;
-    catalog.extensions.retain(|_, extension| extension.schema != oid);
     drop_relations(context, catalog, &inside, true)?;
+    super::user_types::drop_users_of_schema(context, catalog, oid)?;
+    catalog.extensions.retain(|_, extension| extension.schema != oid);
     // What else uses them goes, too.
     for routine in &routines {
         drop_routine(context, catalog, routine, true)?;
@@ -572,25 +576,14 @@ fn drop_type(
         return drop_relations(context, catalog, &[relation], cascade);
     }
     if let Some(domain) = found.and_then(|oid| catalog.domains.get(&oid)).cloned() {
-        return super::domains::drop_one(catalog, &domain, cascade);
+        return super::domains::drop_one(context, catalog, &domain, cascade);
     }
     let Some(oid) = found.filter(|oid| catalog.enums.contains_key(oid)) else {
         let message = format!("type \"{}\" does not exist", parts.join("."));
         return refuse(state::UNDEFINED_OBJECT, message);
     };
-    let columns = catalog
-        .relations
-        .values()
-        .flat_map(|table| table.live_columns().map(move |(_, column)| (table, column)));
-    let mut users = columns.filter(|(_, column)| [oid, oid + 1].contains(&column.data_type.oid));
-    if let Some((table, column)) = users.next() {
-        let what = format!("type {}", parts.join("."));
-        let detail = format!("column {} of table {} depends on {what}", column.name, table.name);
-        if cascade {
-            return Err(Error::unsupported("DROP TYPE … CASCADE").into());
-        }
-        return Err(still_needed(&what, detail));
-    }
+    let what = format!("type {}", parts.join("."));
+    super::user_types::drop_users(context, catalog, &[oid], &what, cascade)?;
     catalog.enums.remove(&oid);
     Ok(())
 }

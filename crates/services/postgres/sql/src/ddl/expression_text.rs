@@ -9,6 +9,7 @@ use sql_types::value::bits;
 use sql_types::value::data_type::{DataType, builtin, builtin_by_name, oid};
 use sql_types::value::date_style::DateStyle;
 use sql_types::value::text_form::{Forms, Style, input, to_text};
+use sql_types::vector::is_vector;
 use sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, Expr as Ast, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, InTarget, TypedString, UnaryOperator, Value,
@@ -218,6 +219,15 @@ impl<'a> Writer<'a> {
     fn written_type(&self, data_type: &sqlparser::ast::DataType) -> String {
         let kind = match data_type {
             sqlparser::ast::DataType::Bit(None) => return "bit(1)".to_owned(),
+            sqlparser::ast::DataType::Custom(name, modifiers)
+                if !modifiers.is_empty()
+                    && parts(name)
+                        .last()
+                        .and_then(|it| builtin_by_name(it))
+                        .is_some_and(is_vector) =>
+            {
+                return data_type.to_string().to_lowercase();
+            }
             // Capitals within quotes count.
             sqlparser::ast::DataType::Custom(name, _) => {
                 parts(name).iter().map(|part| quoted(part)).collect::<Vec<_>>().join(".")
@@ -272,6 +282,7 @@ impl<'a> Writer<'a> {
         });
         let arguments = arguments.collect::<Vec<_>>().join(", ");
         match name.as_str() {
+            "normalize" if !is_own => (format!("NORMALIZE({arguments})"), Some(DataType::TEXT)),
             // These are no functions, but expressions of their own.
             name if has_one_type => (format!("{}({arguments})", name.to_uppercase()), common),
             _ => {

@@ -4,8 +4,8 @@ use sql_types::error::{Error, state};
 use sqlparser::ast::{CreateExtension, DropExtension, Ident, ObjectName, ReferentialAction};
 
 use super::drops::still_needed;
-use super::skipping;
-use crate::catalog::extensions::{KNOWN, PLPGSQL, find, installed};
+use super::{skipping, user_types};
+use crate::catalog::extensions::{KNOWN, PLPGSQL, find, installed, types_of};
 use crate::catalog::{Catalog, Extension, PUBLIC};
 use crate::context::Context;
 use crate::names::{folded, parts};
@@ -29,6 +29,9 @@ pub(super) fn create(context: &mut Context, create: &CreateExtension) -> Result<
                 .hint(format!("Available are {names}."))
                 .into());
         };
+        if ["btree_gist", "ltree", "vector"].contains(&known.name) {
+            user_types::require_level(context, &format!("extension \"{name}\""))?;
+        }
         let schema = match &create.schema {
             Some(schema) => {
                 let schema = folded(schema);
@@ -79,18 +82,8 @@ fn drop_one(
         }
         return Err(missing(&name).into());
     };
-    let uses = |kind: u32| crate::catalog::extensions::of_type(kind) == Some(&name);
-    let users = catalog.relations.values().find_map(|relation| {
-        let mut columns = relation.live_columns();
-        let column = columns.find(|(_, column)| uses(column.data_type.oid))?.1;
-        Some(format!("column {} of table {} depends on type {name}", column.name, relation.name))
-    });
-    if let Some(detail) = users {
-        if cascade {
-            return Err(Error::unsupported("DROP EXTENSION … CASCADE of a column").into());
-        }
-        return Err(still_needed(&format!("extension {name}"), detail));
-    }
+    let types: Vec<u32> = types_of(&name).collect();
+    user_types::drop_users(context, catalog, &types, &format!("extension {name}"), cascade)?;
     if let Some(index) = super::inverted::needing(catalog, &name) {
         if cascade {
             return Err(Error::unsupported("DROP EXTENSION … CASCADE of an index").into());

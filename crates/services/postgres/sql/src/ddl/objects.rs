@@ -10,14 +10,13 @@ use sqlparser::ast::{
 };
 
 use super::create_table::storage_options;
-use super::{any_target, dependents, find_in, renames, skipping, target};
+use super::{any_target, dependents, find_in, renames, skipping, target, user_types};
 use crate::bind::{Binder, column_of, refuse_wrong_check, relations_of_view, view_text};
 use crate::catalog::stored_text::printed;
 use crate::catalog::{Catalog, Column, Enum, Label, Relation, RelationKind, Schema};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
-use crate::parser::routine::AttributeChange;
 use crate::temporary;
 
 /// Distance between the labels of a new enum, so that others fit between them.
@@ -142,6 +141,12 @@ pub(super) fn refuse_reserved(name: &str) -> Result<()> {
     Err(Error::new(state::RESERVED_NAME, message).detail(detail).into())
 }
 
+fn is_type_taken(catalog: &Catalog, schema: u32, name: &str) -> bool {
+    catalog.enum_in(schema, name).is_some()
+        || catalog.is_taken(schema, name)
+        || catalog.domain_in(schema, name).is_some_and(|found| found.is_range())
+}
+
 pub(super) fn create_type(
     context: &mut Context,
     name: &ObjectName,
@@ -152,11 +157,14 @@ pub(super) fn create_type(
         Some(UserDefinedTypeRepresentation::Composite { attributes }) => {
             return create_composite(context, name, attributes);
         }
-        _ => return Err(Error::unsupported("A type that is neither enum nor composite").into()),
+        Some(UserDefinedTypeRepresentation::Range { options }) => {
+            return user_types::create_range(context, name, options);
+        }
+        _ => return Err(Error::unsupported("A base type or shell type").into()),
     };
     context.change_catalog(|context, catalog| {
         let (schema, name) = target(catalog, context, name)?;
-        if catalog.enum_in(schema, &name).is_some() || catalog.is_taken(schema, &name) {
+        if is_type_taken(catalog, schema, &name) {
             return refuse(state::DUPLICATE_OBJECT, format!("type \"{name}\" already exists"));
         }
         let oid = catalog.take_type_oid();
@@ -173,7 +181,11 @@ pub(super) fn create_type(
     })
 }
 
-fn attribute(context: &mut Context, name: &Ident, kind: &DataTypeName) -> Result<Column> {
+pub(super) fn attribute(
+    context: &mut Context,
+    name: &Ident,
+    kind: &DataTypeName,
+) -> Result<Column> {
     let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(kind)?;
     Ok(Column { domain, ..Column::new(folded(name), data_type) })
 }
@@ -189,7 +201,7 @@ fn create_composite(
     refuse_equal_names(&columns)?;
     context.change_catalog(|context, catalog| {
         let (schema, name) = target(catalog, context, name)?;
-        if catalog.enum_in(schema, &name).is_some() || catalog.is_taken(schema, &name) {
+        if is_type_taken(catalog, schema, &name) {
             return refuse(state::DUPLICATE_OBJECT, format!("type \"{name}\" already exists"));
         }
         let oid = catalog.take_oid();
@@ -197,39 +209,6 @@ fn create_composite(
             columns,
             ..Relation::new(oid, schema, name, RelationKind::Composite)
         });
-        Ok(())
-    })
-}
-
-pub(super) fn alter_composite(
-    context: &mut Context,
-    name: &ObjectName,
-    changes: &[AttributeChange],
-) -> Result<()> {
-    let relation = super::find_table(context, name)?;
-    if relation.kind != RelationKind::Composite {
-        let message = format!("\"{}\" is not a composite type", relation.name);
-        return refuse(state::WRONG_OBJECT_TYPE, message);
-    }
-    let mut after = (*relation).clone();
-    for change in changes {
-        match change {
-            AttributeChange::Add(name, kind) => {
-                after.columns.push(attribute(context, name, kind)?);
-            }
-            AttributeChange::Drop(name) => {
-                let place = column_of(&after, &folded(name))?;
-                after.columns.remove(place);
-            }
-            AttributeChange::Alter(name, kind) => {
-                let place = column_of(&after, &folded(name))?;
-                after.columns[place] = attribute(context, name, kind)?;
-            }
-        }
-    }
-    refuse_equal_names(&after.columns)?;
-    context.change_catalog(|_, catalog| {
-        catalog.put_relation(after);
         Ok(())
     })
 }
@@ -251,6 +230,10 @@ fn free_label(catalog: &Catalog, entry: &mut Enum, name: &str) -> Result<()> {
 }
 
 pub(super) fn alter_type(context: &mut Context, alter: &AlterType) -> Result<()> {
+    if user_types::rename(context, alter)? { Ok(()) } else { alter_enum(context, alter) }
+}
+
+fn alter_enum(context: &mut Context, alter: &AlterType) -> Result<()> {
     context.change_catalog(|context, catalog| {
         let parts = parts(&alter.name);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -385,6 +368,7 @@ pub(super) fn comment(
             catalog.schemas.entry(oid).and_modify(|schema| schema.comment = comment);
             Ok(())
         }),
+        CommentObject::Type | CommentObject::Domain => user_types::comment(context, name, comment),
         CommentObject::Extension => super::extensions::comment(context, name, comment),
         CommentObject::Database | CommentObject::Role => Ok(()),
         other => Err(Error::unsupported(format!("COMMENT ON {other}")).into()),

@@ -33,7 +33,7 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
             Datum::Bool(value) => Datum::Bool(!value),
             _ => Datum::Null,
         },
-        Expr::IsNull(value) => Datum::Bool(is_null(&evaluate(value, row, context)?)),
+        Expr::IsNull(value) => Datum::Bool(evaluate(value, row, context)?.is_null()),
         Expr::Compare { comparison, left, right } => {
             let left = operand(left, row, context)?;
             if left.is_null() {
@@ -162,14 +162,6 @@ pub(crate) fn is_true(condition: &Expr, row: &[Datum], context: &mut Context) ->
         }
     }
     Ok(true)
-}
-
-/// A record of NULLs only is NULL, too.
-fn is_null(value: &Datum) -> bool {
-    match value {
-        Datum::Record(record) => record.values.iter().all(Datum::is_null),
-        value => value.is_null(),
-    }
 }
 
 /// AND and OR: the first value that decides ends it; NULL leaves it open.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use rows::Span;
+use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
 use transactions::{Check, Direction, Pieces};
@@ -366,6 +367,11 @@ fn stored_columns(
         let missing = column.missing.as_deref().filter(|_| is_used(row.len()));
         let missing = missing.map(decode_row).transpose()?;
         row.push(missing.and_then(|mut values| values.pop()).unwrap_or_default());
+    }
+    for (value, column) in row.iter_mut().zip(&table.columns) {
+        if matches!(value, Datum::Record(_) | Datum::Array(_)) {
+            name_fields(value, column.data_type.oid, &*context.known_catalog);
+        }
     }
     Ok(row)
 }

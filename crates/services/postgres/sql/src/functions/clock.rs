@@ -1,11 +1,14 @@
 //! Functions that read the session's clocks or wait, and its random numbers, which follow from it.
 
 use sql_types::error::state;
-use sql_types::value::data_type::oid::*;
+use sql_types::value::data_type::{DataType, oid::*};
+use sql_types::value::date_style::DateStyle;
 use sql_types::value::datum::Datum;
+use sql_types::value::text_form::{Forms, Style, to_text};
 
 use super::{Function, function};
-use crate::outcome::refuse;
+use crate::context::Context;
+use crate::outcome::{Result, refuse};
 
 /// What a statement burns in a microsecond, at most.
 const UNITS_PER_MICRO: usize = 16;
@@ -19,9 +22,20 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::Int(c.now + i64::try_from(worked).unwrap_or(0)))
     })
     .volatile(),
-    function("pg_sleep", &[FLOAT8], VOID, |c, a, _| {
-        c.sleep((a[0].as_float() * 1e6).clamp(0.0, 1e15) as u64)?;
-        Ok(Datum::text(""))
+    function("timeofday", &[], TEXT, |c, _, _| {
+        let style = Style { date_style: DateStyle::Postgres, ..Style::clone(&c.settings.style) };
+        let forms = Forms { style: &style, ..c.forms() };
+        Ok(Datum::text(to_text(&Datum::Int(c.now), DataType::plain(TIMESTAMPTZ), &forms)))
+    })
+    .volatile(),
+    function("pg_sleep", &[FLOAT8], VOID, |c, a, _| sleep(c, a[0].as_float() * 1e6)).volatile(),
+    function("pg_sleep_for", &[INTERVAL], VOID, |c, a, _| match &a[0] {
+        Datum::Interval(interval) => sleep(c, interval.length() as f64),
+        _ => Ok(Datum::Null),
+    })
+    .volatile(),
+    function("pg_sleep_until", &[TIMESTAMPTZ], VOID, |c, a, _| {
+        sleep(c, a[0].as_float() - c.now as f64)
     })
     .volatile(),
     function("pg_export_snapshot", &[], TEXT, |c, _, _| Ok(Datum::text(c.export_snapshot()?)))
@@ -38,3 +52,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .volatile(),
 ];
+
+fn sleep(context: &mut Context, micros: f64) -> Result<Datum> {
+    context.sleep(micros.clamp(0.0, 1e15) as u64)?;
+    Ok(Datum::text(""))
+}

@@ -1,6 +1,6 @@
 //! Functions of pgcrypto: digests, passwords, and encryption with one key.
-//!
-//! Random bytes are missing: the session's numbers do not serve secrets. A salt need not be one.
+
+pub(super) mod openpgp;
 
 use aes::cipher::{Block, BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256};
@@ -46,7 +46,19 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("decrypt_iv", &[BYTEA, BYTEA, BYTEA, TEXT], BYTEA, |c, a, _| {
         cipher(c, a, &bytes(&a[2]), a[3].as_text(), false)
     }),
+    function("gen_random_bytes", &[INT4], BYTEA, |c, a, _| {
+        let Some(count @ 1..=RANDOM_BYTES) = a[0].as_int() else {
+            return refuse(state::EXTERNAL_ROUTINE, "Length not in range");
+        };
+        c.burn(count as usize / BLOCK)?;
+        let random = std::iter::repeat_with(|| c.secrets.draw()).flatten();
+        Ok(Datum::Bytes(random.take(count as usize).collect()))
+    })
+    .volatile(),
 ];
+
+/// The most that one call returns, as in pgcrypto.
+const RANDOM_BYTES: i64 = 1024;
 
 /// `None` if the algorithm is not known.
 fn hash(data: &[u8], algorithm: &str) -> Result<Option<Vec<u8>>> {

@@ -1,14 +1,17 @@
 //! Domains: how a value is checked that becomes one of a domain.
 
 use sql_types::error::{Error, state};
+use sql_types::functions::operator::elements;
+use sql_types::limits::STORED_DEPTH;
+use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sqlparser::tokenizer::Token;
 
 use super::{Function, function};
 use crate::bind::bind_over;
-use crate::catalog::Domain;
 use crate::catalog::stored_text::{Edit, edited};
+use crate::catalog::{Column, Domain};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
@@ -50,15 +53,38 @@ pub(crate) fn with_value(condition: &str) -> String {
 }
 
 /// What the values of a domain have to meet, the rules of those that it was made of first.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DomainRules {
     name: String,
     schema: String,
     not_null: bool,
     checks: Vec<(String, Expr)>,
+    /// For the fields of a composite value, or of the elements of an array of such.
+    fields: Vec<(usize, Self)>,
 }
 
 impl DomainRules {
+    /// The rules of a column's domain and of those within its type. `None` if there are none.
+    pub(crate) fn of_column(context: &mut Context, column: &Column) -> Result<Option<Self>> {
+        Self::within(context, column, STORED_DEPTH)
+    }
+
+    fn within(context: &mut Context, column: &Column, depth: usize) -> Result<Option<Self>> {
+        let mut rules = column.domain.map(|domain| Self::of(context, domain)).transpose()?;
+        if let Some(oid) = relation_within(column.data_type.oid).filter(|_| depth > 0)
+            && let Some(composite) = context.catalog()?.relation(oid)
+        {
+            context.note_resolved(oid);
+            context.burn(composite.columns.len())?;
+            for (position, (_, field)) in composite.live_columns().enumerate() {
+                if let Some(inner) = Self::within(context, field, depth - 1)? {
+                    rules.get_or_insert_default().fields.push((position, inner));
+                }
+            }
+        }
+        Ok(rules)
+    }
+
     pub(crate) fn of(context: &mut Context, domain: u32) -> Result<Self> {
         let catalog = context.catalog()?;
         let mut chain: Vec<&Domain> = catalog.domain_chain(domain).map(|one| &**one).collect();
@@ -77,10 +103,17 @@ impl DomainRules {
                 checks.push((check.name.clone(), condition));
             }
         }
-        Ok(Self { name, schema: schema.unwrap_or_default(), not_null, checks })
+        Ok(Self { name, schema: schema.unwrap_or_default(), not_null, checks, fields: Vec::new() })
     }
 
     pub(crate) fn check(&self, value: &Datum, context: &mut Context) -> Result<()> {
+        for (position, rules) in &self.fields {
+            for record in elements(value).iter().chain([value]) {
+                if let Datum::Record(record) = record {
+                    rules.check(record.values.get(*position).unwrap_or(&Datum::Null), context)?;
+                }
+            }
+        }
         let Self { name, schema, .. } = self;
         if self.not_null && value.is_null() {
             let message = format!("domain {name} does not allow null values");

@@ -1,9 +1,8 @@
 //! Functions that tell about the session, the server and the catalog.
 
-use bytes::Bytes;
 use sql_types::error::{Error, state};
 use sql_types::value::cast::split_name;
-use sql_types::value::data_type::{DataType, oid::*};
+use sql_types::value::data_type::{DataType, oid::*, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
 
@@ -16,7 +15,6 @@ use crate::catalog::relation_rows::DATABASE_OWNER;
 use crate::catalog::stored_names::shown_from;
 use crate::catalog::stored_text::with_standard_strings;
 use crate::context::Context;
-use crate::locks::Strength;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Signature;
 use crate::settings::SERVER_VERSION;
@@ -184,9 +182,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::Int(i64::from(found.unwrap_or(0))))
     })
     .stable(),
-    function("pg_size_pretty", &[INT8], TEXT, |_, a, _| {
-        Ok(Datum::text(pretty_size(a[0].as_int().unwrap_or(0))))
-    }),
     function("pg_tablespace_location", &[OID], TEXT, |_, _, _| Ok(Datum::text(""))).stable(),
     function("pg_column_is_updatable", &[REGCLASS, INT2, BOOL], BOOL, |_, _, _| {
         Ok(Datum::Bool(true))
@@ -211,46 +206,23 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("uuid_in", &[CSTRING], UUID, |c, a, s| {
         Ok(sql_types::value::text_form::input(a[0].as_text(), s.result, &c.forms())?)
     }),
-    function("pg_advisory_lock", &[INT8], VOID, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, true, true)
+    function("to_regnamespace", &[TEXT], REGNAMESPACE, object_named).stable(),
+    function("to_regproc", &[TEXT], REGPROC, object_named).stable(),
+    function("to_regprocedure", &[TEXT], REGPROCEDURE, object_named).stable(),
+    function("getdatabaseencoding", &[], NAME, |_, _, _| Ok(Datum::text("UTF8"))).stable(),
+    function("pg_client_encoding", &[], NAME, |c, _, _| {
+        setting(c, &Datum::text("client_encoding"), false)
     })
-    .volatile(),
-    function("pg_advisory_lock", &[INT4, INT4], VOID, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, true, true)
+    .stable(),
+    function("inet_client_addr", &[], INET, |c, _, s| match client(c) {
+        Some(client) => Ok(input(&client.ip().to_string(), s.result, &c.forms())?),
+        None => Ok(Datum::Null),
     })
-    .volatile(),
-    function("pg_advisory_lock_shared", &[INT8], VOID, |c, a, _| {
-        advisory(c, a, Strength::Shared, true, true)
+    .stable(),
+    function("inet_client_port", &[], INT4, |c, _, _| {
+        Ok(client(c).map_or(Datum::Null, |client| Datum::Int(client.port().into())))
     })
-    .volatile(),
-    function("pg_advisory_xact_lock", &[INT8], VOID, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, true, false)
-    })
-    .volatile(),
-    function("pg_advisory_xact_lock", &[INT4, INT4], VOID, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, true, false)
-    })
-    .volatile(),
-    function("pg_try_advisory_lock", &[INT8], BOOL, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, false, true)
-    })
-    .volatile(),
-    function("pg_try_advisory_lock", &[INT4, INT4], BOOL, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, false, true)
-    })
-    .volatile(),
-    function("pg_try_advisory_xact_lock", &[INT8], BOOL, |c, a, _| {
-        advisory(c, a, Strength::Exclusive, false, false)
-    })
-    .volatile(),
-    function("pg_advisory_unlock", &[INT8], BOOL, |c, a, _| unlock(c, a)).volatile(),
-    function("pg_advisory_unlock", &[INT4, INT4], BOOL, |c, a, _| unlock(c, a)).volatile(),
-    function("pg_advisory_unlock_shared", &[INT8], BOOL, |c, a, _| unlock(c, a)).volatile(),
-    function("pg_advisory_unlock_all", &[], VOID, |c, _, _| {
-        c.unlock_all_advisory();
-        Ok(Datum::text(""))
-    })
-    .volatile(),
+    .stable(),
 ];
 
 pub(super) fn random_uuid(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
@@ -383,12 +355,14 @@ fn view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> 
 /// The comment on an object, or on one of its columns.
 fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datum> {
     let catalog = context.catalog()?;
-    let oid = number(value);
+    let oid = relation_of_rows(number(value)).unwrap_or(number(value));
     let comment = match (catalog.relation(oid), usize::try_from(column)) {
         (Some(relation), Ok(0)) => relation.comment.clone(),
         (Some(relation), Ok(column)) => {
             relation.columns.get(column - 1).and_then(|column| column.comment.clone())
         }
+        _ if catalog.enums.contains_key(&oid) => catalog.enums[&oid].comment.clone(),
+        _ if catalog.domains.contains_key(&oid) => catalog.domains[&oid].comment.clone(),
         _ if catalog.routines.contains_key(&oid) => {
             catalog.routines.get(&oid).and_then(|routine| routine.comment.clone())
         }
@@ -404,46 +378,12 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
     Ok(comment.map_or(Datum::Null, Datum::text))
 }
 
-fn pretty_size(bytes: i64) -> String {
-    let (mut size, units) = (bytes, ["bytes", "kB", "MB", "GB", "TB"]);
-    for unit in units {
-        if size.abs() < 10_240 || unit == "TB" {
-            return format!("{size} {unit}");
-        }
-        size = (size + 512) / 1024;
-    }
-    format!("{bytes} bytes")
+/// As a cast to the type of the result, but NULL if the name finds nothing.
+fn object_named(context: &mut Context, name: &[Datum], signature: &Signature) -> Result<Datum> {
+    context.catalog()?;
+    Ok(input(name[0].as_text(), signature.result, &context.forms()).unwrap_or_default())
 }
 
-/// Advisory locks share the table with row locks, under keys that no row has.
-fn advisory_key(context: &Context, arguments: &[Datum]) -> Bytes {
-    let mut key = vec![0; 4];
-    key.extend_from_slice(context.database.as_bytes());
-    for value in arguments {
-        key.push(0);
-        key.extend_from_slice(&value.as_int().unwrap_or(0).to_be_bytes());
-    }
-    key.into()
-}
-
-fn advisory(
-    context: &mut Context,
-    arguments: &[Datum],
-    strength: Strength,
-    waits: bool,
-    session: bool,
-) -> Result<Datum> {
-    let key = advisory_key(context, arguments);
-    let taken = context.lock_advisory(&key, strength, waits, session)?;
-    Ok(if waits { Datum::text("") } else { Datum::Bool(taken) })
-}
-
-fn unlock(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    let key = advisory_key(context, arguments);
-    let had = context.unlock_advisory(&key);
-    if !had {
-        let message = "you don't own a lock of type ExclusiveLock";
-        context.notice("WARNING", Error::new(state::WARNING, message));
-    }
-    Ok(Datum::Bool(had))
+fn client(context: &Context) -> Option<std::net::SocketAddr> {
+    context.activity().into_iter().find(|session| session.process_id == context.process_id)?.client
 }

@@ -18,6 +18,7 @@ use sql_types::search::vector::{self, Builder, Position, lexemes, read_weight};
 use sql_types::search::{self, json_texts, tokens};
 use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::{Datum, Record};
+use sql_types::value::json_text;
 
 use super::{Function, function};
 use crate::context::Context;
@@ -81,7 +82,17 @@ pub(super) static FUNCTIONS: &[Function] = &[
     }),
     function("@>", &[TSQUERY, TSQUERY], BOOL, |_, a, _| Ok(Datum::Bool(includes(&a[0], &a[1])))),
     function("<@", &[TSQUERY, TSQUERY], BOOL, |_, a, _| Ok(Datum::Bool(includes(&a[1], &a[0])))),
+    function("ts_rewrite", &[TSQUERY, TSQUERY, TSQUERY], TSQUERY, |c, a, _| {
+        let [Some(whole), Some(target), substitute] = [0, 1, 2].map(|at| query::read(&a[at]))
+        else {
+            return Ok(a[0].clone());
+        };
+        let rewritten = search::rewrite::rewrite(whole, target, substitute.as_ref(), &mut c.work)?;
+        Ok(query::to_datum(rewritten.as_ref())?)
+    }),
     // Searching.
+    function("@@@", &[TSVECTOR, TSQUERY], BOOL, |c, a, _| found(c, &a[0], &a[1])),
+    function("@@@", &[TSQUERY, TSVECTOR], BOOL, |c, a, _| found(c, &a[1], &a[0])),
     function("@@", &[TSVECTOR, TSQUERY], BOOL, |c, a, _| found(c, &a[0], &a[1])),
     function("@@", &[TSQUERY, TSVECTOR], BOOL, |c, a, _| found(c, &a[1], &a[0])),
     function("@@", &[TEXT, TSQUERY], BOOL, |c, a, _| {
@@ -129,6 +140,15 @@ pub(super) static FUNCTIONS: &[Function] = &[
         json_headline(c, Some(&a[0]), &a[1..])
     }),
     function("ts_headline", &[REGCONFIG, JSONB, TSQUERY, TEXT], JSONB, |c, a, _| {
+        json_headline(c, Some(&a[0]), &a[1..])
+    }),
+    function("ts_headline", &[JSON, TSQUERY], JSON, |c, a, _| json_headline(c, None, a)).stable(),
+    function("ts_headline", &[JSON, TSQUERY, TEXT], JSON, |c, a, _| json_headline(c, None, a))
+        .stable(),
+    function("ts_headline", &[REGCONFIG, JSON, TSQUERY], JSON, |c, a, _| {
+        json_headline(c, Some(&a[0]), &a[1..])
+    }),
+    function("ts_headline", &[REGCONFIG, JSON, TSQUERY, TEXT], JSON, |c, a, _| {
         json_headline(c, Some(&a[0]), &a[1..])
     }),
     // Vectors.
@@ -396,10 +416,13 @@ fn json_headline(
     let options = Options::parse(arguments.get(2).map_or("", Datum::as_text))?;
     let query = query::read(&arguments[1]);
     let mut burn = |steps| context.work.burn(steps);
-    let changed = json_texts::changed(&*document(&arguments[0])?, &mut |text| {
-        headline(text, configuration, query.as_ref(), &options, &mut burn)
-    })?;
-    Ok(Datum::Json(Arc::new(changed)))
+    let mut change =
+        |text: &str| headline(text, configuration, query.as_ref(), &options, &mut burn);
+    let json = document(&arguments[0])?;
+    Ok(match &arguments[0] {
+        Datum::Text(text) => Datum::text(json_text::with_strings(text, &mut change)?),
+        _ => Datum::Json(Arc::new(json_texts::changed(&json, &mut change)?)),
+    })
 }
 
 /// Changes the positions of each lexeme.

@@ -3,8 +3,11 @@
 
 use std::sync::Arc;
 
-use sql_types::value::data_type::oid::{ANY, INT8, REGCLASS, TEXT};
+use sql_types::error::{Error, state};
+use sql_types::value::cast::integer_out_of_range;
+use sql_types::value::data_type::oid::{ANY, INT8, NUMERIC, REGCLASS, TEXT};
 use sql_types::value::datum::Datum;
+use sql_types::value::numeric::Numeric;
 
 use super::{Function, function};
 use crate::catalog::Relation;
@@ -50,6 +53,9 @@ pub(super) static FUNCTIONS: &[Function] = &[
         sum(c, storages)
     })
     .stable(),
+    function("pg_size_pretty", &[INT8], TEXT, |_, a, _| pretty(a[0].as_numeric())),
+    function("pg_size_pretty", &[NUMERIC], TEXT, |_, a, _| pretty(a[0].as_numeric())),
+    function("pg_size_bytes", &[TEXT], INT8, |_, a, _| bytes_in(a[0].as_text())),
 ];
 
 /// The table with this number, or the one with this index, and the storage of the index.
@@ -89,4 +95,28 @@ fn sum(context: &mut Context, storages: impl IntoIterator<Item = u32>) -> Result
         bytes += transaction.count(storage)?.bytes;
     }
     Ok(Datum::Int(i64::try_from(bytes).unwrap_or(i64::MAX)))
+}
+
+const UNITS: [&str; 6] = ["bytes", "kB", "MB", "GB", "TB", "PB"];
+
+fn pretty(bytes: Numeric) -> Result<Datum> {
+    let (mut size, mut unit) = (bytes.clone(), 0);
+    while size.absolute() >= Numeric::from(10_240_i64) && unit + 1 < UNITS.len() {
+        unit += 1;
+        let halves = bytes.divide_whole(&Numeric::from(1_i64 << (10 * unit - 1)))?;
+        size = halves.divide(&Numeric::from(2_i64))?.round(0)?;
+    }
+    Ok(Datum::text(format!("{size} {}", UNITS[unit])))
+}
+
+fn bytes_in(text: &str) -> Result<Datum> {
+    let invalid =
+        || Error::new(state::INVALID_PARAMETER_VALUE, format!("invalid size: \"{text}\""));
+    let number = text.trim().trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let name = &text.trim()[number.len()..];
+    let size = Numeric::parse(number.trim()).ok_or_else(invalid)??;
+    let unit = UNITS.iter().position(|unit| name.is_empty() || unit.eq_ignore_ascii_case(name));
+    let unit = unit.ok_or_else(|| invalid().detail(format!("Invalid size unit: \"{name}\".")))?;
+    let bytes = size.multiply(&Numeric::from(1_i64 << (10 * unit)))?.to_integer();
+    Ok(Datum::Int(bytes.ok_or_else(|| integer_out_of_range(INT8))?))
 }

@@ -33,12 +33,14 @@ pub(super) fn name_lists(tokens: &mut Vec<TokenWithSpan>) {
 }
 
 pub(super) fn name_parts(tokens: &mut Vec<TokenWithSpan>) {
-    if !tokens.iter().any(|token| token.token == Token::LBracket) {
+    if !tokens.iter().any(|token| matches!(token.token, Token::LBracket | Token::Period)) {
         return;
     }
-    let mut at = 0;
+    let (mut at, mut updates) = (0, false);
     while at < tokens.len() {
-        if words_at(tokens, at, &["set"]) {
+        // Other statements set parameters, whose names can have dots.
+        updates |= words_at(tokens, at, &["update"]);
+        if updates && words_at(tokens, at, &["set"]) {
             name_parts_of_list(tokens, at + 1, &Token::Eq);
         }
         if words_at(tokens, at, &["insert", "into"]) {
@@ -81,9 +83,17 @@ fn name_parts_of_list(tokens: &mut Vec<TokenWithSpan>, mut at: usize, end: &Toke
     }
 }
 
-/// Where the subscripts end that begin here, if any do.
+/// Where the subscripts and fields end that begin here, if any do.
 fn subscripts_end(tokens: &[TokenWithSpan], mut at: usize) -> usize {
-    while tokens.get(at).is_some_and(|token| token.token == Token::LBracket) {
+    while let Some([first, second]) = tokens.get(at..at + 2) {
+        match (&first.token, &second.token) {
+            (Token::Period, Token::Word(_)) => {
+                at += 2;
+                continue;
+            }
+            (Token::LBracket, _) => {}
+            _ => break,
+        }
         let mut depth = 0_usize;
         let close = (at..tokens.len()).find(|&place| {
             match tokens[place].token {

@@ -145,6 +145,7 @@ pub(crate) enum AttributeChange {
     Add(Ident, DataType),
     Drop(Ident),
     Alter(Ident, DataType),
+    Rename(Ident, Ident),
 }
 
 /// `None` leaves the statement to others.
@@ -186,7 +187,7 @@ fn parse_attributes(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
         expect_words(parser, &["alter", "type"])?;
         let name = parser.parse_object_name(false)?;
         let changes = parser.parse_comma_separated(|parser| {
-            let verbs = ["add", "drop", "alter"];
+            let verbs = ["add", "drop", "alter", "rename"];
             let verb = verbs.into_iter().find(|verb| take_words(parser, &[verb, "attribute"]));
             let Some(verb) = verb else {
                 return parser.expected("ATTRIBUTE", parser.peek_token());
@@ -197,6 +198,10 @@ fn parse_attributes(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
             let change = match verb {
                 "add" => AttributeChange::Add(name, parser.parse_data_type()?),
                 "drop" => AttributeChange::Drop(name),
+                "rename" => {
+                    expect_words(parser, &["to"])?;
+                    AttributeChange::Rename(name, parser.parse_identifier()?)
+                }
                 _ => AttributeChange::Alter(name, parser.parse_data_type()?),
             };
             let _ = take_words(parser, &["cascade"]) || take_words(parser, &["restrict"]);

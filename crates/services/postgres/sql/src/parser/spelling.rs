@@ -47,6 +47,7 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
             None => at += 1,
         }
     }
+    super::operators::join(&mut kept);
     spell_key_locks(&mut kept);
     spell_concurrent_drop(&mut kept);
     super::rewrites::rewrite(&mut kept);

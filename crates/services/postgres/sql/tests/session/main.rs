@@ -3,6 +3,7 @@
 mod advisory_locks;
 mod concurrency;
 mod cursors;
+mod data_types;
 mod databases;
 mod effects;
 mod extended;

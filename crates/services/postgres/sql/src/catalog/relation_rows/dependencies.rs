@@ -136,6 +136,7 @@ fn index_rows(relation: &Relation, index: &Index, table: &mut Table) {
 
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     programs(catalog, table);
+    super::user_types::dependencies(catalog, table);
     for relation in catalog.relations.values() {
         indexes_and_constraints(relation, table);
         for parent in &relation.parents {

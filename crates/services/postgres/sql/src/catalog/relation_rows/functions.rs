@@ -156,8 +156,8 @@ pub(super) fn collations(table: &mut Table) {
     }
 }
 
-pub(super) fn operator_classes(table: &mut Table) {
-    for class in operator_classes::all() {
+pub(super) fn operator_classes(catalog: &Catalog, table: &mut Table) {
+    for class in operator_classes::all().iter().filter(|class| class.exists_in(catalog)) {
         table.add(&[
             ("oid", number(class.oid)),
             ("opcmethod", number(class.method)),

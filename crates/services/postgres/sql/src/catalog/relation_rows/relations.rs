@@ -180,8 +180,8 @@ struct Attribute<'a> {
 impl Attribute<'_> {
     fn add(&self, table: &mut Table, more: &[(&str, Datum)]) {
         let kind = builtin(self.stored_as.oid);
-        let is_array = kind.is_none() && element_of(self.stored_as.oid).is_some();
-        let by_value = kind.map_or(!is_array, |kind| kind.by_value);
+        let varies = self.stored_as.size() < 0;
+        let by_value = kind.map_or(!varies, |kind| kind.by_value);
         let mut values = vec![
             ("attrelid", number(self.relation)),
             ("attname", Datum::text(self.name)),
@@ -196,7 +196,7 @@ impl Attribute<'_> {
             ("attalign", letter(kind.map_or('i', |kind| kind.align))),
             (
                 "attstorage",
-                letter(kind.map_or(if is_array { 'x' } else { 'p' }, |kind| kind.storage)),
+                letter(kind.map_or(if varies { 'x' } else { 'p' }, |kind| kind.storage)),
             ),
             ("attislocal", Datum::Bool(true)),
             ("attcollation", number(kind.map_or(0, |kind| kind.collation))),
@@ -351,7 +351,12 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
         add(extension.oid, 3079, 0, &extension.comment);
     }
     for relation in catalog.relations.values() {
-        add(relation.oid, PG_CLASS, 0, &relation.comment);
+        match relation.kind {
+            RelationKind::Composite => {
+                add(data_type::row_type(relation.oid), 1247, 0, &relation.comment)
+            }
+            _ => add(relation.oid, PG_CLASS, 0, &relation.comment),
+        }
         for (position, column) in relation.live_columns() {
             add(relation.oid, PG_CLASS, position + 1, &column.comment);
         }

@@ -1,6 +1,4 @@
-//! Functions of extensions: pg_trgm and uuid-ossp.
-
-use std::collections::BTreeSet;
+//! Functions of uuid-ossp.
 
 use md5::Md5;
 use sha1::Sha1;
@@ -9,20 +7,13 @@ use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::Datum;
 
 use super::{Function, function};
+use crate::context::Context;
+use crate::outcome::Result;
+use crate::plan::Signature;
 
 pub(super) static FUNCTIONS: &[Function] = &[
-    function("similarity", &[TEXT, TEXT], FLOAT4, |_, a, _| {
-        Ok(Datum::Float(f64::from(similarity(a[0].as_text(), a[1].as_text()) as f32)))
-    }),
-    function("%", &[TEXT, TEXT], BOOL, |c, a, _| {
-        let similarity = similarity(a[0].as_text(), a[1].as_text());
-        Ok(Datum::Bool(similarity >= c.settings.similarity_threshold))
-    })
-    .stable(),
-    function("show_trgm", &[TEXT], 1009, |_, a, _| {
-        let found = trigrams(a[0].as_text()).into_iter();
-        Ok(Datum::array(TEXT, found.map(|three| Datum::text(String::from_iter(three))).collect()))
-    }),
+    function("uuid_generate_v1", &[], UUID, of_time).volatile(),
+    function("uuid_generate_v1mc", &[], UUID, of_time).volatile(),
     function("uuid_generate_v4", &[], UUID, super::information::random_uuid).volatile(),
     function("uuid_nil", &[], UUID, |_, _, _| Ok(Datum::Bytes([0; 16].as_slice().into()))),
     function("uuid_ns_dns", &[], UUID, |_, _, _| Ok(name_space(0))),
@@ -53,20 +44,16 @@ fn of_name(arguments: &[Datum], version: u8, digest: fn(&[u8]) -> Vec<u8>) -> Da
     Datum::Bytes(bytes.into())
 }
 
-/// Of each word in small letters, with two blanks before and one after it.
-pub(crate) fn trigrams(text: &str) -> BTreeSet<[char; 3]> {
-    let small = text.to_lowercase();
-    let words =
-        small.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
-    let padded = words.map(|word| format!("  {word} ").chars().collect::<Vec<char>>());
-    padded
-        .flat_map(|word| word.windows(3).map(|w| [w[0], w[1], w[2]]).collect::<Vec<_>>())
-        .collect()
-}
-
-/// The part of all trigrams that both texts have.
-fn similarity(left: &str, right: &str) -> f64 {
-    let (left, right) = (trigrams(left), trigrams(right));
-    let all = left.union(&right).count();
-    if all == 0 { 0.0 } else { left.intersection(&right).count() as f64 / all as f64 }
+/// Version 1: the time, and random bytes in place of a MAC address (RFC 4122, section 4.5).
+fn of_time(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
+    /// Steps of 100 nanoseconds from 1582-10-15 to 2000-01-01.
+    const EPOCH_TICKS: i64 = 131_659_776_000_000_000;
+    let ticks = (EPOCH_TICKS + context.now * 10).to_be_bytes();
+    let random = context.secrets.draw();
+    let mut bytes = [&ticks[4..], &ticks[2..4], &ticks[..2], &random[..8]].concat();
+    bytes[6] = bytes[6] & 0x0f | 0x10;
+    bytes[8] = bytes[8] & 0x3f | 0x80;
+    // No network card has a multicast address.
+    bytes[10] |= 1;
+    Ok(Datum::Bytes(bytes.into()))
 }

@@ -1,0 +1,242 @@
+//! The users of a type: they keep it from being dropped, or go with it.
+
+use std::sync::Arc;
+
+use sql_types::error::Error;
+use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, row_type};
+use sql_types::value::range::{bound_type, is_user_defined, multirange_of, range_of};
+use sqlparser::tokenizer::Token;
+
+use crate::catalog::stored_text::tokens_of;
+use crate::catalog::{Catalog, Relation, RelationKind, Routine, extensions};
+use crate::context::Context;
+use crate::ddl::alter_table::drop_column;
+use crate::ddl::constraints::Table;
+use crate::ddl::rebuild::Work;
+use crate::ddl::{dependents, drops};
+use crate::outcome::Result;
+
+/// Refuses to drop `what`, which brings these types, or drops their users.
+pub(in crate::ddl) fn drop_users(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    types: &[u32],
+    what: &str,
+    cascade: bool,
+) -> Result<()> {
+    let mut users = Users::default();
+    users.collect(context, catalog, types, &|_| false);
+    users.drop(context, catalog, what, cascade)
+}
+
+/// The same for the type of a relation's rows. The relations in `dropped` go anyway.
+pub(in crate::ddl) fn drop_users_of_rows(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    relation: &Relation,
+    dropped: &[Arc<Relation>],
+    what: &str,
+    cascade: bool,
+) -> Result<()> {
+    // The caller finds the views that read a table.
+    let is_exempt = |user: &Relation| {
+        (user.is_view() && relation.kind != RelationKind::Composite)
+            || dropped.iter().any(|other| other.oid == user.oid)
+    };
+    let mut users = Users::default();
+    users.collect(context, catalog, &[row_type(relation.oid)], &is_exempt);
+    users.drop(context, catalog, what, cascade)
+}
+
+/// Drops the columns and types in other schemas that use the types of one that is dropped.
+pub(in crate::ddl) fn drop_users_of_schema(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    schema: u32,
+) -> Result<()> {
+    let enums = catalog.enums.values().map(|one| (one.schema, one.oid));
+    let domains = catalog.domains.values().map(|one| (one.schema, one.oid));
+    let brought = catalog
+        .extensions
+        .values()
+        .flat_map(|one| extensions::types_of(&one.name).map(|kind| (one.schema, kind)));
+    let inside = enums.chain(domains).chain(brought).filter(|(own, _)| *own == schema);
+    // A range and its multirange can lie in different schemas.
+    let both = inside.flat_map(|(_, kind)| [Some(kind), range_of(kind), multirange_of(kind)]);
+    let types: Vec<u32> = both.flatten().collect();
+    let mut users = Users::default();
+    users.collect(context, catalog, &types, &|user| user.schema == schema);
+    users.routines.retain(|(routine, _)| routine.schema != schema);
+    users.expressions.clear();
+    users.types.extend(types);
+    users.drop(context, catalog, "", true)
+}
+
+#[derive(Default)]
+struct Users {
+    /// Whether functions and expressions alone keep the type. They have never kept the types that
+    /// are older than feature level 6, and migrations may rely on that.
+    is_strict: bool,
+    /// Domains and ranges.
+    types: Vec<u32>,
+    /// Each with its relation.
+    columns: Vec<(u32, String)>,
+    /// These types and columns as messages name them, each with what it depends on.
+    shown: Vec<(String, String)>,
+    routines: Vec<(Routine, String)>,
+    expressions: Vec<(dependents::Dependent, String)>,
+}
+
+impl Users {
+    fn collect(
+        &mut self,
+        context: &Context,
+        catalog: &Catalog,
+        types: &[u32],
+        is_exempt: &dyn Fn(&Relation) -> bool,
+    ) {
+        let path = &context.settings.search_path;
+        let named = |kind| format!("type {}", catalog.shown_type(DataType::plain(kind), path));
+        for &kind in types {
+            self.is_strict |= is_user_defined(kind)
+                || matches!(extensions::of_type(kind), Some("ltree" | "vector"));
+            let is_it = |used: u32| used == kind || element_of(used) == Some(kind);
+            for other in catalog.domains.values() {
+                let part = range_of(other.oid).or(bound_type(other.oid));
+                let used = part.or(other.parent).unwrap_or(other.base.oid);
+                if is_it(used) && !types.contains(&other.oid) {
+                    self.types.push(other.oid);
+                    self.shown.push((named(other.oid), named(used)));
+                    self.collect(context, catalog, &[other.oid], is_exempt);
+                }
+            }
+            for relation in catalog.relations.values() {
+                for (_, column) in relation.live_columns() {
+                    let used = column.domain.unwrap_or(column.data_type.oid);
+                    if is_it(used) && !is_exempt(relation) {
+                        self.add_column(relation, &column.name, named(used));
+                    }
+                }
+            }
+            // Functions over the rows of a relation go when the relation does.
+            if relation_of_rows(kind).is_none() {
+                let routines = catalog.routines_with(kind);
+                self.routines.extend(routines.map(|routine| (routine.clone(), named(kind))));
+            }
+            if let Some(name) = own_name(catalog, kind) {
+                let uses = |text: &str| {
+                    casts_to(catalog, text, kind, name)
+                        || (is_user_defined(kind) && calls(text, name))
+                };
+                let found = dependents::find(catalog, uses).into_iter();
+                self.expressions.extend(found.map(|one| (one, named(kind))));
+            }
+        }
+    }
+
+    fn add_column(&mut self, relation: &Relation, column: &str, on: String) {
+        let name = &relation.name;
+        let shown = match relation.kind {
+            RelationKind::View => format!("view {name}"),
+            RelationKind::MaterializedView => format!("materialized view {name}"),
+            RelationKind::Composite => format!("column {column} of composite type {name}"),
+            _ => format!("column {column} of table {name}"),
+        };
+        self.columns.push((relation.oid, column.to_owned()));
+        if relation.partition.is_none() {
+            self.shown.push((shown, on));
+        }
+    }
+
+    fn drop(
+        mut self,
+        context: &mut Context,
+        catalog: &mut Catalog,
+        what: &str,
+        cascade: bool,
+    ) -> Result<()> {
+        if self.shown.is_empty() && !self.is_strict && !cascade {
+            return Ok(());
+        }
+        for (routine, on) in &self.routines {
+            let shown = catalog.shown_routine(routine, &context.settings.search_path);
+            self.shown.push((format!("function {shown}"), on.clone()));
+        }
+        for (expression, on) in &self.expressions {
+            // The default of a column is a part of the column.
+            if !self.shown.iter().any(|(known, _)| expression.shown.ends_with(known)) {
+                self.shown.push((expression.shown.clone(), on.clone()));
+            }
+        }
+        drops::settle_dependents(context, what, &self.shown, cascade)?;
+        for (relation, column) in self.columns.iter().rev() {
+            remove_column(context, catalog, *relation, column)?;
+        }
+        for (expression, _) in self.expressions {
+            dependents::drop_all(context, catalog, &[expression])?;
+        }
+        for (routine, _) in &self.routines {
+            drops::drop_routine(context, catalog, routine, true)?;
+        }
+        catalog.domains.retain(|oid, _| !self.types.contains(oid));
+        Ok(())
+    }
+}
+
+fn remove_column(context: &mut Context, catalog: &mut Catalog, oid: u32, name: &str) -> Result<()> {
+    let relation = catalog.relation(oid).filter(|relation| relation.column_named(name).is_some());
+    let Some(relation) = relation.cloned() else { return Ok(()) };
+    if relation.is_view() {
+        return drops::drop_relations(context, catalog, &[relation], true);
+    }
+    // The parent of a partition loses the column too.
+    let alone = Relation { partition: None, ..Relation::clone(&relation) };
+    let mut table = Table { relation: alone, work: Work::default() };
+    drop_column(context, catalog, &mut table, name, false, true)?;
+    if table.work.rewrite {
+        return Err(Error::unsupported("DROP … CASCADE of the type of a primary key").into());
+    }
+    catalog.put_relation(Relation { partition: relation.partition.clone(), ..table.relation });
+    Ok(())
+}
+
+/// `None` for the rows of a table or view.
+fn own_name(catalog: &Catalog, kind: u32) -> Option<&str> {
+    if kind < oid::FIRST_USER {
+        return sql_types::value::data_type::builtin(kind).map(|found| found.name.as_str());
+    }
+    let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid));
+    let composite = relation.filter(|one| one.kind == RelationKind::Composite).map(|one| &one.name);
+    let domain = catalog.domains.get(&kind).map(|one| &one.name);
+    composite.or(domain).or(catalog.enums.get(&kind).map(|one| &one.name)).map(String::as_str)
+}
+
+/// The tokens of a text without blanks; none unless it has this name.
+fn tokens_near(text: &str, name: &str) -> Vec<Token> {
+    let has_name = text.to_lowercase().contains(&name.to_lowercase());
+    let mut tokens = if has_name { tokens_of(text) } else { Vec::new() };
+    tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
+    tokens
+}
+
+pub(super) fn calls(text: &str, name: &str) -> bool {
+    tokens_near(text, name).windows(2).any(|pair| match pair {
+        [Token::Word(word), Token::LParen] => word.value.eq_ignore_ascii_case(name),
+        _ => false,
+    })
+}
+
+/// Whether a stored text has `::name` for this type.
+pub(super) fn casts_to(catalog: &Catalog, text: &str, kind: u32, name: &str) -> bool {
+    let tokens = tokens_near(text, name);
+    (0..tokens.len()).any(|at| {
+        let (schema, word) = match &tokens[at..] {
+            [Token::DoubleColon, Token::Word(schema), Token::Period, Token::Word(word), ..] => {
+                (schema.value.as_str(), word)
+            }
+            [Token::DoubleColon, Token::Word(word), ..] => ("public", word),
+            _ => return false,
+        };
+        word.value == name && catalog.find_type(&[schema, name], &[]) == Some(kind)
+    })
+}

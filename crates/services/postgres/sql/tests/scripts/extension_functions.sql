@@ -1,0 +1,28 @@
+create extension pg_trgm;
+create extension hstore;
+create extension citext;
+create extension pgcrypto;
+create extension btree_gist;
+create extension "uuid-ossp";
+select a <-> b d, word_similarity(a, b), strict_word_similarity(a, b), a <% b w, b %>> a s, a <<-> b wd, b <->>> a sd from unnest(array['word', 'two wor', '', 'banana']) a, unnest(array['two words', 'A sword, a word', 'nab an ana bandana', '']) b order by a collate "C", b collate "C";
+set pg_trgm.word_similarity_threshold = 0.9;
+select 'word' <% 'two words' a, set_limit(0.5);
+select show_limit();
+create table things (id int, tags hstore);
+insert into things values (1, 'a=>1.5, b=>t, c=>007, d=>NULL');
+update things set tags['e'] = 'x';
+select tags['a'] a, hstore_to_matrix(tags), hstore_to_json_loose(tags), hstore_to_jsonb_loose(tags), t #= 'id=>2, tags=>NULL' b, populate_record(null::things, 'id=>3') from things t;
+select regexp_match(v, 'b+'), regexp_match(v, 'b+', 'c'), regexp_replace(v, 'b', '-', 'g'), regexp_split_to_array(v, 'b'), v ~<~ 'ab' a from (select 'aBbc'::citext v) s;
+select 3 <-> 5 a, 1.5::float8 <-> 1 b, date '2020-01-01' <-> '2020-02-01' c, time '10:00' <-> '08:30' d;
+select substr(uuid_generate_v1()::text, 15, 1), uuid_generate_v1mc() <> uuid_generate_v1mc() a, length(gen_random_bytes(1024)), gen_random_bytes(9) <> gen_random_bytes(9) b;
+select gen_random_bytes(1025);
+select pgp_sym_decrypt(pgp_sym_encrypt('née', 'key', 's2k-count=1024, cipher-algo=aes256'), 'key'), length(pgp_sym_decrypt_bytea(pgp_sym_encrypt_bytea(gen_random_bytes(300), 'k', 's2k-mode=1'), 'k'));
+select pgp_sym_decrypt(pgp_sym_encrypt('a', 'key', 's2k-mode=1'), 'other');
+select pgp_sym_decrypt(pgp_sym_encrypt_bytea('a', 'key', 's2k-mode=1'), 'key');
+select pgp_sym_decrypt(set_byte(m, 43, get_byte(m, 43) # 1), 'key') from pgp_sym_encrypt('some text', 'key', 's2k-mode=1') m;
+select armor('hello', '{Version}', '{1}'), dearmor(armor(repeat('x', 57)::bytea)), armor('');
+select * from pgp_armor_headers(armor('x', '{a,b}', '{1,2}'));
+select dearmor(replace(armor('hello'), 'aGV', 'aGW'));
+-- PostgreSQL has encrypted these.
+select pgp_sym_decrypt('\xc30d04070302cdb2b10054d96cdc10d23701306372f4b6291aef4199f36c17bd405571f58106300de35dead2fc2adf410bc5af5fe87570e502ae43284b19a1b0b868b8fd9ad31b3f', 'key');
+select pgp_sym_decrypt('\xc31d040800011cf45b69ad15a07748b1e43561d61a366de00328928e98b044d23701ef49ec230e71f166a7c836fa4c1375a8818fd78bb28c85078874fd46da6fb46ccec5a0aeb0e2ed0a0d6d3f89621ed634c45c9a12e683', 'key');

@@ -1,0 +1,142 @@
+//! What golden scripts cannot show of types: binary forms, limits, reads and feature levels.
+
+mod signatures;
+
+use sql::{Format, Request, Step};
+use sql_types::limits::{LTREE_LABELS, LTXTQUERY_DEPTH, STORED_DEPTH, VECTOR_DIMENSIONS};
+use sql_types::value::text_form::read_hex;
+
+use crate::concurrency::{fails, run};
+use crate::memory_host::{Client, MemoryHost};
+use crate::migrations::works;
+
+fn client() -> Client {
+    let mut client = MemoryHost::default().connect();
+    works(&mut client, "create extension vector; create extension ltree");
+    works(
+        &mut client,
+        "create type pair as (a int2, b text); create type span as range (subtype = int2)",
+    );
+    client
+}
+
+/// The first row of a statement with one parameter, both in binary form.
+fn binary_row(client: &mut Client, text: &str, parameter: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let (text, unnamed) = (text.to_owned(), String::new);
+    client.request(Request::Parse { statement: unnamed(), text, parameter_types: Vec::new() });
+    client.request(Request::Bind {
+        portal: unnamed(),
+        statement: unnamed(),
+        parameters: vec![Some(parameter.to_vec().into())],
+        parameter_formats: vec![Format::Binary],
+        result_formats: vec![Format::Binary],
+    });
+    let mut steps =
+        client.request(Request::Execute { portal: unnamed(), row_limit: 0, sync_follows: false });
+    steps.extend(client.request(Request::Sync));
+    steps.iter().find_map(|step| match step {
+        Step::Row(row) => Some(row.values().flatten().map(<[u8]>::to_vec).collect()),
+        _ => None,
+    })
+}
+
+#[test]
+fn stored_values_have_postgresqls_binary_forms() {
+    let mut client = client();
+    for (kind, text, hex) in [
+        ("vector", "[1,-2.5]", "0002 0000 3f800000 c0200000"),
+        ("halfvec", "[1,-2.5,5.9604645e-08]", "0003 0000 3c00 c100 0001"),
+        ("ltree", "a.b", "01 612e62"),
+        ("lquery", "a.*", "01 612e2a"),
+        ("ltxtquery", "!a", "01 2161"),
+        ("point", "(1,2)", "3ff0000000000000 4000000000000000"),
+        ("pair", "(1,x)", "00000002 00000015 00000002 0001 00000019 00000001 78"),
+        ("span", "[1,2]", "06 00000002 0001 00000002 0002"),
+    ] {
+        let bytes = read_hex(hex).unwrap();
+        works(&mut client, &format!("create table t (v {kind}); insert into t values ('{text}')"));
+        let query = format!("select v, $1::{kind}::text from t");
+        assert_eq!(binary_row(&mut client, &query, &bytes[..bytes.len() - 1]), None, "{kind}");
+        assert_eq!(binary_row(&mut client, &query, &bytes), Some(vec![bytes, text.into()]));
+        works(&mut client, "drop table t");
+    }
+}
+
+#[test]
+fn values_end_at_their_limits() {
+    let mut client = client();
+    for (query, limit, code) in [
+        ("select vector_dims(array_fill(1, array[N])::vector)", VECTOR_DIMENSIONS, "54000"),
+        ("select nlevel((repeat('a.', N - 1) || 'a')::ltree)", LTREE_LABELS, "54000"),
+        ("select 'a'::ltree @ (repeat('!', N) || 'a')::ltxtquery", LTXTQUERY_DEPTH, "54001"),
+    ] {
+        works(&mut client, &query.replace('N', &limit.to_string()));
+        fails(&client.query(&query.replace('N', &(limit + 1).to_string()), ""), code);
+    }
+}
+
+#[test]
+fn a_column_is_rejected_if_its_values_could_not_be_read() {
+    let mut client = client();
+    works(&mut client, "create type n1 as (f int)");
+    for depth in 1..STORED_DEPTH {
+        works(&mut client, &format!("create type n{} as (f n{depth})", depth + 1));
+    }
+    let path = ".f".repeat(STORED_DEPTH);
+    works(&mut client, &format!("create table t (v n{STORED_DEPTH})"));
+    works(&mut client, &format!("insert into t (v{path}) values (7)"));
+    run(&mut client, &format!("select (v){path} as f from t"), "f\n7");
+    for deeper in
+        ["create table u (v t)", "alter type n1 add attribute g int[]", "alter table t add own t"]
+    {
+        fails(&client.query(deeper, ""), "54000");
+    }
+}
+
+#[test]
+fn an_attribute_stays_while_a_stored_expression_needs_it() {
+    let mut client = client();
+    works(&mut client, "create table t (v pair default '(1,x)'); create index on t (((v).a))");
+    for change in ["add attribute c int", "drop attribute b", "rename attribute a to c"] {
+        fails(&client.query(&format!("alter type pair {change}"), ""), "0A000");
+    }
+}
+
+#[test]
+fn a_subtree_is_read_through_an_index() {
+    let mut client = client();
+    works(&mut client, "create table t (path ltree); create index on t (path)");
+    works(
+        &mut client,
+        "insert into t select (g / 3 || '.' || g)::ltree from generate_series(0, 299) g",
+    );
+    let (answer, reads) = client.measure("select count(*) from t where path <@ '7'");
+    assert!(answer.contains("count\n3\n") && reads.rows < 100, "{answer} {reads:?}");
+}
+
+#[test]
+fn new_types_wait_for_feature_level_6() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    works(&mut client, "create type pair as (a int, b int)");
+    for statement in [
+        "create table a as select point(1, 2)",
+        "create table b (v pair[])",
+        "create type span as range (subtype = uuid)",
+        "create extension vector",
+    ] {
+        host.set_feature_level(5);
+        fails(&client.query(statement, ""), "0A000");
+        host.set_feature_level(6);
+        works(&mut client, &format!("begin; {statement}; rollback"));
+    }
+}
+
+#[test]
+fn what_earlier_releases_accepted_keeps_its_meaning() {
+    let mut client = MemoryHost::default().connect();
+    works(&mut client, "create type point as enum ('north'); create domain vector as int");
+    works(&mut client, "create table t (p point, v vector); insert into t values ('north', 1)");
+    works(&mut client, "update t set t.v = 2");
+    run(&mut client, "select * from t", "p|v\nnorth|2");
+}
