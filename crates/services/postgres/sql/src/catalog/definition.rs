@@ -99,9 +99,7 @@ pub(crate) fn index(
         index.method,
         keys.join(", ")
     );
-    if !index.included.is_empty() {
-        text.push_str(&format!(" INCLUDE ({})", names(table, &index.included)));
-    }
+    text.push_str(&included(table, index));
     if index.nulls_not_distinct {
         text.push_str(" NULLS NOT DISTINCT");
     }
@@ -189,6 +187,13 @@ pub(crate) fn constraint_oid(index: &Index) -> u32 {
     if index.constraint { index.oid + 1 } else { 0 }
 }
 
+fn included(table: &Relation, index: &Index) -> String {
+    match &index.included[..] {
+        [] => String::new(),
+        included => format!(" INCLUDE ({})", names(table, included)),
+    }
+}
+
 fn deferral(deferrable: bool, deferred: bool) -> &'static str {
     match (deferrable, deferred) {
         (_, true) => " DEFERRABLE INITIALLY DEFERRED",
@@ -207,10 +212,7 @@ fn key_constraint(table: &Relation, index: &Index, form: Form) -> String {
         (false, true) => "UNIQUE NULLS NOT DISTINCT",
         (false, false) => "UNIQUE",
     };
-    let included = match &index.included[..] {
-        [] => String::new(),
-        included => format!(" INCLUDE ({})", names(table, included)),
-    };
+    let included = included(table, index);
     format!(
         "{kind} ({}){included}{}",
         names(table, &columns),
@@ -228,7 +230,11 @@ fn exclusion_constraint(table: &Relation, index: &Index, form: Form) -> String {
         None => String::new(),
     };
     let deferral = deferral(index.deferrable, index.deferred);
-    format!("EXCLUDE USING {} ({keys}){condition}{deferral}", index.method)
+    format!(
+        "EXCLUDE USING {} ({keys}){}{condition}{deferral}",
+        index.method,
+        included(table, index)
+    )
 }
 
 fn of_table(

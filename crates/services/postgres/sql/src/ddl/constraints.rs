@@ -15,6 +15,7 @@ use sqlparser::ast::{self, CreateIndex, Ident, IndexColumn, TableConstraint};
 use self::deferral::add_characteristics;
 use super::expression_text::Writer;
 use super::index_build::Fill;
+use super::inheritance::parents::merge_check;
 use super::rebuild::{self, Work};
 use super::{find_in, has_level_6, immutable, partitions, skipping, using_index};
 use crate::bind::{bind_over, column_of};
@@ -297,13 +298,20 @@ fn add_check(
         [only] => relation.columns[only].name.as_str(),
         _ => "",
     };
-    let name = constraint_name(relation, given, column, "check")?;
+    let column = column.to_owned();
     let check = Check {
         condition: Writer::new(context, &columns).condition(condition),
         columns: used,
         no_inherit,
     };
     table.work.validate |= !not_valid;
+    if let Some(merged) =
+        given.and_then(|name| merge_check(context, relation, &folded(name), &check))
+    {
+        merged.not_valid &= not_valid;
+        return Ok(());
+    }
+    let name = constraint_name(relation, given, &column, "check")?;
     relation.constraints.push(Constraint {
         oid: catalog.take_oid_in(relation.schema),
         name,

@@ -158,9 +158,8 @@ fn is_equivalent(own: &Index, wanted: &Index) -> bool {
             && own.descending == wanted.descending
             && own.nulls_first == wanted.nulls_first
     };
-    own.unique == wanted.unique
-        && own.primary == wanted.primary
-        && own.rule == wanted.rule
+    own.is_declared_unique() == wanted.is_declared_unique()
+        && own.is_declared_primary() == wanted.is_declared_primary()
         && (own.constraint || !wanted.constraint)
         && own.predicate == wanted.predicate
         && own.method == wanted.method

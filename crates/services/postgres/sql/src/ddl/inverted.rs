@@ -6,7 +6,7 @@ use sqlparser::ast::CreateIndex;
 
 use crate::bind::typed_over;
 use crate::catalog::extensions::of_class;
-use crate::catalog::{Catalog, Index, IndexKey, Relation};
+use crate::catalog::{Catalog, Index, IndexKey, Relation, index_methods, operator_classes};
 use crate::context::Context;
 use crate::inverted::LEXEME_CLASS;
 use crate::outcome::{Result, refuse};
@@ -42,6 +42,14 @@ pub(super) fn settle(
     }
     for key in &mut index.keys {
         let data_type = key_type(context, table, key)?;
+        // The classes for single values are all defaults, and have the names of those of B-trees.
+        let is_scalar = |class: &mut String| {
+            !CLASSES.contains(&class.as_str())
+                && is_installed(catalog, SCALARS)
+                && operator_classes::check(catalog, "btree", Some(class.as_str()), data_type)
+                    .is_ok()
+        };
+        key.operator_class.take_if(is_scalar);
         if data_type == oid::TSVECTOR && key.operator_class.is_none() {
             key.operator_class = Some(LEXEME_CLASS.to_owned());
         }
@@ -104,7 +112,7 @@ fn is_installed(catalog: &Catalog, name: &str) -> bool {
 /// The name of an index that uses an extension's operator classes.
 pub(super) fn needing(catalog: &Catalog, extension: &str) -> Option<String> {
     let uses = |table: &Relation, index: &Index| {
-        let method = crate::catalog::index_methods::named(&index.method);
+        let method = index_methods::named(&index.method);
         method.is_some_and(|method| method.extension == Some(extension))
             || index.keys.iter().any(|key| match (&key.operator_class, key.column) {
                 (Some(class), _) => of_class(class) == Some(extension),
@@ -112,7 +120,14 @@ pub(super) fn needing(catalog: &Catalog, extension: &str) -> Option<String> {
                     let data_type = table.columns[column].data_type.oid;
                     let is_scalar = !matches!(data_type, oid::JSONB | oid::HSTORE)
                         && category(data_type) != 'A';
-                    extension == SCALARS && is_scalar && index.method == crate::inverted::METHOD
+                    let class =
+                        operator_classes::find(method.map_or(0, |one| one.oid), None, data_type);
+                    let mut classes = operator_classes::all().iter().filter(|one| one.oid == class);
+                    match index.method.as_str() {
+                        crate::inverted::METHOD => extension == SCALARS && is_scalar,
+                        "gist" => classes.any(|one| one.extension == Some(extension)),
+                        _ => false,
+                    }
                 }
                 (None, None) => false,
             })

@@ -100,19 +100,32 @@ pub(super) fn spell(tokens: &mut Vec<TokenWithSpan>) {
     if !is_index && !is_alter && !creates("table") {
         return;
     }
-    let mut at = 2;
+    if is_alter {
+        // `ALTER TABLE t *` includes the children, as without the star.
+        let is_name = |one: &TokenWithSpan| matches!(one.token, Token::Word(_) | Token::Period);
+        let name = if words_at(tokens, 2, &["if", "exists"]) { 4 } else { 2 };
+        let star = tokens.iter().take(name + 4).position(|one| !is_name(one));
+        if let Some(star) = star.filter(|at| is(tokens, *at, &Token::Mul)) {
+            tokens.remove(star);
+        }
+    }
+    let (mut at, mut depth) = (2, 0_usize);
     while at + 1 < tokens.len() {
+        if !is_index
+            && (is_alter || depth > 0)
+            && let Some(end) = storage_clause_end(tokens, at)
+        {
+            tokens.drain(at..=end);
+            continue;
+        }
+        depth += usize::from(is(tokens, at, &Token::LParen));
+        depth = depth.saturating_sub(is(tokens, at, &Token::RParen).into());
         if is_alter && at + 2 < tokens.len() && words_at(tokens, at, &["alter", "constraint"]) {
             // `ALTER CONSTRAINT c` is read as `ADD CONSTRAINT c UNIQUE USING INDEX`.
             tokens[at].token = Token::make_keyword("ADD");
             let words = ["UNIQUE", "USING", "INDEX"].map(Token::make_keyword).into_iter();
             let words = words.chain([Token::make_word(ALTERED, Some('"'))]);
             tokens.splice(at + 3..at + 3, words.map(TokenWithSpan::wrap));
-        } else if at + 3 < tokens.len()
-            && words_at(tokens, at, &["using", "index", "tablespace"])
-            && matches!(tokens[at + 3].token, Token::Word(_))
-        {
-            tokens.drain(at..at + 4);
         } else if is_index
             && is(tokens, at - 1, &Token::RParen)
             && words_at(tokens, at, &["tablespace"])
@@ -122,6 +135,17 @@ pub(super) fn spell(tokens: &mut Vec<TokenWithSpan>) {
             name_class_options(tokens, at);
         }
         at += 1;
+    }
+}
+
+/// The last token of `WITH (fillfactor = 70)` or `USING INDEX TABLESPACE t` in a constraint.
+fn storage_clause_end(tokens: &[TokenWithSpan], at: usize) -> Option<usize> {
+    match tokens.get(at + 3)?.token {
+        Token::Word(_) if words_at(tokens, at, &["using", "index", "tablespace"]) => Some(at + 3),
+        Token::Eq if words_at(tokens, at, &["with"]) && is(tokens, at + 1, &Token::LParen) => {
+            closing(tokens, at + 1)
+        }
+        _ => None,
     }
 }
 

@@ -54,9 +54,10 @@ drop view every_action, own_actions;
 drop trigger stamp on links;
 -- Children follow changes of the parent.
 alter table actions add kind int not null default 7, add constraint kinds check (kind > 0);
-alter table actions add pages int;
+alter table actions * add pages int;
 alter table actions add url int;
 alter table actions alter kind type bigint using kind * 2, alter kind set default 1;
+alter table reports add constraint kinds check (kind > 0);
 create view link_kinds as select id, kind from links;
 alter table actions rename kind to sort;
 alter table actions rename constraint kinds to sorts;

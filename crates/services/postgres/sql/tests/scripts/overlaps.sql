@@ -25,3 +25,16 @@ commit;
 create table gaps (span numrange, exclude using spgist (span with -|-));
 insert into gaps values ('[1,2)'), ('[1.5,3)');
 insert into gaps values ('[3,4)');
+-- Plain types need btree_gist. The keys may have any order.
+create type ids as range (subtype = uuid);
+create table blocks (day date, span ids, owner text);
+alter table blocks add exclude using gist (span with &&, day with =);
+create extension btree_gist;
+alter table blocks add exclude using gist (span with &&, day with =) include (owner);
+alter table blocks add exclude using gist (day with =, owner with <>);
+insert into blocks values ('2024-01-01', ids(null, md5('a')::uuid), 'ann'), ('2024-01-02', '(,)', 'bob');
+insert into blocks values ('2024-01-01', '(,)', 'ann');
+insert into blocks values ('2024-01-01', ids(md5('a')::uuid, null), 'bob');
+insert into blocks values ('2024-01-01', ids(md5('a')::uuid, null), 'ann');
+select owner from blocks where day = '2024-01-02';
+select pg_get_constraintdef(oid) from pg_constraint where conrelid = 'blocks'::regclass order by 1;

@@ -8,8 +8,9 @@ use sqlparser::ast::{ExcludeConstraint, ExcludeConstraintOperator, IndexColumn};
 
 use super::deferral::add_characteristics;
 use super::{Table, Use, Wanted, condition, methods, new_index};
-use crate::catalog::{Catalog, KeyRule, Structure};
+use crate::catalog::{Catalog, KeyRule, Structure, operator_classes};
 use crate::context::Context;
+use crate::ddl::inverted::key_type;
 use crate::ddl::require_level_6;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
@@ -41,6 +42,10 @@ pub(super) fn add(
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
         require_level_6(context, &format!("EXCLUDE USING {method}"))?;
+        for key in &index.keys {
+            let data_type = key_type(context, relation, key)?;
+            operator_classes::check(catalog, &method, key.operator_class.as_deref(), data_type)?;
+        }
         index.method = method;
     }
     let operators = exclude.elements.iter().map(|one| operator(&one.operator, &index.method));

@@ -6,7 +6,9 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{category, oid};
 use sqlparser::ast::{CreateIndex, IndexType};
 
-use crate::catalog::{Catalog, Index, IndexKey, Relation, Structure, index_methods};
+use crate::catalog::{
+    Catalog, Index, IndexKey, Relation, Structure, index_methods, operator_classes,
+};
 use crate::context::Context;
 use crate::ddl::inverted::{self, key_type};
 use crate::ddl::{has_level_6, require_level_6};
@@ -56,6 +58,10 @@ pub(super) fn settle(
     }
     let mut needed = Stored::Value;
     for (key, kind) in index.keys.iter_mut().zip(types) {
+        // Earlier releases accepted any class for a hash index.
+        if index.method != "hash" {
+            operator_classes::check(catalog, &index.method, key.operator_class.as_deref(), kind)?;
+        }
         if kind == oid::TSVECTOR {
             key.operator_class = Some(LEXEME_CLASS.to_owned());
         }

@@ -10,7 +10,9 @@ use sql_types::value::data_type::display_name;
 use sqlparser::ast::{ColumnDef, ColumnOption, CreateTable, ObjectName, TableConstraint};
 
 use super::{Checks, settle_constraint};
-use crate::catalog::{Catalog, Column, Constraint, OnCommit, Relation, Trigger};
+use crate::catalog::{
+    Catalog, Check, Column, Constraint, ConstraintKind, OnCommit, Relation, Trigger,
+};
 use crate::context::Context;
 use crate::ddl::constraints::Table;
 use crate::ddl::{create_table, find_in, partitions, require_level_6};
@@ -174,6 +176,23 @@ pub(super) fn add_check(
         notice(context, format!("merging constraint \"{name}\" with inherited definition"));
     }
     Ok(())
+}
+
+/// Makes an inherited check the table's own too, if it equals a new one with its name.
+pub(in crate::ddl) fn merge_check<'a>(
+    context: &mut Context,
+    table: &'a mut Relation,
+    name: &str,
+    new: &Check,
+) -> Option<&'a mut Constraint> {
+    let own = table.constraints.iter_mut().find(|own| own.is_inherited && own.name == name)?;
+    let ConstraintKind::Check(old) = &own.kind else { return None };
+    if table.partition.is_some() || new.no_inherit || old.condition != new.condition {
+        return None;
+    }
+    notice(context, format!("merging constraint \"{name}\" with inherited definition"));
+    own.is_inherited = false;
+    Some(own)
 }
 
 fn settle_check(
