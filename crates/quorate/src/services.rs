@@ -35,7 +35,8 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     if config.requests.strict_reconfigurations.unwrap_or_else(is_called_etcd) {
         operator::check_reconfigurations_strictly();
     }
-    let authentication = Authentication::new(&AuthSettings::of(&config.login)?)?;
+    let login = AuthSettings::of(&config.login)?;
+    let authentication = Authentication::new(&login)?;
     etcd::wire::limits::tell(config.requests);
     let keys = Service::of_keys(EtcdFace::new(authentication, operator::routes));
     let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
@@ -43,7 +44,8 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let spread = config.spread_tables.then(SpreadLimits::default);
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
-    services.extend(beside_keys(PostgresFace::new(spread, holds), workflows, available.clone()));
+    let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);
+    services.extend(beside_keys(tables, workflows, available.clone()));
     services.push(s3::service(config));
     let long_polls = [
         etcd::LONG_POLLS,

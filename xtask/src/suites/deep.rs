@@ -83,6 +83,7 @@ pub(super) const POSTGRES: &[Step] = &[
     ("javascript-client", postgres_clients::javascript),
     ("rust-client", postgres_clients::rust),
     ("pg_dump", postgres_clients::transfer),
+    ("privileges", postgres_clients::privileges),
     ("captures", postgres_clients::captures),
     ("regression", postgres_clients::regression),
     ("sqllogictest", postgres_clients::sqllogictest),

@@ -120,6 +120,14 @@ pub(super) fn transfer(context: &Context, tally: &mut Tally) {
     });
 }
 
+/// Generated roles, grants and policies allow and deny what they do in PostgreSQL 15.
+pub(super) fn privileges(context: &Context, tally: &mut Tally) {
+    run(context, tally, "privileges", || {
+        ensure_installed("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")?;
+        python_program(context, "postgres", "with_privileges.py")
+    });
+}
+
 /// Statements that clients sent to PostgreSQL are answered as PostgreSQL 15 answers them. The logs
 /// that hold them are kept outside the project.
 pub(super) fn captures(context: &Context, tally: &mut Tally) {

@@ -60,6 +60,11 @@ pub(crate) struct Connection {
     out: BytesMut,
     registration: Registration,
     caller: Option<Caller>,
+    /// The session's copy of `caller`.
+    shared_caller: Arc<std::sync::Mutex<Option<Caller>>>,
+    /// It has no permission of the cluster on its database, so the session has checked CONNECT. As
+    /// in PostgreSQL, that holds until it ends.
+    connects_by_privilege: bool,
     /// Long statements are counted for this name.
     counted_as: Arc<str>,
     user: String,
@@ -96,6 +101,8 @@ impl Connection {
             out: BytesMut::new(),
             registration,
             caller: None,
+            shared_caller: Arc::default(),
+            connects_by_privilege: false,
             counted_as: Arc::from(""),
             user: String::new(),
             database: String::new(),
@@ -242,8 +249,20 @@ impl Connection {
         self.dismiss(state::ADMIN_SHUTDOWN, why).await
     }
 
+    fn set_caller(&mut self, caller: Option<Caller>) {
+        let shared = self.shared_caller.lock();
+        shared.unwrap_or_else(std::sync::PoisonError::into_inner).clone_from(&caller);
+        self.caller = caller;
+    }
+
     /// Checks the permission on the session's database, as of now.
     fn check_access(&self, kind: PermissionKind) -> Result<(), Error> {
+        if self.connects_by_privilege
+            && kind == PermissionKind::Read
+            && crate::accounts::is_logged_in(&self.node, self.caller.as_ref())
+        {
+            return Ok(());
+        }
         self.check_access_to(Some(&self.database), kind)
     }
 

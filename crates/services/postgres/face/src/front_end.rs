@@ -1,6 +1,7 @@
 //! Serves the connections of PostgreSQL's clients. Not here: accepting connections
 //! (`node::ClientPort`), and what clients say (`startup`, `connection`).
 
+use crate::accounts::AccountWriter;
 use crate::cancellation::{InterruptsAll, Sessions};
 use crate::connection::{Connection, Ended, now_micros};
 use crate::console;
@@ -50,6 +51,7 @@ pub(crate) struct Shared {
     pub(crate) costs: StatementCosts,
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) outbox: OutboxWatch,
+    pub(crate) accounts: AccountWriter,
     written: OnceLock<Arc<Pool>>,
     /// Indexes that the log has named as unused, with their databases.
     pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
@@ -78,6 +80,16 @@ impl PostgresFace {
         PostgresFace::with_threads(spread, holds, THREADS)
     }
 
+    /// For the passwords that SQL sets.
+    ///
+    /// # Panics
+    /// If the face was cloned before.
+    #[must_use]
+    pub fn with_bcrypt_cost(mut self, cost: u32) -> PostgresFace {
+        Arc::get_mut(&mut self.shared).expect("it has no clone yet").accounts.bcrypt_cost = cost;
+        self
+    }
+
     /// Runs at most so many long statements at once.
     #[must_use]
     pub fn with_threads(
@@ -99,6 +111,7 @@ impl PostgresFace {
             costs: StatementCosts::default(),
             calls: Arc::new(CallMeters::new(FACE, VERBS)),
             outbox: OutboxWatch::default(),
+            accounts: AccountWriter::new(),
             written: OnceLock::new(),
             started_at: now_micros(),
         };

@@ -9,6 +9,7 @@
 //! and the check of a commit (`rows`).
 #![forbid(unsafe_code)]
 
+mod accounts;
 mod authentication;
 mod backup_rules;
 mod cancellation;

@@ -62,3 +62,10 @@ const _: () = assert!(MESSAGE_BYTES_LEAST <= MESSAGE_BYTES_MAX);
 const _: () = assert!(MESSAGE_BYTES_MAX <= MESSAGE_BUDGET_BYTES);
 const _: () = assert!(MESSAGE_BYTES_MAX <= sql::limits::QUERY_BYTES);
 const _: () = assert!(SMALL_MESSAGE_BYTES <= SMALL_BUDGET_BYTES);
+
+/// For one change of a user.
+pub(crate) const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a login waits to learn of users that were just created at another node.
+pub(crate) const NEW_ACCOUNTS_WAIT: Duration = Duration::from_millis(500);
+/// Unless `bcrypt-cost` is set.
+pub(crate) const BCRYPT_COST: u32 = 10;

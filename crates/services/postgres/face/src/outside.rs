@@ -10,9 +10,9 @@ use keyspace::limits::KEY_BYTES_MAX;
 use keyspace::range::KeyRange;
 use node::{Access, NodeHandle};
 use rows::Timestamp;
-use sql::{Activity, Error, StatementCost, StoredStart, WorkflowStart, state};
+use sql::{Activity, Error, Reach, StatementCost, StoredStart, WorkflowStart, state};
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use store::{Caller, StoreFailure};
 use workflows::sql_starts::{self, SqlStart};
 
@@ -30,7 +30,7 @@ const NAMED_INDEXES_MAX: usize = 10_000;
 /// Answers for one user.
 pub(crate) struct OutsideTables {
     pub(crate) node: NodeHandle,
-    pub(crate) caller: Option<Caller>,
+    pub(crate) caller: Arc<Mutex<Option<Caller>>>,
     pub(crate) shared: Arc<Shared>,
     pub(crate) user: String,
     pub(crate) session: u64,
@@ -38,8 +38,13 @@ pub(crate) struct OutsideTables {
 }
 
 impl OutsideTables {
-    fn is_administrator(&self) -> bool {
-        Rights { node: &self.node, caller: self.caller.as_ref() }.is_administrator()
+    fn caller(&self) -> Option<Caller> {
+        self.caller.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn reaches_all(&self, reach: Reach) -> bool {
+        reach == Reach::All
+            || Rights { node: &self.node, caller: self.caller().as_ref() }.is_administrator()
     }
 }
 
@@ -183,31 +188,30 @@ impl sql::Outside for OutsideOfAuthor {
         Rights { node: &self.node, caller: Some(&self.caller) }.sees_message(resource, sender)
     }
 
-    fn activity(&self) -> Vec<Activity> {
+    fn activity(&self, _: Reach) -> Vec<Activity> {
         Vec::new()
     }
 
-    fn statements(&self) -> Vec<StatementCost> {
+    fn statements(&self, _: Reach) -> Vec<StatementCost> {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool) -> Result<bool, Error> {
+    fn stop(&self, _: i32, _: bool, _: Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }
 
 impl sql::Outside for OutsideTables {
     fn topic(&self, name: &str, has_key: bool, bytes: usize) -> Result<u128, Error> {
-        let rights = Rights { node: &self.node, caller: self.caller.as_ref() };
-        rights.topic(name, has_key, bytes)
+        Rights { node: &self.node, caller: self.caller().as_ref() }.topic(name, has_key, bytes)
     }
 
     fn check_put(&self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
-        Rights { node: &self.node, caller: self.caller.as_ref() }.check_put(key, value)
+        Rights { node: &self.node, caller: self.caller().as_ref() }.check_put(key, value)
     }
 
     fn start(&self, start: &WorkflowStart<'_>) -> Result<Bytes, Error> {
-        Rights { node: &self.node, caller: self.caller.as_ref() }.start(start)
+        Rights { node: &self.node, caller: self.caller().as_ref() }.start(start)
     }
 
     fn partitions(&self, topic: u128) -> Result<usize, Error> {
@@ -227,11 +231,11 @@ impl sql::Outside for OutsideTables {
     }
 
     fn sees(&self, user: &str) -> bool {
-        Rights { node: &self.node, caller: self.caller.as_ref() }.sees(user)
+        Rights { node: &self.node, caller: self.caller().as_ref() }.sees(user)
     }
 
     fn sees_message(&self, resource: &str, sender: Option<&str>) -> bool {
-        Rights { node: &self.node, caller: self.caller.as_ref() }.sees_message(resource, sender)
+        Rights { node: &self.node, caller: self.caller().as_ref() }.sees_message(resource, sender)
     }
 
     fn for_author(&self, user: &str) -> Option<Arc<dyn sql::Outside>> {
@@ -259,9 +263,9 @@ impl sql::Outside for OutsideTables {
         }
     }
 
-    fn activity(&self) -> Vec<Activity> {
+    fn activity(&self, reach: Reach) -> Vec<Activity> {
         let mut sessions = self.shared.sessions.activity();
-        if !self.is_administrator() {
+        if !self.reaches_all(reach) {
             for session in sessions.iter_mut().filter(|session| session.user != self.user) {
                 session.hide();
             }
@@ -273,13 +277,13 @@ impl sql::Outside for OutsideTables {
         self.shared.started_at
     }
 
-    fn statements(&self) -> Vec<StatementCost> {
-        if self.is_administrator() { self.shared.costs.all() } else { Vec::new() }
+    fn statements(&self, reach: Reach) -> Vec<StatementCost> {
+        if self.reaches_all(reach) { self.shared.costs.all() } else { Vec::new() }
     }
 
-    fn stop(&self, process_id: i32, ends_session: bool) -> Result<bool, Error> {
+    fn stop(&self, process_id: i32, ends_session: bool, reach: Reach) -> Result<bool, Error> {
         self.shared.sessions.stop(process_id, ends_session, |session| {
-            if session.user == self.user || self.is_administrator() {
+            if session.user == self.user || self.reaches_all(reach) {
                 return Ok(());
             }
             let message = "permission denied to stop another user's session";

@@ -16,6 +16,8 @@ mod open_types;
 mod operator;
 mod partitioned;
 mod place;
+mod policies;
+mod privileges;
 mod program_call;
 mod query;
 mod row_locks;
@@ -24,6 +26,7 @@ mod select;
 mod system_columns;
 mod table_sample;
 mod target;
+mod target_access;
 mod variables;
 mod view_names;
 mod window_frame;
@@ -50,7 +53,7 @@ pub(crate) use self::target::{is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 use self::view_names::ViewNames;
 pub(crate) use self::view_names::{
-    may_name, relations_of_view, view_text, view_text_in, views_of, views_of_column,
+    PolicyNames, may_name, relations_of_view, view_text, view_text_in, views_of, views_of_column,
 };
 pub(crate) use self::window_frame::check_offset;
 pub(crate) use self::writes::column_of;
@@ -92,6 +95,7 @@ pub(crate) struct Calls {
     with_keys: bool,
     /// Views and subqueries in FROM return the keys of their tables, too.
     keys: Keys,
+    locked: row_locks::Locked,
     /// Columns of a row after grouping, if there was one.
     width: Option<usize>,
     /// Types that the select list is inserted into, which parameters take.
@@ -125,6 +129,7 @@ pub(crate) struct Binder<'a> {
     /// Whether the text stands in the catalog, or will: others run it with their own rights.
     is_kept: bool,
     view_names: ViewNames,
+    checks: privileges::Checks,
     /// Those of the program that the statement belongs to.
     variables: Option<Arc<Variables>>,
     /// Whether functions of users are called that may write.
@@ -219,7 +224,7 @@ pub(crate) fn evaluate(
     expr: &ast::Expr,
     data_type: DataType,
 ) -> Result<Datum> {
-    let expr = bind_over(context, expr, &[], data_type)?;
+    let expr = context.defining(|context| bind_over(context, expr, &[], data_type))?;
     evaluate_expr(&expr, &[], context)
 }
 
@@ -285,6 +290,7 @@ impl<'a> Binder<'a> {
             opened_views: 0,
             is_kept: false,
             view_names: ViewNames::default(),
+            checks: privileges::Checks::default(),
             variables: None,
             calls_programs: false,
             calls_procedure: false,
@@ -322,7 +328,12 @@ impl<'a> Binder<'a> {
         let (schema, table) = names::qualified(name)?;
         let catalog = self.catalog()?;
         let parts: Vec<&str> = schema.as_deref().into_iter().chain([table.as_str()]).collect();
-        let found = catalog.find_relation(&parts, &self.context.settings.search_path);
+        if let Some(schema) = schema.as_ref().and_then(|schema| catalog.schema_named(schema))
+            && self.checks_schemas()
+        {
+            self.context.require_on_schema(crate::access::Privileges::USAGE, schema)?;
+        }
+        let found = catalog.find_relation(&parts, &self.context.usable_path()?);
         match found.and_then(|oid| catalog.relation(oid)) {
             Some(relation) => {
                 // No statement writes to one, and a refresh lets its readers pass.

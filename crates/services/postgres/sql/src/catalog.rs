@@ -42,10 +42,11 @@ pub(crate) use partition::{
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
     ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, SEQUENCE_STORAGE, changed_descriptors,
-    clear, create, descriptor_key, differing_descriptors, load, load_sequence, next_temporary_root,
-    reload, root_key, save, storage_prefix,
+    clear, create, damaged, descriptor_key, differing_descriptors, encode, load, load_sequence,
+    next_temporary_root, reload, root_key, save, storage_prefix,
 };
 
+use crate::access::DefaultPrivileges;
 use crate::temporary;
 
 pub(crate) const PG_CATALOG: u32 = 11;
@@ -70,6 +71,7 @@ pub(crate) struct Catalog {
     pub(crate) domains: BTreeMap<u32, Arc<Domain>>,
     pub(crate) routines: BTreeMap<u32, Arc<Routine>>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
+    pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,
     names: BTreeMap<(u32, String), u32>,
 }
 

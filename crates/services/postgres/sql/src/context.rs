@@ -53,6 +53,7 @@ use self::shared_locks::SharedLocks;
 use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
+use crate::access::SessionRoles;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
@@ -91,7 +92,9 @@ impl Isolation {
 pub(crate) struct Context {
     pub(crate) transaction: TransactionState,
     pub(crate) statement: StatementState,
+    /// The login. See [`Context::principal`] for the current role.
     pub(crate) user: String,
+    pub(crate) roles: SessionRoles,
     pub(crate) database: String,
     pub(crate) process_id: i32,
     pub(crate) settings: Settings,
@@ -128,7 +131,7 @@ pub(crate) struct Context {
     pub(crate) notifications: Notifications,
     /// Effects of all the session's transactions.
     pub(crate) effects_made: u64,
-    /// Why the session may not write, if it may not.
+    /// Why the cluster's permissions do not let the session write, if they do not.
     pub(crate) write_refusal: Option<Error>,
 }
 
@@ -143,6 +146,7 @@ impl Context {
             transaction: TransactionState::default(),
             statement: StatementState::default(),
             user: login.user.clone(),
+            roles: SessionRoles::new(login),
             database: login.database.clone(),
             process_id: login.process_id,
             settings: Settings::new(&login.user),
@@ -301,13 +305,32 @@ impl Context {
     }
 
     pub(crate) fn forms(&self) -> Forms<'_> {
-        forms_of(&self.settings, &self.known_catalog, self.transaction.start)
+        forms_of(&self.settings, &self.known_catalog, &self.roles, self.transaction.start)
     }
 
     /// For a function of values.
     pub(crate) fn for_call(&mut self) -> CallContext<'_> {
-        let forms = forms_of(&self.settings, &self.known_catalog, self.transaction.start);
+        let forms =
+            forms_of(&self.settings, &self.known_catalog, &self.roles, self.transaction.start);
         CallContext { work: &mut self.work, forms }
+    }
+
+    /// Changes a setting for a function. The session takes it over when the statement has ended.
+    pub(crate) fn set_within_statement(
+        &mut self,
+        name: String,
+        value: String,
+        is_local: bool,
+    ) -> Result<()> {
+        self.check_setting(&name, &value)?;
+        self.settings.set(&name, &value)?;
+        self.changed_settings.push((name, value, is_local));
+        Ok(())
+    }
+
+    /// A login that SQL has given nothing is limited to the cluster's permissions.
+    pub(crate) fn write_refusal(&self) -> Option<&Error> {
+        self.write_refusal.as_ref().filter(|_| !self.roles.has_sql_privileges)
     }
 
     pub(crate) fn refuse_if_read_only(&self, command: &str) -> Result<()> {
@@ -416,7 +439,7 @@ impl Context {
         if temporary::is_key(key) {
             return Ok(true);
         }
-        if let Some(refusal) = &self.write_refusal {
+        if let Some(refusal) = self.write_refusal() {
             return Err(refusal.clone().into());
         }
         if !self.lock_here(key, strength, waits)? {
@@ -554,6 +577,12 @@ impl Context {
     }
 }
 
-fn forms_of<'a>(settings: &'a Settings, catalog: &'a Catalog, now: i64) -> Forms<'a> {
-    Forms { style: &settings.style, catalog, search_path: &settings.search_path, now }
+fn forms_of<'a>(
+    settings: &'a Settings,
+    catalog: &'a Catalog,
+    roles: &'a SessionRoles,
+    now: i64,
+) -> Forms<'a> {
+    let (style, roles) = (&settings.style, Some(&*roles.known as _));
+    Forms { style, catalog, roles, search_path: &settings.search_path, now }
 }

@@ -60,7 +60,8 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
                 let hint = "Try the COPY (SELECT ...) TO variant.";
                 return Err(Error::new(state::WRONG_OBJECT_TYPE, message).hint(hint).into());
             }
-            let input = Arc::new(Node::Scan(Scan::of(&table, false)));
+            let rows = Node::Scan(Scan::of(&table, false));
+            let input = Binder::new(context, Vec::new()).copied_rows(rows, &table, &chosen)?;
             let values = chosen.into_iter().map(Expr::Column).collect();
             (Arc::new(Node::Project { input, values }), columns)
         }
@@ -206,6 +207,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     let mut binder = Binder::new(context, Vec::new());
     let table = binder.table(name)?;
     let columns = chosen(&table, columns)?;
+    binder.check_copy_into(&table, &columns)?;
     let defaults = binder.defaults(&table)?;
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);

@@ -4,6 +4,7 @@
 //! related objects that commits first makes this one fail. It keeps writers away from the tables
 //! that it changes.
 
+pub(crate) mod access;
 mod alter_table;
 mod constraints;
 mod create_table;
@@ -53,6 +54,7 @@ pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
 pub(crate) use user_types::follow_type_changes;
 
+use crate::access::Privileges;
 use crate::bind::{Binder, missing_relation};
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
 use crate::context::Context;
@@ -65,6 +67,20 @@ use crate::temporary;
 
 /// Runs a utility statement that needs nothing of the session; `None` if this is none.
 pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
+    access::authorize_utility(context, utility)?;
+    match utility {
+        Utility::Access(statement) => {
+            access::run(context, statement).map(|()| Some(statement.tag.to_owned()))
+        }
+        Utility::Database(change) if !change.needs_own_transaction() => {
+            change_databases(context, change).map(Some)
+        }
+        Utility::Program(Program::Do { .. }) => run_authorized(context, utility),
+        _ => context.defining(|context| run_authorized(context, utility)),
+    }
+}
+
+fn run_authorized(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
     let tag = match utility {
         Utility::Maintenance { tag, tables } => {
             let takes_indexes = matches!(*tag, "ALTER INDEX" | "ALTER TABLE");
@@ -139,11 +155,16 @@ fn create_schema(context: &mut Context, schema: &Command, elements: &[Command]) 
     let Command::Statement(statement) = schema else { return Ok(()) };
     let Statement::CreateSchema { schema_name, .. } = &**statement else { return Ok(()) };
     let name = objects::schema_name(schema_name);
-    let outside = context.settings.search_path.clone();
-    context.settings.search_path = std::iter::once(name).chain(outside.iter().cloned()).collect();
-    let result = elements.iter().try_for_each(|element| run_one(context, element));
-    context.settings.search_path = outside;
-    result
+    let (catalog, principal) = (context.catalog()?, context.principal()?);
+    let schema = catalog.schema_named(&name).and_then(|oid| catalog.schemas.get(&oid));
+    let owner = schema.and_then(|schema| schema.access.owner.as_ref());
+    let owner = owner.filter(|owner| principal.is_member_of(owner)).unwrap_or(&principal.name);
+    // The search path returns with the role.
+    context.as_owner(owner, |context| {
+        let outside = context.settings.search_path.iter().cloned();
+        context.settings.search_path = std::iter::once(name).chain(outside).collect();
+        elements.iter().try_for_each(|element| run_one(context, element))
+    })
 }
 
 /// A constraint that is commented on must exist.
@@ -271,10 +292,11 @@ fn run_program(context: &mut Context, program: &Program) -> Result<&'static str>
 
 /// Runs the statement, and returns its command tag.
 pub(crate) fn run(context: &mut Context, statement: &Statement) -> Result<String> {
-    match locked_tables::lets_writers_pass(statement) {
+    access::authorize(context, statement)?;
+    context.defining(|context| match locked_tables::lets_writers_pass(statement) {
         true => context.without_table_locks(|context| run_statement(context, statement)),
         false => run_statement(context, statement),
-    }
+    })
 }
 
 fn run_statement(context: &mut Context, statement: &Statement) -> Result<String> {
@@ -323,8 +345,6 @@ fn run_statement(context: &mut Context, statement: &Statement) -> Result<String>
             objects::comment(context, *object_type, object_name, comment.clone())?;
             "COMMENT"
         }
-        Statement::Grant(_) => ignore_rights(context, "GRANT"),
-        Statement::Revoke(_) => ignore_rights(context, "REVOKE"),
         Statement::Lock(lock) => {
             locked_tables::run(context, lock)?;
             "LOCK TABLE"
@@ -355,19 +375,6 @@ fn run_more(context: &mut Context, statement: &Statement) -> Result<&'static str
         }
         other => return Err(Error::unsupported(first_words(other)).into()),
     })
-}
-
-/// GRANT and REVOKE change nothing, and say so.
-fn ignore_rights(context: &mut Context, tag: &'static str) -> &'static str {
-    context.notice("WARNING", no_effect_on_rights(tag));
-    tag
-}
-
-/// The warning for SQL that gives or takes rights.
-pub(crate) fn no_effect_on_rights(what: &str) -> Error {
-    let message = format!("{what} has no effect: rights are those of the database");
-    let hint = "An administrator changes them with: quorate role grant|revoke ROLE database:NAME.";
-    Error::new(state::WARNING, message).hint(hint)
 }
 
 /// `CREATE TABLE` and the like, for messages.
@@ -410,7 +417,12 @@ fn target(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<(u3
     let (schema, name) = names::qualified(name)?;
     let found = match &schema {
         Some(schema) => catalog.schema_named(schema),
-        None => context.settings.search_path.iter().find_map(|schema| catalog.schema_named(schema)),
+        None => {
+            let principal = context.roles.known.principal(context.settings.current_user());
+            let named = context.settings.search_path.iter();
+            let mut named = named.filter_map(|name| catalog.securable(catalog.schema_named(name)?));
+            named.find(|schema| principal.has(Privileges::USAGE, *schema)).map(|schema| schema.oid)
+        }
     };
     match (found, schema) {
         (Some(temporary::SCHEMA), _) => Err(Error::unsupported("This as a temporary one").into()),
@@ -442,7 +454,7 @@ fn any_target(
     }
     let oid = temporary::SCHEMA;
     let name = format!("{TEMPORARY_SCHEMA}_{}", context.process_id);
-    catalog.schemas.entry(oid).or_insert(Schema { oid, name, comment: None });
+    catalog.schemas.entry(oid).or_insert(Schema { oid, name, ..Schema::default() });
     Ok((oid, plain))
 }
 

@@ -42,6 +42,14 @@ pub struct StoredStart {
     pub input: Option<String>,
 }
 
+/// Whose sessions a role's privileges let it see or stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Its login's, unless the cluster's permissions allow more.
+    Own,
+    All,
+}
+
 /// What the host knows outside the tables. It answers from memory.
 pub trait Outside: Send + Sync {
     /// The id of a topic, if it takes such a record and the user may write to it. `bytes` are those
@@ -92,7 +100,7 @@ pub trait Outside: Send + Sync {
     }
 
     /// What this node's sessions do, as far as the user may know it.
-    fn activity(&self) -> Vec<Activity>;
+    fn activity(&self, reach: Reach) -> Vec<Activity>;
 
     /// Since when this node has run, in microseconds since 1970.
     fn started_at(&self) -> i64 {
@@ -100,10 +108,10 @@ pub trait Outside: Send + Sync {
     }
 
     /// What statements have cost on this node, the most expensive first.
-    fn statements(&self) -> Vec<StatementCost>;
+    fn statements(&self, reach: Reach) -> Vec<StatementCost>;
 
     /// Stops the statement of a session, or the session. Returns whether there is one.
-    fn stop(&self, process_id: i32, ends_session: bool) -> Result<bool, Error>;
+    fn stop(&self, process_id: i32, ends_session: bool, reach: Reach) -> Result<bool, Error>;
 }
 
 /// For hosts that have only tables.
@@ -118,20 +126,26 @@ impl Outside for Nothing {
         Err(Error::unsupported("A keyspace here"))
     }
 
-    fn activity(&self) -> Vec<Activity> {
+    fn activity(&self, _: Reach) -> Vec<Activity> {
         Vec::new()
     }
 
-    fn statements(&self) -> Vec<StatementCost> {
+    fn statements(&self, _: Reach) -> Vec<StatementCost> {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool) -> Result<bool, Error> {
+    fn stop(&self, _: i32, _: bool, _: Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }
 
 impl Context {
+    /// `predefined` is the role that reaches all sessions.
+    pub(crate) fn reach(&self, predefined: &str) -> Reach {
+        let principal = self.roles.known.principal(self.settings.current_user());
+        if principal.inherits(predefined) { Reach::All } else { Reach::Own }
+    }
+
     /// Has this done when the transaction commits.
     pub(crate) fn add_effect(&mut self, message: &Message) -> Result<()> {
         self.effects_made += 1;

@@ -13,6 +13,7 @@ mod enums;
 mod hash;
 mod information;
 mod notify;
+mod privileges;
 pub(crate) mod reshape;
 mod search;
 mod sequence;
@@ -38,6 +39,7 @@ use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 use sql_types::{geometry, ltree, vector};
 
+pub(crate) use sequence::NEXT_IDENTITY;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 pub(crate) use trigram::trigrams as word_trigrams;
 
@@ -102,6 +104,8 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
         tools::FUNCTIONS,
         enums::FUNCTIONS,
         sequence::FUNCTIONS,
+        privileges::FUNCTIONS,
+        privileges::INQUIRIES.as_flattened(),
     ];
     is_among(function, &lists)
 }
@@ -147,6 +151,8 @@ fn lists() -> Vec<&'static [Function]> {
         tools::FUNCTIONS,
         enums::FUNCTIONS,
         hash::FUNCTIONS,
+        privileges::FUNCTIONS,
+        privileges::INQUIRIES.as_flattened(),
         of_values(operator::FUNCTIONS),
         of_values(padded::FUNCTIONS),
         search::FUNCTIONS,
@@ -184,6 +190,10 @@ pub(crate) fn named(name: &str) -> &'static [&'static Function] {
 /// Call it once for each list: the result lives as long as the process.
 fn of_values(list: &[sql_types::functions::Function]) -> &'static [Function] {
     list.iter().map(|one| one.with_body(Body::OfValues(one.body))).collect::<Vec<_>>().leak()
+}
+
+pub(crate) fn has_name(name: &str) -> bool {
+    procedures::is_name(name) || !named(name).is_empty()
 }
 
 /// Whether a call with so many arguments means a function that PostgreSQL has as well.

@@ -51,6 +51,7 @@
 //! the log or the wire protocol.
 #![forbid(unsafe_code)]
 
+mod access;
 mod activity;
 mod bind;
 mod catalog;
@@ -82,8 +83,9 @@ pub mod stored_tables;
 mod temporary;
 mod write;
 
+pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, StatementCost};
-pub use effects::{Outside, StoredStart, WorkflowStart};
+pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
 pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use notifications::RENAME_CHANNEL;
 pub use outcome::spill_error;

@@ -155,3 +155,11 @@ pub const SHAPE_BYTES: usize = 4096;
 
 /// Destructive operations of one transaction that are reported. One more stands for the rest.
 pub const DESTRUCTIVE_OPERATIONS: usize = 100;
+
+/// Of all roles, memberships and grants on databases, as they are stored: about 10,000 roles.
+pub const ROLES_BYTES: usize = 1 << 20;
+/// Users that one transaction creates, renames or drops, and passwords that it sets.
+pub const ACCOUNT_CHANGES: usize = 2000;
+pub const PASSWORD_BYTES: usize = 1024;
+/// Roles whose privileges a session keeps computed.
+pub(crate) const CACHED_PRINCIPALS: usize = 64;

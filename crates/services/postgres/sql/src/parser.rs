@@ -4,6 +4,7 @@
 //! form that it does (`spelling`, `lifted`), or parsed here on its tokens (`utility`). What it
 //! reads beyond PostgreSQL's syntax is rejected (`query_clauses`, `statement_clauses`).
 
+pub(crate) mod access;
 mod atomic_bodies;
 mod collations;
 mod database;
@@ -33,7 +34,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
 pub(crate) use collations::is_byte_order;
-pub(crate) use database::{DatabaseChange, NewValue};
+pub(crate) use database::{DatabaseChange, DatabaseOptions, NewValue};
 pub(crate) use escapes::{string_length, with_escapes};
 pub(crate) use lifted::{index_options, is_on_only, sequence_name};
 pub(crate) use objects::{
@@ -184,9 +185,6 @@ fn parse_one(
     }
     if !nesting::is_acceptable(&tokens) {
         return Err(SyntaxError(ParserError::RecursionLimitExceeded));
-    }
-    if let Some(tag) = spelling::owner_change(&tokens) {
-        return Ok(Command::Utility(Utility::Maintenance { tag, tables: Vec::new() }));
     }
     if let Some((tag, name)) = leftovers::without_effect(&mut tokens) {
         let is_optional = (2..name).any(|at| spelling::words_at(&tokens, at, &["exists"]));

@@ -7,6 +7,7 @@ mod covering;
 mod expression;
 pub(crate) mod indexed;
 mod node;
+mod row_checks;
 mod scan;
 mod traversal;
 mod window_reach;
@@ -26,6 +27,7 @@ pub(crate) use node::{
     FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation, SortKey, Waiting,
     WindowCall, WindowFunction,
 };
+pub(crate) use row_checks::{RowCheck, RowChecks};
 pub(crate) use scan::{Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan};
 
 use crate::catalog::Relation;
@@ -104,16 +106,18 @@ impl PlanKind {
         match self {
             Self::Query { .. } => {}
             Self::Insert(insert) => {
-                all.extend(&mut insert.returning);
+                all.extend(insert.checks.conditions_mut().chain(&mut insert.returning));
                 if let Some(update) = insert.conflict.as_mut().and_then(|on| on.update.as_mut()) {
                     all.extend(values(&mut update.assignments).chain(&mut update.condition));
                 }
             }
             Self::Update(update) => {
+                all.extend(update.checks.conditions_mut());
                 all.extend(values(&mut update.assignments).chain(&mut update.returning));
             }
             Self::Delete(delete) => all.extend(&mut delete.returning),
             Self::Merge(merge) => {
+                all.extend(merge.checks.conditions_mut());
                 for clause in &mut merge.clauses {
                     all.extend(&mut clause.condition);
                     match &mut clause.step {
@@ -139,6 +143,7 @@ pub(crate) struct Merge {
     /// Where the row of the table begins.
     pub(crate) from: usize,
     pub(crate) clauses: Vec<MergeWhen>,
+    pub(crate) checks: RowChecks,
 }
 
 #[derive(Clone, Debug)]
@@ -164,6 +169,7 @@ pub(crate) struct Insert {
     pub(crate) writer: Arc<TableWriter>,
     pub(crate) source: Arc<Node>,
     pub(crate) conflict: Option<OnConflict>,
+    pub(crate) checks: RowChecks,
     /// Over the new row.
     pub(crate) returning: Vec<Expr>,
 }
@@ -189,6 +195,7 @@ pub(crate) struct Update {
     pub(crate) writer: Arc<TableWriter>,
     pub(crate) source: Arc<Node>,
     pub(crate) assignments: Vec<(usize, Expr)>,
+    pub(crate) checks: RowChecks,
     pub(crate) has_where: bool,
     /// Over the new row, its key, and what FROM adds.
     pub(crate) returning: Vec<Expr>,

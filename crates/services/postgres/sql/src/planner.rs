@@ -241,6 +241,9 @@ impl<'a> Planner<'a> {
             Node::Aggregate { .. } => return self.plan_aggregate(node, conditions, goal),
             Node::Window { .. } => return self.plan_window(node, conditions, goal),
             Node::Combine { .. } => return self.plan_combine(node, conditions, goal),
+            Node::Limit { input, .. } if node.is_barrier() => {
+                return self.plan(input, conditions, goal);
+            }
             _ => return self.plan_above_input(node, conditions, goal),
         };
         Ok(self.planned(node.clone(), estimate, 0))

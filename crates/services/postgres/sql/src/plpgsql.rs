@@ -31,6 +31,7 @@ use sql_types::value::datum::Datum;
 use self::code::Program;
 use self::embedded::Planned;
 use self::frame::Frame;
+use crate::access::{Principal, Privileges};
 use crate::activity::{Activity, StatementCost};
 use crate::bind::Fields;
 use crate::catalog::routine::{Language, Volatility};
@@ -41,14 +42,18 @@ use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::ProgramCall;
 
+const READS_STATISTICS: &str = "pg_read_all_stats";
+
 /// Compiled functions, and plans of their statements. All are for one catalog.
 #[derive(Default)]
 pub(crate) struct Programs {
     catalog: Weak<Catalog>,
-    search_path: Arc<[String]>,
-    /// By the function, and the type that a call has settled for it.
-    compiled: BTreeMap<(u32, u32), Arc<Program>>,
-    plans: BTreeMap<u64, Planned>,
+    /// The search paths and roles that functions have run with.
+    environments: Vec<(Arc<[String]>, Arc<Principal>)>,
+    /// By the environment, the function, and the type that a call has settled for it.
+    compiled: BTreeMap<(usize, u32, u32), Arc<Program>>,
+    /// By the environment and the statement.
+    plans: BTreeMap<(usize, u64), Planned>,
     /// Of what is kept, about.
     memory: usize,
     /// Who has written the functions that are running, the innermost last.
@@ -73,14 +78,18 @@ impl Programs {
         self.authors.last().is_some_and(|author| author.only_reads)
     }
 
-    /// Forgets what was made for another catalog.
-    fn renew(&mut self, catalog: &Arc<Catalog>, search_path: &Arc<[String]>) {
+    pub(crate) fn author_names(&self) -> impl Iterator<Item = &str> {
+        self.authors.iter().map(|author| &*author.name)
+    }
+
+    fn renew(&mut self, catalog: &Arc<Catalog>) {
         let is_current = self.catalog.as_ptr() == Arc::as_ptr(catalog)
-            && self.search_path == *search_path
+            && self.environments.len() < limits::CACHED_PRINCIPALS
             && self.plans.len() < limits::PROGRAM_PLANS
             && self.memory < limits::CACHED_BYTES;
         if !is_current {
-            (self.catalog, self.search_path) = (Arc::downgrade(catalog), search_path.clone());
+            self.catalog = Arc::downgrade(catalog);
+            self.environments.clear();
             self.compiled.clear();
             self.plans.clear();
             self.memory = 0;
@@ -137,7 +146,7 @@ impl Context {
     /// What this node's sessions do, as far as the user and the authors of the running functions
     /// may know it.
     pub(crate) fn activity(&self) -> Vec<Activity> {
-        let mut sessions = self.outside.activity();
+        let mut sessions = self.outside.activity(self.reach(READS_STATISTICS));
         for session in &mut sessions {
             if !self.authors_see(&session.user) {
                 session.hide();
@@ -148,7 +157,8 @@ impl Context {
 
     /// What statements have cost, if all of them may know it.
     pub(crate) fn statement_costs(&self) -> Vec<StatementCost> {
-        if self.authors_see("") { self.outside.statements() } else { Vec::new() }
+        let reach = self.reach(READS_STATISTICS);
+        if self.authors_see("") { self.outside.statements(reach) } else { Vec::new() }
     }
 
     fn authors_see(&self, user: &str) -> bool {
@@ -189,11 +199,21 @@ impl Context {
         result
     }
 
+    /// The number of the current search path and role. Forgets what was made for another catalog.
+    fn environment(&mut self) -> Result<usize> {
+        let (principal, path) = (self.principal()?, &self.settings.search_path);
+        self.programs.renew(&self.known_catalog);
+        let all = &mut self.programs.environments;
+        let known = all.iter().position(|one| one.0 == *path && Arc::ptr_eq(&one.1, &principal));
+        Ok(known.unwrap_or_else(|| {
+            all.push((path.clone(), principal));
+            all.len() - 1
+        }))
+    }
+
     /// The compiled body of a function.
     fn program(&mut self, routine: &Routine) -> Result<Arc<Program>> {
-        let catalog = self.catalog()?;
-        self.programs.renew(&catalog, &self.settings.search_path);
-        let key = (routine.oid, routine.settled_for);
+        let key = (self.environment()?, routine.oid, routine.settled_for);
         if let Some(known) = self.programs.compiled.get(&key) {
             return Ok(known.clone());
         }
@@ -201,6 +221,17 @@ impl Context {
         self.programs.memory += program.memory;
         self.programs.compiled.insert(key, program.clone());
         Ok(program)
+    }
+
+    /// The role that a function runs as, unless it is the caller's. A user with the permission to
+    /// write can put its code beneath any owner's, so that code never gets the owner's privileges.
+    fn role_within<'a>(&mut self, routine: &'a Routine) -> Option<&'a str> {
+        if routine.runs_as_owner {
+            return Some(routine.access.owner());
+        }
+        let author = self.settings.has_definer().then(|| self.roles.principal(&routine.owner))?;
+        let is_lent = !author.is_member_of(self.settings.current_user());
+        (author.permissions.writes && is_lent).then_some(&routine.owner)
     }
 
     /// Runs within the function of an author, with the settings that belong to it.
@@ -226,7 +257,10 @@ impl Context {
         let only_reads = routine.volatility != Volatility::Volatile;
         let name = Arc::from(&*routine.owner);
         self.programs.authors.push(Author { name, is_hidden, only_reads });
-        let result = inside(self);
+        let result = match self.role_within(routine) {
+            Some(role) => self.as_owner(role, inside),
+            None => inside(self),
+        };
         self.programs.authors.pop();
         if let Some(before) = before {
             self.settings = before;
@@ -272,6 +306,9 @@ pub(crate) fn call(
     context: &mut Context,
 ) -> Result<Datum> {
     context.burn(10)?;
+    if call.routine.access.acl.is_some() {
+        context.require(Privileges::EXECUTE, call.routine.securable())?;
+    }
     domains::check_arguments(&call.routine, &arguments, context)?;
     if call.routine.strict && arguments.iter().any(Datum::is_null) {
         return Ok(Datum::Null);

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 
+use crate::access::Principal;
 use crate::catalog::Catalog;
 use crate::limits;
 use crate::parser::{Checked, Command, Parsed, string_length};
@@ -203,9 +204,19 @@ pub(crate) fn check_columns(
 #[derive(Default)]
 pub(crate) struct PlanCache {
     plans: BTreeMap<u64, (Weak<Catalog>, Arc<Plan>)>,
+    /// Whose privileges and policies the plans have.
+    principal: Option<Arc<Principal>>,
 }
 
 impl PlanCache {
+    /// Must come before a plan that uses the catalog is kept or run.
+    pub(crate) fn use_for(&mut self, principal: Arc<Principal>) {
+        if !self.principal.as_ref().is_some_and(|known| Arc::ptr_eq(known, &principal)) {
+            self.plans.retain(|_, (_, plan)| !plan.uses_catalog);
+            self.principal = Some(principal);
+        }
+    }
+
     pub(crate) fn get(&self, statement: &Prepared, catalog: &Arc<Catalog>) -> Option<Arc<Plan>> {
         let (source, plan) = self.plans.get(&statement.id)?;
         let is_valid = !plan.uses_catalog || source.as_ptr() == Arc::as_ptr(catalog);

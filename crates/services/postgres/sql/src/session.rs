@@ -156,6 +156,17 @@ impl Session {
         self.context.outside = outside;
     }
 
+    /// Makes the cluster's users roles. Without them, authentication counts as off.
+    pub fn set_accounts(&mut self, accounts: Arc<dyn crate::Accounts>) {
+        self.context.roles.set_accounts(accounts);
+    }
+
+    /// Whether SQL's privileges alone decide what the session writes. Otherwise its user needs the
+    /// cluster's permission too.
+    pub fn has_sql_privileges(&self) -> bool {
+        self.context.roles.has_sql_privileges
+    }
+
     /// Where the session puts what exceeds its memory. Until then, that stays in memory.
     pub fn set_scratch(&mut self, scratch: Arc<dyn Scratch>) {
         self.context.temp_space.scratch = scratch;
@@ -537,6 +548,7 @@ impl Session {
 
     /// Ends the request with an error, and the transaction unless BEGIN has opened it.
     fn fail(&mut self, error: Error) {
+        let error = self.context.without_hidden_values(error);
         self.task = None;
         self.context.temp_space.progress.begin(None);
         self.copy_input.clear();
@@ -555,7 +567,7 @@ impl Session {
     }
 }
 
-const UNIX_EPOCH_MICROS: i64 =
+pub(crate) const UNIX_EPOCH_MICROS: i64 =
     sql_types::value::date_time::UNIX_EPOCH_DAYS * sql_types::value::date_time::MICROS_PER_DAY;
 
 /// A statement or portal that a client names and that does not exist.

@@ -92,6 +92,12 @@ pub(crate) struct Settings {
     initial: Arc<BTreeMap<String, String>>,
     pub(crate) style: Arc<Style>,
     pub(crate) search_path: Arc<[String]>,
+    /// These two are not verified: see `Context::principal`.
+    pub(crate) session_user: Arc<str>,
+    /// That of SET ROLE, or the session user.
+    pub(crate) role: Arc<str>,
+    /// The owner of the innermost SECURITY DEFINER function that runs.
+    definer: Option<Arc<str>>,
     /// `default_text_search_config` has its default.
     pub(crate) searches_english: bool,
     /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
@@ -123,6 +129,9 @@ impl Settings {
             initial,
             style,
             search_path: Arc::from([]),
+            session_user: Arc::default(),
+            role: Arc::default(),
+            definer: None,
             searches_english: true,
             is_replica: false,
             plan_choice: PlanChoice::Cheapest,
@@ -203,6 +212,7 @@ impl Settings {
             None if key.contains('.') || self.initial.contains_key(&key) => value.to_owned(),
             None => return Err(unknown(name)),
         };
+        self.reset_role_with(&key);
         Arc::make_mut(&mut self.changed).insert(key, value);
         self.refresh();
         Ok(())
@@ -213,6 +223,7 @@ impl Settings {
         if self.get(name).is_none() {
             return Err(unknown(name));
         }
+        self.reset_role_with(&key);
         match self.initial.get(&key) {
             Some(value) => Arc::make_mut(&mut self.changed).insert(key, value.clone()),
             None => Arc::make_mut(&mut self.changed).remove(&key),
@@ -221,9 +232,49 @@ impl Settings {
         Ok(())
     }
 
+    /// Another session user has no role set.
+    fn reset_role_with(&mut self, changed: &str) {
+        if changed == "session_authorization" {
+            Arc::make_mut(&mut self.changed).remove("role");
+        }
+    }
+
+    /// The session user and its role stay.
     pub(crate) fn reset_all(&mut self) {
-        self.changed = self.initial.clone();
+        let before = std::mem::replace(&mut self.changed, self.initial.clone());
+        for name in ["session_authorization", "role", "is_superuser"] {
+            if let Some(value) = before.get(name).filter(|it| self.initial.get(name) != Some(it)) {
+                Arc::make_mut(&mut self.changed).insert(name.to_owned(), value.clone());
+            }
+        }
         self.refresh();
+    }
+
+    pub(crate) fn current_user(&self) -> &str {
+        self.definer.as_ref().unwrap_or(&self.role)
+    }
+
+    pub(crate) fn has_definer(&self) -> bool {
+        self.definer.is_some()
+    }
+
+    pub(crate) fn replace_definer(&mut self, definer: Option<Arc<str>>) -> Option<Arc<str>> {
+        let outer = std::mem::replace(&mut self.definer, definer);
+        self.refresh_path();
+        outer
+    }
+
+    /// Only clients read this setting.
+    pub(crate) fn show_superuser(&mut self, is_superuser: bool) {
+        let value = if is_superuser { "on" } else { "off" };
+        Arc::make_mut(&mut self.changed).insert("is_superuser".to_owned(), value.to_owned());
+    }
+
+    fn refresh_path(&mut self) {
+        let path = self.get("search_path").unwrap_or_default().split(',');
+        let path = path.map(|part| part.trim().trim_matches('"'));
+        let path = path.map(|part| if part == "$user" { self.current_user() } else { part });
+        self.search_path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
     }
 
     /// The same settings, for what is stored in the default language.
@@ -283,10 +334,8 @@ impl Settings {
                 _ => DateOrder::Mdy,
             },
         };
-        let path = value("search_path").split(',').map(|part| part.trim().trim_matches('"'));
-        let user = value("session_authorization");
-        let path = path.map(|part| if part == "$user" { user } else { part });
-        let path = path.filter(|part| !part.is_empty()).map(str::to_owned).collect();
+        let user: Arc<str> = value("session_authorization").into();
+        let role = if value("role") == "none" { user.clone() } else { value("role").into() };
         let is_replica = value("session_replication_role") == "replica";
         let plan_choice = PlanChoice::named(value(PLAN_CHOICE)).unwrap_or(PlanChoice::Cheapest);
         let isolation = Isolation::named(self.get("default_transaction_isolation"));
@@ -302,7 +351,8 @@ impl Settings {
         self.temp_file_limit = temp_file_limit;
         self.plan_choice = plan_choice;
         self.style = Arc::new(style);
-        self.search_path = path;
+        (self.session_user, self.role) = (user, role);
+        self.refresh_path();
     }
 }
 

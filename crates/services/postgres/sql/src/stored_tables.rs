@@ -15,9 +15,11 @@ use sql_types::value::row_encoding::decode_row;
 use sql_types::value::text_form::{Forms, Style, to_text_within};
 use transactions::{Check, Direction, Pieces, RowView, Transaction};
 
+use crate::access::{Accounts, Directory, DirectoryCache, Principal, Privileges, Roles};
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Column, Relation, RelationKind, load, storage_prefix};
 use crate::outcome::{Fail, Result, refuse};
+use crate::partitions::ancestors;
 
 /// Rows that are longer, as stored or as text, are not shown.
 const ROW_BYTES_MAX: usize = 32 << 20;
@@ -52,6 +54,67 @@ pub fn database_names(view: Arc<dyn RowView>) -> std::result::Result<Vec<String>
 pub struct StoredDatabase {
     transaction: Transaction,
     catalog: Arc<Catalog>,
+    /// `None` sees everything.
+    viewer: Option<Principal>,
+}
+
+/// A user who looks at tables.
+#[derive(Clone)]
+pub struct Viewer {
+    pub user: String,
+    pub accounts: Arc<dyn Accounts>,
+    /// Microseconds since 1970.
+    pub now: i64,
+}
+
+impl Viewer {
+    /// `None` if the user cannot connect to this database.
+    fn principal(&self, directory: Arc<Directory>, database: u32, name: &str) -> Option<Principal> {
+        let roles = Roles {
+            directory,
+            accounts: self.accounts.clone(),
+            revision: self.accounts.revision(),
+            pending: Vec::new(),
+            login: self.user.clone(),
+            database,
+            database_name: name.to_owned(),
+        };
+        let now = self.now - crate::session::UNIX_EPOCH_MICROS;
+        roles.check_login(now).ok().map(|()| roles.principal(&self.user))
+    }
+
+    /// The names of the databases that the user may connect to.
+    ///
+    /// # Errors
+    /// See [`Unread`].
+    pub fn databases(&self, view: Arc<dyn RowView>) -> std::result::Result<Vec<String>, Unread> {
+        let mut transaction = Transaction::new(view);
+        let directory = DirectoryCache::default().read(&mut transaction)?;
+        let databases = Databases::load(&mut transaction, Check::Never)?;
+        let open = databases
+            .all()
+            .filter(|(oid, name)| self.principal(directory.clone(), *oid, name).is_some());
+        Ok(open.map(|(_, name)| name.to_owned()).collect())
+    }
+
+    /// The database with the tables on which the user has SELECT.
+    ///
+    /// # Errors
+    /// The user cannot connect to it, or see [`Unread`].
+    pub fn open(
+        &self,
+        view: Arc<dyn RowView>,
+        name: &str,
+    ) -> std::result::Result<StoredDatabase, Unread> {
+        let mut database = StoredDatabase::open(view, name)?;
+        let directory = DirectoryCache::default().read(&mut database.transaction)?;
+        database.viewer = self.principal(directory, database.catalog.database, name);
+        if database.viewer.is_none() {
+            let message = format!("this needs the right to read database:{name}");
+            refuse::<()>(state::INSUFFICIENT_PRIVILEGE, message)?;
+        }
+        Ok(database)
+    }
 }
 
 /// A table, partition or materialized view.
@@ -90,7 +153,7 @@ impl StoredDatabase {
             None => refuse(state::INVALID_DATABASE, format!("there is no database {name}"))?,
         };
         let catalog = load(&mut transaction, number)?;
-        Ok(Self { transaction, catalog })
+        Ok(Self { transaction, catalog, viewer: None })
     }
 
     /// All that have rows of their own, in the order of their names.
@@ -99,6 +162,11 @@ impl StoredDatabase {
             matches!(relation.kind, RelationKind::Table | RelationKind::MaterializedView)
                 && relation.storage != 0
                 && relation.partitioning.is_none()
+                && self.viewer.as_ref().is_none_or(|viewer| {
+                    let schema = self.catalog.securable(relation.schema);
+                    schema.is_some_and(|schema| viewer.has(Privileges::USAGE, schema))
+                        && viewer.has(Privileges::SELECT, relation.securable())
+                })
         };
         let named = |relation: &Arc<Relation>| {
             let schema = quoted(self.catalog.schema_name(relation.schema));
@@ -144,6 +212,12 @@ impl StoredDatabase {
         from: &[u8],
         limit: usize,
     ) -> std::result::Result<impl Iterator<Item = RowRead> + use<'a>, Unread> {
+        let mut tables = ancestors(&self.catalog, &table.relation);
+        tables.push(table.relation.clone());
+        if self.viewer.iter().any(|viewer| tables.iter().any(|one| viewer.is_restricted_on(one))) {
+            let message = format!("{} has row-level security: read it with SQL", table.name);
+            refuse::<()>(state::INSUFFICIENT_PRIVILEGE, message)?;
+        }
         let prefix = storage_prefix(table.relation.storage);
         let span = Span { start: [&prefix, from].concat().into(), ..Span::prefix(&prefix) };
         let found = self.transaction.scan(&span, Direction::Ascending, limit, Check::Never);
@@ -176,7 +250,7 @@ impl StoredDatabase {
     fn texts(&self, table: &Relation, row: &[u8]) -> Result<Vec<Option<String>>> {
         let mut values = decode_row(row)?.into_iter();
         let (style, catalog) = (Style::default(), &*self.catalog);
-        let forms = Forms { style: &style, catalog, search_path: &[], now: 0 };
+        let forms = Forms { style: &style, roles: None, catalog, search_path: &[], now: 0 };
         let (mut texts, mut room) = (Vec::new(), ROW_BYTES_MAX);
         for column in &table.columns {
             let value = values.next().map_or_else(|| older_than(column), Ok)?;

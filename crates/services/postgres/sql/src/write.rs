@@ -46,7 +46,7 @@ use crate::functions::domain::DomainRules;
 use crate::outcome::Result;
 use crate::parser::parse_expression;
 use crate::partitions::{Layout, ancestors};
-use crate::plan::Expr;
+use crate::plan::{Expr, RowCheck};
 
 use self::children::Child;
 use self::entries::IndexWriter;
@@ -125,6 +125,17 @@ fn evaluate_stored(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<
     let value = evaluate(expr, row, context);
     context.settings = own;
     value
+}
+
+pub(crate) fn check_policies(
+    checks: &[RowCheck],
+    row: &[Datum],
+    context: &mut Context,
+) -> Result<()> {
+    checks.iter().try_for_each(|check| match is_true(&check.condition, row, context)? {
+        true => Ok(()),
+        false => Err(check.violation.clone().into()),
+    })
 }
 
 impl TableWriter {
@@ -231,9 +242,8 @@ impl TableWriter {
             if !is_true(condition, row, context)? {
                 let message = format!("new row violates check option for view \"{view}\"");
                 let detail = format!("Failing row contains {}.", self.shown(row, context));
-                return Err(Error::new(state::CHECK_OPTION_VIOLATION, message)
-                    .detail(detail)
-                    .into());
+                let error = Error::new(state::CHECK_OPTION_VIOLATION, message).detail(detail);
+                return Err(self.located(error, context).into());
             }
         }
         Ok(())
@@ -298,10 +308,19 @@ impl TableWriter {
 
     /// Writes a new row, and returns it as it was stored. `None` if a trigger leaves it out.
     pub(crate) fn insert(&self, row: Row, context: &mut Context) -> Result<Option<Row>> {
-        match self.prepared(row, context)? {
-            Some(row) => self.insert_prepared(row, context).map(Some),
-            None => Ok(None),
-        }
+        self.insert_checked(row, &[], context)
+    }
+
+    /// As [`Self::insert`], under row-level security.
+    pub(crate) fn insert_checked(
+        &self,
+        row: Row,
+        checks: &[RowCheck],
+        context: &mut Context,
+    ) -> Result<Option<Row>> {
+        let Some(row) = self.prepared(row, context)? else { return Ok(None) };
+        check_policies(checks, &row, context)?;
+        self.insert_prepared(row, context).map(Some)
     }
 
     pub(crate) fn insert_prepared(&self, row: Row, context: &mut Context) -> Result<Row> {

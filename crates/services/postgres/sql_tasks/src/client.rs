@@ -1,7 +1,7 @@
 //! Client: the side of a session that takes its answers, has rights, and can cancel or leave.
 
 use clocks::{Monotonic, WallTime};
-use sql::{Error, Interrupter, Need, Session, TransactionStatus};
+use sql::{AccountChange, Error, Interrupter, Need, Session, TransactionStatus};
 
 /// Why a session has stopped working.
 #[derive(Debug)]
@@ -22,6 +22,13 @@ pub enum Right {
     Write,
     /// Create, rename or drop databases.
     WriteAllDatabases,
+}
+
+impl Right {
+    /// What the host checks of it, beside the session's own checks of privileges.
+    pub(crate) fn left_by(self, session: &Session) -> Right {
+        if session.has_sql_privileges() { Right::Read } else { self }
+    }
 }
 
 /// The connection of one session. It collects the answer to each request, and holds it back as long
@@ -75,6 +82,14 @@ pub trait Client: Send {
     /// # Errors
     /// What the client is told if its user lacks the right.
     fn check_right(&self, right: Right) -> Result<(), Error>;
+
+    /// Changes the cluster's users, for a transaction that is committed.
+    fn change_accounts(
+        &mut self,
+        _changes: Vec<AccountChange>,
+    ) -> impl Future<Output = Result<(), Error>> + Send {
+        std::future::ready(Ok(()))
+    }
 
     /// The bytes that a transaction may add to the session's database. `None`: no budget applies.
     fn budget_room(&self) -> Option<u64> {

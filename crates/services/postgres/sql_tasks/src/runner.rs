@@ -132,7 +132,7 @@ impl SessionRunner {
         request: Request,
         now: i64,
     ) -> Result<Answered, C::Ended> {
-        session.set_write_refusal(client.check_right(Right::Write).err());
+        session.set_write_refusal(client.check_right(Right::Write.left_by(&session)).err());
         if history::weight(&request) > HISTORY_BYTES_MAX {
             self.history.spoil();
         }
@@ -342,7 +342,7 @@ impl SessionRunner {
                 }
             }
             Need::Move(rows) => {
-                let moved = match client.check_right(Right::Write) {
+                let moved = match client.check_right(Right::Write.left_by(session)) {
                     Ok(()) => Box::pin(self.move_rows(*rows)).await,
                     denied => denied,
                 };

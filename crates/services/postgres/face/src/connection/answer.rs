@@ -173,6 +173,18 @@ impl Client for Connection {
         }
     }
 
+    async fn change_accounts(&mut self, changes: Vec<sql::AccountChange>) -> Result<(), Error> {
+        for change in changes {
+            self.shared.accounts.apply(&self.node, &change).await?;
+            // A new password ends the user's other sessions, but not the one that has set it.
+            if matches!(change, sql::AccountChange::SetPassword { name, .. } if name == self.user) {
+                let accounts = self.node.accounts();
+                self.set_caller(self.caller.as_ref().map(|caller| accounts.renewed(caller)));
+            }
+        }
+        Ok(())
+    }
+
     fn budget_room(&self) -> Option<u64> {
         self.node.budget_room(NAME, Some(&self.database))
     }

@@ -1,10 +1,11 @@
 //! The login of a connection: who the client is, and what it is told at the beginning.
 
 use super::{Connection, Ended};
+use crate::accounts::NodeAccounts;
 use crate::authentication::{Exchange, Failed, SCRAM};
 use crate::cancellation::Registration;
 use crate::connection::turns::now_micros;
-use crate::limits::{LOGIN_BYTES_MAX, SESSION_PART};
+use crate::limits::{LOGIN_BYTES_MAX, NEW_ACCOUNTS_WAIT, SESSION_PART};
 use crate::message_reader::Received;
 use crate::outside::OutsideTables;
 use crate::scratch::NodeScratch;
@@ -12,6 +13,7 @@ use crate::wire::backend;
 use crate::wire::frontend::FrontendMessage;
 use crate::wire::startup_packet::Startup;
 use bytes::Bytes;
+use clocks::GroupId;
 use keyspace::command::PermissionKind;
 use memory::{Account, Share};
 use node::Access;
@@ -32,11 +34,13 @@ impl Connection {
             backend::put_negotiate_version(&mut self.out, &startup.protocol_options);
         }
         if self.node.is_guarded() {
+            // Without a leader, the users that this node knows can still log in.
+            let _ = self.node.read_barrier(GroupId::KEYSPACE, NEW_ACCOUNTS_WAIT).await;
             let revision = match certified {
                 Some(user) if user == startup.user => self.node.accounts().revision(),
                 _ => self.prove_password(&startup.user).await?,
             };
-            self.caller = Some(self.node.proved(&startup.user, revision));
+            self.set_caller(Some(self.node.proved(&startup.user, revision)));
         }
         self.counted_as = match (&self.caller, self.stream.peer()) {
             // Without accounts, anybody may use any name.
@@ -44,6 +48,7 @@ impl Connection {
             _ => startup.user.as_str().into(),
         };
         self.database.clone_from(&startup.database);
+        self.connects_by_privilege = self.check_access(PermissionKind::Read).is_err();
         if let Err(error) = self.check_access(PermissionKind::Read) {
             return Err(self.dismiss(error.code, &error.message).await);
         }
@@ -63,7 +68,8 @@ impl Connection {
             Ok(session) => session,
             Err(error) => return Err(self.dismiss(error.code, &error.message).await),
         };
-        let (node, caller) = (self.node.clone(), self.caller.clone());
+        let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
+        session.set_accounts(Arc::new(NodeAccounts(self.node.clone())));
         let memory = Arc::clone(self.node.memory());
         let most = memory.most() / SESSION_PART;
         let written = Share::new(self.shared.written(&memory));

@@ -1,12 +1,14 @@
 //! Pages of databases, tables and rows. They show what is stored, and run no statement.
 
+use crate::accounts::{NodeAccounts, is_logged_in};
+use crate::connection::now_micros;
 use memory::Account;
 use node::data_page::{
     DataPage, EXCERPT_BYTES, check_read, excerpt_of, from_hex, read_apart, to_hex, unavailable,
 };
-use node::{NodeHandle, Question, ReportError};
+use node::{Access, NodeHandle, Question, ReportError, user_name};
 use serde_json::{Value, json};
-use sql::stored_tables::{StoredDatabase, StoredRow, StoredTable, Unread, database_names};
+use sql::stored_tables::{StoredDatabase, StoredRow, StoredTable, Unread, Viewer, database_names};
 use sql::{Error, state};
 use std::cmp::Reverse;
 use std::sync::{Arc, PoisonError};
@@ -35,19 +37,17 @@ pub(super) struct TablePages {
 impl TablePages {
     /// Answers `tables.databases`: those that the caller may read.
     pub(super) async fn databases(self) -> Result<Value, ReportError> {
-        let mut names = self.read(|view| database_names(view)).await?.unwrap_or_default();
-        names.retain(|name| self.check(name).is_ok());
-        Ok(json!({ "databases": names }))
+        Ok(json!({ "databases": self.open_databases().await? }))
     }
 
     /// Answers `tables.names?database=&contains=&from=`.
     pub(super) async fn names(self, question: Question) -> Result<Value, ReportError> {
         let name: String = question.required("database")?;
-        self.check(&name)?;
+        let viewer = self.viewer_of(&name).await?;
         let wanted: String = question.optional("contains")?.unwrap_or_default();
         let from: String = question.optional("from")?.unwrap_or_default();
         let read = self.read(move |view| {
-            let database = StoredDatabase::open(view, &name)?;
+            let database = viewer.open(view, &name)?;
             let (tables, mut page) = (database.tables(), DataPage::begin());
             for table in tables.into_iter().filter(|table| table.name >= from) {
                 if page.is_full() {
@@ -70,13 +70,13 @@ impl TablePages {
     /// Answers `tables.rows?database=&table=&contains=&from=`.
     pub(super) async fn rows(self, question: Question) -> Result<Value, ReportError> {
         let name: String = question.required("database")?;
-        self.check(&name)?;
+        let viewer = self.viewer_of(&name).await?;
         let table: String = question.required("table")?;
         let wanted: String = question.optional("contains")?.unwrap_or_default();
         let from = from_hex(&question.optional::<String>("from")?.unwrap_or_default())?;
         let missing = ReportError::Invalid(format!("database {name} has no table {table}"));
         let read = self.read(move |view| {
-            let mut database = StoredDatabase::open(view, &name)?;
+            let mut database = viewer.open(view, &name)?;
             let found = database.tables().into_iter().find(|known| known.name == table);
             let page = |table| rows(&mut database, &table, from.clone(), &wanted);
             found.map(page).transpose()
@@ -111,8 +111,27 @@ impl TablePages {
         Ok(json!({ "more": all.len() > items.len(), "items": items }))
     }
 
-    fn check(&self, database: &str) -> Result<(), ReportError> {
-        check_read(&self.node, self.caller.as_ref(), &format!("database:{database}"))
+    fn viewer(&self) -> Viewer {
+        let user =
+            if self.node.is_guarded() { user_name(self.caller.as_ref()) } else { "postgres" };
+        let accounts = Arc::new(NodeAccounts(self.node.clone()));
+        Viewer { user: user.to_owned(), accounts, now: now_micros() }
+    }
+
+    async fn open_databases(&self) -> Result<Vec<String>, ReportError> {
+        if !is_logged_in(&self.node, self.caller.as_ref()) {
+            return Ok(Vec::new());
+        }
+        let viewer = self.viewer();
+        Ok(self.read(move |view| viewer.databases(view)).await?.unwrap_or_default())
+    }
+
+    /// Without a permission or CONNECT, nothing tells whether the database exists.
+    async fn viewer_of(&self, database: &String) -> Result<Viewer, ReportError> {
+        match check_read(&self.node, self.caller.as_ref(), &format!("database:{database}")) {
+            Err(denied) if !self.open_databases().await?.contains(database) => Err(denied),
+            _ => Ok(self.viewer()),
+        }
     }
 
     /// Reads a snapshot on another thread. `None` if no client has used tables yet: looking at them
@@ -154,6 +173,9 @@ impl TablePages {
 fn refusal(error: &Error) -> ReportError {
     if error.code == state::INVALID_DATABASE {
         return ReportError::Invalid(error.message.clone());
+    }
+    if error.code == state::INSUFFICIENT_PRIVILEGE {
+        return ReportError::Denied(error.message.clone());
     }
     unavailable(&error.message)
 }

@@ -216,8 +216,8 @@ impl Binder<'_> {
         for name in names {
             let (first, second) =
                 (find(&left.columns, name, start)?, find(&right.columns, name, 0)?);
-            self.note_column(left.columns[first].origin);
-            self.note_column(right.columns[second].origin);
+            self.note_column(left.columns[first].origin, left.columns[first].guard);
+            self.note_column(right.columns[second].origin, right.columns[second].guard);
             let side = |column: &ScopeColumn, position| super::Typed {
                 expr: Expr::Column(position),
                 data_type: column.data_type,
@@ -294,14 +294,16 @@ impl Binder<'_> {
             TableFactor::Derived { lateral, subquery, alias, .. } => {
                 let around = left.filter(|_| *lateral).map(|left| left.columns.clone());
                 let is_lateral = around.is_some();
-                let keys = self.calls.keys;
+                let (keys, name) =
+                    (self.calls.keys, alias.as_ref().map(|it| names::folded(&it.name)));
+                self.checks.is_locked =
+                    self.calls.locked.includes(name.as_deref().unwrap_or_default());
                 let bound = match around {
                     Some(columns) => self.in_scope(columns, |it| it.query_with(subquery, keys)),
                     None => self.query_with(subquery, keys),
                 }?
                 .settled();
-                let mut source =
-                    derived(bound, alias.as_ref().map(|alias| names::folded(&alias.name)));
+                let mut source = derived(bound, name);
                 source.lateral = is_lateral;
                 rename(&mut source.columns, alias.as_ref());
                 Ok(source)
@@ -379,7 +381,7 @@ impl Binder<'_> {
         Ok(source)
     }
 
-    pub(super) fn stored_source(
+    pub(super) fn unchecked_source(
         &mut self,
         relation: &Arc<Relation>,
         table: &str,
@@ -397,7 +399,7 @@ impl Binder<'_> {
             }
             RelationKind::View => {
                 let query = relation.query.as_deref().unwrap_or_default();
-                let bound = self.view_with(query, self.calls.keys)?;
+                let bound = self.as_owner_of(relation, |it| it.view_with(query, it.calls.keys))?;
                 let mut source = derived(bound, Some(table.to_owned()));
                 for (column, stored) in source.columns.iter_mut().zip(&relation.columns) {
                     column.name.clone_from(&stored.name);
@@ -424,11 +426,6 @@ impl Binder<'_> {
     }
 
     fn view_with(&mut self, text: &str, keys: Keys) -> Result<Bound> {
-        self.opened_views += 1;
-        if self.opened_views > crate::limits::VIEWS {
-            return refuse(state::TOO_COMPLEX, "the statement reads too many views");
-        }
-        self.context.burn(100)?;
         let parsed = parser::parse(text)?.pop().map(|parsed| parsed.command);
         let Some(Command::Statement(statement)) = parsed else {
             return refuse(state::SYNTAX_ERROR, "a view holds no query");
@@ -436,6 +433,19 @@ impl Binder<'_> {
         let ast::Statement::Query(query) = *statement else {
             return refuse(state::SYNTAX_ERROR, "a view holds no query");
         };
+        self.in_stored_text(|binder| binder.query_with(&query, keys).map(Bound::settled))
+    }
+
+    /// Binds the text of a view or policy.
+    pub(super) fn in_stored_text<T>(
+        &mut self,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.opened_views += 1;
+        if self.opened_views > crate::limits::VIEWS {
+            return refuse(state::TOO_COMPLEX, "the statement reads too many views");
+        }
+        self.context.burn(100)?;
         if self.views >= crate::limits::QUERY_DEPTH {
             return refuse(state::TOO_COMPLEX, "views are nested too deeply");
         }
@@ -445,7 +455,7 @@ impl Binder<'_> {
             self.scopes.iter_mut().map(|scope| std::mem::take(&mut scope.columns)).collect();
         let calls = std::mem::take(&mut self.calls);
         self.views += 1;
-        let bound = self.query_with(&query, keys).map(Bound::settled);
+        let bound = inside(self);
         self.views -= 1;
         self.calls = calls;
         for (scope, columns) in self.scopes.iter_mut().zip(columns) {

@@ -52,7 +52,8 @@ impl Binder<'_> {
         let table = target.table.clone();
         let writer = Arc::new(TableWriter::new(self.context, &table)?);
         let source = Arc::new(joined.node);
-        Ok(PlanKind::Merge(Merge { table, writer, source, from, clauses }))
+        let checks = self.check_merge(&target.access, &clauses)?;
+        Ok(PlanKind::Merge(Merge { table, writer, source, from, clauses, checks }))
     }
 
     fn merge_clause(
@@ -102,6 +103,8 @@ impl Binder<'_> {
             let message = "INSERT has another number of expressions than target columns";
             return refuse(state::SYNTAX_ERROR, message);
         }
+        let columns = places[..given.len()].iter().map(|goal| goal.column);
+        target.access.require(crate::access::Privileges::INSERT, columns)?;
         for (goal, value) in places.iter().zip(given).filter(|(_, value)| !is_default(value)) {
             let column = &table.columns[goal.column];
             refuse_computed(column, false)?;

@@ -182,6 +182,7 @@ impl Binder<'_> {
             let message = "trigger functions can only be called as triggers";
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
+        self.check_call(routine)?;
         if !self.context.is_temporary(routine) {
             let (routine, arguments) = (routine.oid, arguments.len());
             self.note_name(name.span(), Named::Call { routine, arguments });

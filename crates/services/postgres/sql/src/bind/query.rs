@@ -55,13 +55,15 @@ impl Binder<'_> {
         if self.scopes.len() > crate::limits::QUERY_DEPTH {
             return refuse(state::TOO_COMPLEX, "queries are nested too deeply");
         }
-        let visible = self.common_tables.len();
+        let (visible, is_locked) = (self.common_tables.len(), self.checks.is_locked);
         let tables = match &query.with {
             Some(with) => self.common_tables_of(with),
             None => Ok(Vec::new()),
         };
         let bound = tables.and_then(|mut tables| {
+            self.checks.is_locked = is_locked;
             let mut bound = self.query_body(query, keys)?;
+            self.check_used_columns()?;
             self.settle_inlining(&mut tables);
             if !tables.is_empty() {
                 bound.node = Node::With { tables, body: Arc::new(bound.node) };

@@ -22,6 +22,31 @@ pub(super) enum Keys {
     Returned,
 }
 
+/// The parts of a query's FROM whose rows are locked.
+#[derive(Default)]
+pub(super) enum Locked {
+    #[default]
+    Nothing,
+    Named(Vec<String>),
+    All,
+}
+
+impl Locked {
+    pub(super) fn by(locks: &[LockClause]) -> Self {
+        let named =
+            clauses(locks).into_iter().map(|(_, lock)| names::parts(lock.of.as_ref()?).pop());
+        named.collect::<Option<_>>().map_or(Self::All, Self::Named)
+    }
+
+    pub(super) fn includes(&self, table: &str) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Named(names) => names.iter().any(|name| name == table),
+            Self::All => true,
+        }
+    }
+}
+
 impl Binder<'_> {
     /// FOR UPDATE needs rows that are those of tables.
     pub(super) fn check_locks(&self, select: &Select, locks: &[LockClause]) -> Result<()> {

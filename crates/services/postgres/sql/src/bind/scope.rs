@@ -23,6 +23,8 @@ pub(crate) struct ScopeColumn {
     /// Found only with the table's name, and not part of `*`: the second column of USING, or the
     /// key of a row.
     pub(crate) hidden: bool,
+    /// See `privileges`.
+    pub(super) guard: Option<usize>,
     /// Of a record.
     pub(crate) fields: Option<Arc<[(String, DataType)]>>,
     /// Its place among those that `*` shows.
@@ -63,6 +65,7 @@ impl ScopeColumn {
             data_type,
             origin,
             hidden: false,
+            guard: None,
             fields: None,
             place: 0,
             place_in_table: 0,
@@ -120,6 +123,7 @@ impl Binder<'_> {
             match found[..] {
                 [] => {}
                 [column] => {
+                    self.note_policy_column(names, depth, Some(column));
                     return match self.prefers_variable(&folded)? {
                         true => Ok(self.variable(&folded)?.expect("it was found")),
                         false => Ok(self.column_at(depth, column)),
@@ -136,6 +140,13 @@ impl Binder<'_> {
         if table.is_none()
             && let Some(record) = self.whole_row(name)
         {
+            let has_table =
+                |scope: &Scope| scope.columns.iter().any(|it| it.table.as_ref() == Some(name));
+            self.note_policy_column(
+                names,
+                self.scopes.iter().rposition(has_table).unwrap_or(0),
+                None,
+            );
             return Ok(record);
         }
         if let Some(variable) = self.variable(&folded)? {
@@ -148,8 +159,8 @@ impl Binder<'_> {
     }
 
     pub(super) fn column_at(&mut self, depth: usize, column: usize) -> Typed {
-        let ScopeColumn { data_type, origin, .. } = self.scopes[depth].columns[column];
-        self.note_column(origin);
+        let ScopeColumn { data_type, origin, guard, .. } = self.scopes[depth].columns[column];
+        self.note_column(origin, guard);
         let level = self.scopes.len() - 1 - depth;
         if level == 0 {
             return Typed { expr: Expr::Column(column), data_type };

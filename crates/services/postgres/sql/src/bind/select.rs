@@ -59,6 +59,10 @@ impl Binder<'_> {
         let outer = std::mem::take(&mut self.calls);
         self.calls.keys = if locks.is_empty() { keys } else { Keys::Returned };
         self.calls.with_keys = self.calls.keys == Keys::Returned;
+        self.calls.locked = match keys == Keys::Returned && self.checks.is_locked {
+            true => super::row_locks::Locked::All,
+            false => super::row_locks::Locked::by(locks),
+        };
         self.calls.wanted = wanted;
         let source = self.from(&select.from);
         let bound = source.and_then(|source| {
@@ -215,7 +219,7 @@ impl Binder<'_> {
                 (column.table, column.attribute) = source.origin;
                 column.fields.clone_from(&source.fields);
                 items.push(Item { value: Expr::Column(position), column });
-                self.note_column(source.origin);
+                self.note_column(source.origin, source.guard);
                 let table = source.table.iter().map(|table| format!("{}.", quoted(table)));
                 names.push(table.collect::<String>() + &quoted(&source.name));
             }

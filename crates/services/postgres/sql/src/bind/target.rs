@@ -11,8 +11,11 @@ use sqlparser::ast::{
 
 use super::Binder;
 use super::from::{Source, table_columns};
+use super::privileges::Reached;
 use super::scope::ScopeColumn;
+use super::target_access::TargetAccess;
 use super::writes::column_of;
+use crate::access::PolicyCommand;
 use crate::catalog::{Relation, RelationKind, TriggerEvent};
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
@@ -34,10 +37,11 @@ pub(super) struct Target {
     columns: Option<Columns>,
     /// Which rows the views have, the innermost first.
     conditions: Vec<ViewCondition>,
+    pub(super) access: TargetAccess,
 }
 
 struct ViewCondition {
-    view: String,
+    view: Arc<Relation>,
     condition: Ast,
     /// What the view calls the table, and its columns.
     alias: String,
@@ -67,9 +71,19 @@ struct Simple {
 }
 
 impl Target {
-    fn of(table: Arc<Relation>, written: &ObjectName, action: &'static str) -> Self {
+    fn of(reached: Reached, written: &ObjectName, action: &'static str) -> Self {
+        let (table, access) = (reached.relation.clone(), TargetAccess::new(reached));
         let (name, base) = (table.name.clone(), written.clone());
-        Self { table, name, action, base, inheritance: None, columns: None, conditions: Vec::new() }
+        Self {
+            table,
+            name,
+            action,
+            base,
+            inheritance: None,
+            columns: None,
+            conditions: Vec::new(),
+            access,
+        }
     }
 
     pub(super) fn column(&self, name: &str) -> Result<usize> {
@@ -100,7 +114,8 @@ impl Target {
     }
 
     /// The table's columns as the statement calls them. What is joined with them stays.
-    pub(super) fn named(&self, columns: Vec<ScopeColumn>, alias: &str) -> Vec<ScopeColumn> {
+    pub(super) fn named(&self, mut columns: Vec<ScopeColumn>, alias: &str) -> Vec<ScopeColumn> {
+        self.access.guard(&mut columns);
         match &self.columns {
             None => columns,
             Some(names) => renamed(columns, self.table.columns.len(), names, alias),
@@ -244,13 +259,35 @@ fn columns(view: &Relation, items: &[SelectItem], known: &Columns) -> Columns {
 
 impl Binder<'_> {
     pub(super) fn target(&mut self, name: &ObjectName, action: &'static str) -> Result<Target> {
+        let mut target = self.target_behind(name, action)?;
+        self.prepare_guards(&mut target.access)?;
+        Ok(target)
+    }
+
+    /// Binds with the name of a table as a view has stored it.
+    fn within_view<T>(&mut self, inside: impl FnOnce(&mut Self) -> T) -> T {
+        self.views += 1;
+        let result = inside(self);
+        self.views -= 1;
+        result
+    }
+
+    fn is_updatable(&mut self, view: &Relation) -> Result<bool> {
+        let outer = std::mem::replace(&mut self.context.roles.only_describes, true);
+        let rows = self.view_rows(view);
+        self.context.roles.only_describes = outer;
+        Ok(keeps_rows(&rows?))
+    }
+
+    fn target_behind(&mut self, name: &ObjectName, action: &'static str) -> Result<Target> {
         let relation = self.relation(name)?;
+        let reached = self.reach(&relation)?;
         if relation.kind == RelationKind::MaterializedView {
             let message = format!("cannot change materialized view \"{}\"", relation.name);
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
         if relation.kind != RelationKind::View {
-            return Ok(Target::of(self.table(name)?, name, action));
+            return self.table(name).map(|_| Target::of(reached, name, action));
         }
         let event = match action {
             "insert into" => TriggerEvent::Insert,
@@ -259,19 +296,18 @@ impl Binder<'_> {
         };
         let mut instead = relation.triggers.iter().filter(|trigger| !trigger.disabled);
         if instead.any(|trigger| trigger.events.contains(&event)) {
-            return Ok(Target::of(relation, name, action));
+            return Ok(Target::of(reached, name, action));
         }
         let mut view = simple(&relation)?;
-        if view.is_ok()
-            && !keeps_rows(&self.view(relation.query.as_deref().unwrap_or_default())?.node)
-        {
+        if view.is_ok() && !self.is_updatable(&relation)? {
             view = Err("Views that return aggregate functions are not automatically updatable.");
         }
         let view = view.map_err(|reason| {
             let message = format!("cannot {action} view \"{}\"", relation.name);
             Error::new(state::NOT_IN_PREREQUISITE_STATE, message).detail(reason)
         })?;
-        let mut target = self.target(&view.table, action)?;
+        let inner = |it: &mut Self| it.within_view(|it| it.target_behind(&view.table, action));
+        let mut target = self.as_owner_of(&relation, inner)?;
         if target.columns.is_none() {
             target.inheritance = view.inheritance;
         }
@@ -282,14 +318,15 @@ impl Binder<'_> {
         for ((name, _), alias) in known.iter_mut().zip(view.column_aliases) {
             *name = alias;
         }
-        target.columns = Some(columns(&relation, &view.items, &known));
+        let shown = target.columns.insert(columns(&relation, &view.items, &known));
+        target.access.views.push((reached, shown.iter().map(|(_, place)| *place).collect()));
         let option = relation.options.iter().find_map(|one| one.strip_prefix(CHECK_OPTION));
         if option == Some("cascaded") {
             target.conditions.iter_mut().for_each(|inner| inner.is_checked = true);
         }
         if let Some(condition) = view.condition {
             target.conditions.push(ViewCondition {
-                view: relation.name.clone(),
+                view: relation.clone(),
                 condition,
                 alias: view.alias,
                 columns: known,
@@ -314,19 +351,42 @@ impl Binder<'_> {
                 None => *given = Some(plain_alias(&alias)),
             }
         }
-        if target.table.is_view() {
-            return self.view_rows_with_keys(&from);
-        }
-        self.calls.with_keys = true;
-        let source = self.from(std::slice::from_ref(&from));
-        self.calls.with_keys = false;
-        let mut source = source?;
+        let mut source = self.permitted_rows(target, &from)?;
         for one in &target.conditions {
             let condition = self.view_condition(target, one, source.columns.clone())?;
             source.node = source.node.filtered(condition);
         }
+        if target.access.views.iter().any(|(view, _)| view.relation.has_option("security_barrier"))
+        {
+            source.node = source.node.behind_barrier();
+        }
         source.columns = target.named(source.columns, &alias);
         Ok(source)
+    }
+
+    /// The rows of the target's table that its policies show. `from` names that table.
+    fn permitted_rows(&mut self, target: &Target, from: &TableWithJoins) -> Result<Source> {
+        let command = match target.action {
+            "update" => PolicyCommand::Update,
+            "delete from" => PolicyCommand::Delete,
+            _ => PolicyCommand::Select,
+        };
+        self.checks.target = Some((target.access.table.clone(), target.access.clauses(command)));
+        let tables = std::mem::take(&mut self.common_tables);
+        let source = self.within_view(|binder| {
+            if target.table.is_view() {
+                return binder.view_rows_with_keys(from);
+            }
+            binder.calls.with_keys = true;
+            let source = binder.from(std::slice::from_ref(from));
+            binder.calls.with_keys = false;
+            source
+        });
+        self.common_tables = tables;
+        if source.is_ok() && (self.checks.target.take().is_some() || !from.joins.is_empty()) {
+            return Err(Error::unsupported("Writing to anything but a table").into());
+        }
+        source
     }
 
     fn view_condition(
@@ -339,7 +399,9 @@ impl Binder<'_> {
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);
         let tables = std::mem::take(&mut self.common_tables);
-        let condition = self.in_scope(columns, |binder| binder.condition(&one.condition, "WHERE"));
+        let condition = self.as_owner_of(&one.view, |binder| {
+            binder.in_scope(columns, |binder| binder.condition(&one.condition, "WHERE"))
+        });
         (self.is_kept, self.common_tables) = (is_kept, tables);
         condition
     }
@@ -355,7 +417,7 @@ impl Binder<'_> {
             }
             let columns = table_columns(table, &one.alias, false);
             let condition = self.view_condition(target, one, columns)?;
-            writer.views.push((one.view.clone(), condition));
+            writer.views.push((one.view.name.clone(), condition));
         }
         Ok(Arc::new(writer))
     }

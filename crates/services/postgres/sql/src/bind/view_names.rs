@@ -9,11 +9,12 @@ use std::sync::Arc;
 
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast::TableAlias;
+use sqlparser::ast::{Ident, TableAlias};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::tokenizer::{Span, Token, Tokenizer};
 
 use super::Binder;
+use super::policies::AS_QUERY;
 use super::scope::ScopeColumn;
 use crate::catalog::{Catalog, Column, Relation};
 use crate::context::Context;
@@ -31,6 +32,12 @@ pub(super) enum Named {
     },
     /// What `*` stands for.
     Columns(String),
+    /// A policy's own table, or one of its columns.
+    OfPolicy {
+        table: u32,
+        column: Option<usize>,
+        is_qualified: bool,
+    },
 }
 
 /// A table, view or sequence in FROM, as the query knows it.
@@ -49,6 +56,8 @@ pub(super) struct NamedSource {
 #[derive(Default)]
 pub(super) struct ViewNames {
     places: Vec<(Span, Named)>,
+    /// The table, if the text is the condition of a policy.
+    policy_of: Option<u32>,
     /// Relations and attributes of the columns that it uses.
     columns: BTreeSet<(u32, i16)>,
 }
@@ -61,8 +70,23 @@ impl Binder<'_> {
         }
     }
 
-    /// Remembers that the outermost view uses a column.
-    pub(super) fn note_column(&mut self, origin: (u32, i16)) {
+    /// Remembers a name that was found in the scope at this depth.
+    pub(super) fn note_policy_column(
+        &mut self,
+        written: &[Ident],
+        depth: usize,
+        column: Option<usize>,
+    ) {
+        if let Some(table) = self.view_names.policy_of.filter(|_| depth == 0) {
+            let written = Span::union_iter(written.iter().map(|name| name.span));
+            let is_qualified = self.scopes.len() > 1;
+            self.note_name(written, Named::OfPolicy { table, column, is_qualified });
+        }
+    }
+
+    /// Must be called for each column that is read. Remembers those of the outermost view.
+    pub(super) fn note_column(&mut self, origin: (u32, i16), guard: Option<usize>) {
+        self.use_guard(guard);
         if self.views == 1 {
             self.view_names.columns.insert(origin);
         }
@@ -122,9 +146,50 @@ impl NamedSource {
 }
 
 fn names(context: &mut Context, query: &str) -> Result<ViewNames> {
-    let mut binder = Binder::new(context, Vec::new());
-    binder.view(query)?;
-    Ok(binder.view_names)
+    context.describing(|context| {
+        let mut binder = Binder::new(context, Vec::new());
+        binder.view(query)?;
+        Ok(binder.view_names)
+    })
+}
+
+/// What the condition of a policy names.
+pub(crate) struct PolicyNames {
+    query: String,
+    names: ViewNames,
+}
+
+impl PolicyNames {
+    pub(crate) fn of(context: &mut Context, table: &Relation, condition: &str) -> Result<Self> {
+        context.describing(|context| {
+            let mut binder = Binder::new(context, Vec::new());
+            binder.view_names.policy_of = Some(table.oid);
+            binder.policy(table, condition)?;
+            Ok(Self { query: format!("{AS_QUERY}{condition}"), names: binder.view_names })
+        })
+    }
+
+    /// Relations, types and functions.
+    pub(crate) fn objects(&self, catalog: &Catalog) -> Vec<u32> {
+        let object = |(_, named): &(Span, Named)| match named {
+            Named::Source(source) => Some(source.relation),
+            Named::Type(oid) => catalog.securable_of_type(*oid).map(|found| found.oid),
+            Named::Call { routine, .. } => Some(*routine),
+            Named::Columns(_) | Named::OfPolicy { .. } => None,
+        };
+        self.names.places.iter().filter_map(object).collect()
+    }
+
+    /// Relations and positions.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = (u32, usize)> {
+        let columns = self.names.columns.iter();
+        columns.filter_map(|(oid, number)| Some((*oid, usize::try_from(number - 1).ok()?)))
+    }
+
+    /// The condition as it is written from `search_path` with the names of `catalog`.
+    pub(crate) fn text(self, catalog: &Catalog, search_path: &[String]) -> String {
+        with_names(&self.query, self.names, catalog, search_path).split_off(AS_QUERY.len())
+    }
 }
 
 /// The query with names as they are written from `search_path`.
@@ -180,6 +245,12 @@ fn with_names(query: &str, names: ViewNames, catalog: &Catalog, search_path: &[S
                     .unwrap_or_else(|| query[start..end].to_owned())
             }
             Named::Columns(columns) => columns,
+            Named::OfPolicy { table, column, is_qualified } => {
+                let table = &catalog.relations[&table];
+                let own = (is_qualified || column.is_none()).then_some(&table.name);
+                let parts = own.into_iter().chain(column.map(|at| &table.columns[at].name));
+                parts.map(|name| quoted(name)).collect::<Vec<_>>().join(".")
+            }
         });
         at = end;
     }
@@ -229,7 +300,7 @@ fn names_of_view(context: &mut Context, view: &Relation) -> Result<ViewNames> {
 pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Result<Vec<u32>> {
     let relation = |(_, named)| match named {
         Named::Source(source) => Some(source.relation),
-        Named::Type(_) | Named::Call { .. } | Named::Columns(_) => None,
+        Named::Type(_) | Named::Call { .. } | Named::Columns(_) | Named::OfPolicy { .. } => None,
     };
     Ok(names_of_view(context, view)?.places.into_iter().filter_map(relation).collect())
 }

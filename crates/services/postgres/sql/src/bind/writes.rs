@@ -21,8 +21,10 @@ use super::select::Item;
 use super::system_columns::was_there;
 use super::target::Target;
 use super::{Binder, Typed, bind_over};
+use crate::access::Privileges;
 use crate::catalog::{Column, Identity, Relation};
 use crate::ddl::stored_expression;
+use crate::functions::NEXT_IDENTITY;
 use crate::names::{self, folded};
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, query_clauses};
@@ -36,6 +38,14 @@ type Columns = Option<Arc<[OutputColumn]>>;
 
 impl Binder<'_> {
     pub(super) fn statement(&mut self, statement: &Statement) -> Result<(PlanKind, Columns)> {
+        let mut bound = self.statement_once(statement)?;
+        if self.checks.is_blind {
+            bound = self.statement_once(statement)?;
+        }
+        self.check_used_columns().map(|()| bound)
+    }
+
+    fn statement_once(&mut self, statement: &Statement) -> Result<(PlanKind, Columns)> {
         match statement {
             Statement::Query(query) => match &*query.body {
                 // WITH before INSERT, UPDATE or DELETE.
@@ -87,6 +97,10 @@ impl Binder<'_> {
         let target = self.target(name, "insert into")?;
         let table = target.table.clone();
         let targets = target_columns(&target, &insert.columns)?;
+        let given = if insert.source.is_some() { targets.len() } else { 0 };
+        target
+            .access
+            .require(Privileges::INSERT, targets[..given].iter().map(|goal| goal.column))?;
         let is_listed = !insert.columns.is_empty();
         let overriding = insert.overriding;
         let source = match insert.source.as_deref() {
@@ -117,7 +131,11 @@ impl Binder<'_> {
         columns.push(was_there(&alias, table.oid));
         let (returning, output) = self.returning(insert.returning.as_deref(), columns)?;
         let source = Arc::new(source);
-        Ok((PlanKind::Insert(Insert { table, writer, source, conflict, returning }), output))
+        let checks = self.check_insert(&target.access, conflict.as_ref())?;
+        Ok((
+            PlanKind::Insert(Insert { table, writer, source, conflict, checks, returning }),
+            output,
+        ))
     }
 
     /// Values for the columns that a statement does not name.
@@ -139,7 +157,14 @@ impl Binder<'_> {
         let outer = std::mem::replace(&mut self.is_kept, true);
         let value = self.in_scope(Vec::new(), |binder| binder.expression(&ast));
         self.is_kept = outer;
-        self.coerce(value?, column.data_type, Strictness::Assignment)
+        let mut value = value?;
+        if let Expr::Call(call) = &mut value.expr
+            && column.identity.is_some()
+            && call.function.name == NEXT_IDENTITY.name
+        {
+            call.function = &NEXT_IDENTITY;
+        }
+        self.coerce(value, column.data_type, Strictness::Assignment)
     }
 
     fn default_row(&mut self, table: &Relation) -> Result<Node> {
@@ -443,7 +468,8 @@ impl Binder<'_> {
         let writer = self.writer(&target)?;
         let source = Arc::new(source);
         let has_where = update.selection.is_some();
-        let update = Update { table, writer, source, assignments, has_where, returning };
+        let checks = self.check_update(&target.access, &assignments)?;
+        let update = Update { table, writer, source, assignments, checks, has_where, returning };
         Ok((PlanKind::Update(update), output))
     }
 
@@ -465,6 +491,7 @@ impl Binder<'_> {
         let (returning, output) = self.returning(delete.returning.as_deref(), columns)?;
         let writer = Arc::new(TableWriter::new(self.context, &table)?);
         let source = Arc::new(source);
+        self.check_delete(&target.access)?;
         let has_where = delete.selection.is_some();
         Ok((PlanKind::Delete(Delete { table, writer, source, has_where, returning }), output))
     }

@@ -83,6 +83,16 @@ impl Databases {
         &self.settings
     }
 
+    /// Gives a role's settings to another name, or removes them. Returns whether it has any.
+    pub(crate) fn move_settings(&mut self, old: &str, new: Option<&str>) -> bool {
+        let own = self.settings.extract_if(.., |settings| settings.role.as_deref() == Some(old));
+        let moved = |settings| InitialSettings { role: new.map(str::to_owned), ..settings };
+        let moved: Vec<InitialSettings> = own.map(moved).collect();
+        let has_any = !moved.is_empty();
+        self.settings.extend(moved.into_iter().filter(|_| new.is_some()));
+        has_any
+    }
+
     /// The settings of a user's sessions in a database: those for both come last, and count.
     pub(crate) fn settings_of(&self, database: u32, user: &str) -> BTreeMap<&str, &str> {
         let fits = |settings: &&InitialSettings| {

@@ -5,12 +5,15 @@ use sql_types::value::data_type::DataType;
 
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
+use crate::access::{Access, RowSecurity};
 use crate::plan::indexed::Known;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schema {
     pub(crate) oid: u32,
     pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
 }
@@ -38,6 +41,10 @@ pub(crate) struct Relation {
     pub(crate) oid: u32,
     pub(crate) schema: u32,
     pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
+    #[serde(default, skip_serializing_if = "RowSecurity::is_unset")]
+    pub(crate) row_security: RowSecurity,
     pub(crate) kind: RelationKind,
     /// Where its rows lie. TRUNCATE gives it another one.
     pub(crate) storage: u32,
@@ -297,6 +304,8 @@ pub(crate) struct Enum {
     pub(crate) oid: u32,
     pub(crate) schema: u32,
     pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
     /// Sorted by position.
     pub(crate) labels: Vec<Label>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -369,6 +378,8 @@ pub(crate) struct Domain {
     pub(crate) oid: u32,
     pub(crate) schema: u32,
     pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
     /// What its values are stored as.
     pub(crate) base: DataType,
     /// The domain that it was made of. Its conditions hold as well.
@@ -420,6 +431,8 @@ impl Relation {
             oid,
             schema,
             name,
+            access: Access::default(),
+            row_security: RowSecurity::default(),
             kind,
             storage: if has_rows { oid } else { 0 },
             witness: None,
@@ -440,6 +453,12 @@ impl Relation {
             has_children: false,
             partition: None,
         }
+    }
+
+    /// Whether a Boolean option of WITH is on.
+    pub(crate) fn has_option(&self, name: &str) -> bool {
+        let mut values = self.options.iter().filter_map(|option| option.strip_prefix(name));
+        values.any(|value| ["", "=true", "=on", "=1", "=yes", "=t", "=y"].contains(&value))
     }
 
     pub(crate) fn is_temporary(&self) -> bool {

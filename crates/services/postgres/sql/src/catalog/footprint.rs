@@ -74,7 +74,8 @@ impl Footprint {
             Value::Object(fields) => {
                 for (name, value) in fields {
                     self.uses_domain |= name == "domain" && !value.is_null();
-                    if !(value.is_string() && PLAIN.contains(&name.as_str())) {
+                    // Names of roles and sets of privileges refer to no object.
+                    if name != "access" && !(value.is_string() && PLAIN.contains(&name.as_str())) {
                         self.add_references(value);
                     }
                     // The numbers of types stand for their elements, and for tables.

@@ -3,6 +3,7 @@
 //! Columns that are not named here have the value that PostgreSQL gives to plain objects: 0, false,
 //! an empty text, or NULL for arrays and expressions.
 
+mod access;
 mod activity;
 mod constraints;
 mod dead_letters;
@@ -22,18 +23,17 @@ use std::sync::{Arc, LazyLock};
 use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
+pub(crate) use self::access::acl_value;
 pub(crate) use self::wanted::{Wanted, key_columns};
-use super::databases::Databases;
+use super::databases::{Databases, InitialSettings};
 use super::index_methods;
 use super::system::{self, SystemRelation};
-use super::{Catalog, PUBLIC, Relation, RelationKind};
+use super::{Catalog, Relation, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 
-/// The role that everything belongs to.
+/// The role that owns what is part of the server.
 const OWNER: u32 = 10;
-/// The role `pg_database_owner`, to which the first schema of a database belongs.
-pub(crate) const DATABASE_OWNER: u32 = 6171;
 
 /// What reads the values of all domains in PostgreSQL.
 const DOMAIN_IN: u32 = 2597;
@@ -134,11 +134,10 @@ pub(crate) fn rows(
         "pg_attrdef" => relations::defaults(&catalog, &mut table),
         "pg_namespace" => {
             for schema in catalog.schemas.values() {
-                let is_first = schema.oid == PUBLIC;
                 table.add(&[
                     ("oid", number(schema.oid)),
                     ("nspname", Datum::text(&schema.name)),
-                    ("nspowner", number(if is_first { DATABASE_OWNER } else { OWNER })),
+                    ("nspowner", number(OWNER)),
                 ]);
             }
         }
@@ -178,6 +177,7 @@ pub(crate) fn rows(
         "pg_available_extension_versions" => server::extension_versions(context, &mut table),
         _ => session::rows(context, &catalog, &mut table),
     }
+    access::complete(context, &catalog, &mut table)?;
     Ok(table.rows)
 }
 
@@ -367,17 +367,20 @@ fn system_relations() -> &'static [SystemRelation] {
 }
 
 fn initial_settings(context: &mut Context, table: &mut Table) -> Result<()> {
-    let check = context.look();
+    let (roles, check) = (context.roles()?, context.look());
     for settings in Databases::load(context.transaction()?, check)?.settings() {
-        let values = settings.values.iter().map(|(name, value)| format!("{name}={value}"));
         table.add(&[
             ("setdatabase", number(settings.database.unwrap_or(0))),
-            // Users have no numbers here.
-            ("setrole", number(if settings.role.is_some() { OWNER } else { 0 })),
-            ("setconfig", Datum::array(oid::TEXT, values.map(Datum::text).collect())),
+            ("setrole", number(settings.role.as_ref().map_or(0, |role| roles.oid(role)))),
+            ("setconfig", configuration(settings)),
         ]);
     }
     Ok(())
+}
+
+fn configuration(settings: &InitialSettings) -> Datum {
+    let values = settings.values.iter().map(|(name, value)| format!("{name}={value}"));
+    Datum::array(oid::TEXT, values.map(Datum::text).collect())
 }
 
 fn database_rows(context: &mut Context, table: &mut Table) -> Result<()> {

@@ -5,11 +5,15 @@
 use serde::{Deserialize, Serialize};
 use sql_types::value::data_type::{DataType, oid};
 
+use crate::access::Access;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Routine {
     pub(crate) oid: u32,
     pub(crate) schema: u32,
     pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
     #[serde(default)]
     pub(crate) is_procedure: bool,
     pub(crate) parameters: Vec<Parameter>,
@@ -28,6 +32,9 @@ pub(crate) struct Routine {
     pub(crate) strict: bool,
     #[serde(default)]
     pub(crate) security_definer: bool,
+    /// SECURITY DEFINER was declared from feature level 6 on. Before, it had no effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) runs_as_owner: bool,
     #[serde(default)]
     pub(crate) leakproof: bool,
     /// pg_proc's letter: u for unsafe, r for restricted, s for safe.

@@ -18,6 +18,7 @@ use super::databases::DEFAULT_DATABASE;
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
 };
+use crate::access::{Access, DefaultPrivileges};
 use crate::outcome::{Fail, Result, refuse};
 use crate::session::CatalogCache;
 use crate::temporary;
@@ -102,6 +103,7 @@ enum Descriptor {
     Routine(Routine),
     Extension(Extension),
     Domain(Domain),
+    DefaultPrivileges(DefaultPrivileges),
 }
 
 /// What is stored about the catalog of temporary relations.
@@ -132,7 +134,10 @@ impl Descriptor {
                     && relation.partition.is_none()
                     && !relation.indexes.iter().any(Index::is_inverted)
             }
-            Self::Routine(_) | Self::Extension(_) | Self::Domain(_) => false,
+            Self::Routine(_)
+            | Self::Extension(_)
+            | Self::Domain(_)
+            | Self::DefaultPrivileges(_) => false,
         }
     }
 }
@@ -182,7 +187,7 @@ pub(crate) fn root_key(database: u32) -> Bytes {
     descriptor_key(database, 0)
 }
 
-pub(super) fn damaged(reason: impl std::fmt::Display) -> Fail {
+pub(crate) fn damaged(reason: impl std::fmt::Display) -> Fail {
     Fail::from(Error::new(state::IO_ERROR, format!("a descriptor cannot be read: {reason}")))
 }
 
@@ -229,7 +234,8 @@ impl Catalog {
         let mut catalog = Self { database, version, next_oid, ..Self::default() };
         if !root.lacks_public {
             let comment = Some("standard public schema".to_owned());
-            let public = Schema { oid: PUBLIC, name: "public".to_owned(), comment };
+            let access = Access::of_public_schema();
+            let public = Schema { oid: PUBLIC, name: "public".to_owned(), access, comment };
             catalog.schemas.insert(PUBLIC, public);
         }
         super::system::add_schemas(&mut catalog);
@@ -250,7 +256,13 @@ impl Catalog {
 
     pub(crate) fn add_stored(&mut self, descriptor: &[u8]) -> Result<()> {
         match serde_json::from_slice(descriptor).map_err(damaged)? {
-            Descriptor::Schema(schema) => _ = self.schemas.insert(schema.oid, schema),
+            Descriptor::Schema(mut schema) => {
+                if schema.oid == PUBLIC && schema.access.is_unset() {
+                    schema.access = Access::of_public_schema();
+                }
+                self.schemas.insert(schema.oid, schema);
+            }
+            Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
             Descriptor::Relation(relation) => self.put_relation(relation),
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
             Descriptor::Routine(entry) => _ = self.routines.insert(entry.oid, Arc::new(entry)),
@@ -275,6 +287,7 @@ impl Catalog {
         add(&mut self.routines, &other.routines, oid);
         add(&mut self.extensions, &other.extensions, oid);
         add(&mut self.domains, &other.domains, oid);
+        add(&mut self.default_privileges, &other.default_privileges, oid);
     }
 
     /// A copy that shares no bound expressions with this one.
@@ -407,8 +420,7 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
     let gone = numbers(before).filter(|oid| !kept.contains(oid));
     let mut changes: Vec<(u32, Option<Descriptor>)> = gone.map(|oid| (*oid, None)).collect();
     for (oid, schema) in &after.schemas {
-        let same = |old: &Schema| old.name == schema.name && old.comment == schema.comment;
-        if !before.schemas.get(oid).is_some_and(same) {
+        if before.schemas.get(oid) != Some(schema) {
             changes.push((*oid, Some(Descriptor::Schema(schema.clone()))));
         }
     }
@@ -425,6 +437,11 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
     for (oid, domain) in differing(&before.domains, &after.domains) {
         add(oid, Descriptor::Domain(domain.clone()));
     }
+    for (oid, defaults) in &after.default_privileges {
+        if before.default_privileges.get(oid) != Some(defaults) {
+            add(*oid, Descriptor::DefaultPrivileges(defaults.clone()));
+        }
+    }
     for (oid, extension) in &after.extensions {
         if before.extensions.get(oid) != Some(extension) {
             add(*oid, Descriptor::Extension(extension.clone()));
@@ -437,6 +454,7 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
 fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
     let types = catalog.enums.keys().chain(catalog.domains.keys());
     let others = catalog.routines.keys().chain(catalog.extensions.keys());
+    let others = others.chain(catalog.default_privileges.keys());
     catalog.schemas.keys().chain(catalog.relations.keys()).chain(types).chain(others)
 }
 
@@ -455,6 +473,6 @@ pub(crate) fn clear(transaction: &mut Transaction, catalog: &Catalog) -> Result<
     Ok(())
 }
 
-pub(super) fn encode(value: &impl Serialize) -> Bytes {
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).expect("descriptors hold nothing that JSON lacks").into()
 }

@@ -71,7 +71,7 @@ pub(crate) fn behind(function: &str) -> Option<&'static str> {
 
 pub(crate) fn add_schemas(catalog: &mut Catalog) {
     for (oid, name) in [(PG_CATALOG, "pg_catalog"), (INFORMATION_SCHEMA, "information_schema")] {
-        catalog.schemas.insert(oid, Schema { oid, name: name.to_owned(), comment: None });
+        catalog.schemas.insert(oid, Schema { oid, name: name.to_owned(), ..Schema::default() });
     }
 }
 

@@ -39,13 +39,59 @@ from pg_index x join pg_class c on c.oid = x.indrelid join pg_class i on i.oid =
 select n.nspname as schemaname, c.relname as sequencename, pg_get_userbyid(c.relowner) as sequenceowner,
   s.seqtypid::regtype as data_type, s.seqstart as start_value, s.seqmin as min_value,
   s.seqmax as max_value, s.seqincrement as increment_by, s.seqcycle as cycle, s.seqcache as cache_size,
-  pg_sequence_last_value(c.oid) as last_value
+  case when has_sequence_privilege(c.oid, 'select, usage') then pg_sequence_last_value(c.oid) end as last_value
 from pg_sequence s join pg_class c on c.oid = s.seqrelid join pg_namespace n on n.oid = c.relnamespace
+-- pg_catalog.pg_policies
+select n.nspname as schemaname, c.relname as tablename, p.polname as policyname,
+  case when p.polpermissive then 'PERMISSIVE' else 'RESTRICTIVE' end as permissive,
+  array(select case r when 0 then 'public'::name else pg_get_userbyid(r) end from unnest(p.polroles) r order by 1) as roles,
+  case p.polcmd when 'r' then 'SELECT' when 'a' then 'INSERT' when 'w' then 'UPDATE' when 'd' then 'DELETE' else 'ALL' end as cmd,
+  pg_get_expr(p.polqual, p.polrelid) as qual, pg_get_expr(p.polwithcheck, p.polrelid) as with_check
+from pg_policy p join pg_class c on c.oid = p.polrelid join pg_namespace n on n.oid = c.relnamespace
+-- pg_catalog.pg_group
+select r.rolname as groname, r.oid as grosysid, array(select member from pg_auth_members where roleid = r.oid) as grolist
+from pg_roles r where not r.rolcanlogin
+-- information_schema.enabled_roles
+select rolname as role_name from pg_roles where pg_has_role(oid, 'usage')
+-- information_schema.applicable_roles
+select pg_get_userbyid(member) as grantee, pg_get_userbyid(roleid) as role_name,
+  case when admin_option then 'YES' else 'NO' end as is_grantable
+from pg_auth_members where pg_has_role(member, 'usage')
+-- information_schema.table_privileges
+select pg_get_userbyid(g.grantor) as grantor, case g.grantee when 0 then 'PUBLIC' else pg_get_userbyid(g.grantee) end as grantee,
+  current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name, g.privilege_type,
+  case when g.is_grantable or g.grantee = c.relowner then 'YES' else 'NO' end as is_grantable,
+  case g.privilege_type when 'SELECT' then 'YES' else 'NO' end as with_hierarchy
+from pg_class c join pg_namespace n on n.oid = c.relnamespace,
+  lateral aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) g
+where c.relkind in ('r', 'v', 'p') and (g.grantee = 0 or pg_has_role(g.grantee, 'usage') or pg_has_role(g.grantor, 'usage'))
+-- information_schema.role_table_grants
+select * from information_schema.table_privileges
+where grantee <> 'PUBLIC' or grantor in (select role_name from information_schema.enabled_roles)
+-- information_schema.column_privileges
+select distinct pg_get_userbyid(g.grantor) as grantor,
+  case g.grantee when 0 then 'PUBLIC' else pg_get_userbyid(g.grantee) end as grantee, current_database() as table_catalog,
+  n.nspname as table_schema, c.relname as table_name, a.attname as column_name, g.privilege_type,
+  case when g.is_grantable or g.grantee = c.relowner then 'YES' else 'NO' end as is_grantable
+from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_attribute a on a.attrelid = c.oid,
+  lateral aclexplode(coalesce(c.relacl, acldefault('r', c.relowner)) || a.attacl) g
+where c.relkind in ('r', 'v', 'p') and a.attnum > 0 and not a.attisdropped
+  and g.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'REFERENCES')
+  and (g.grantee = 0 or pg_has_role(g.grantee, 'usage') or pg_has_role(g.grantor, 'usage'))
+-- information_schema.routine_privileges
+select pg_get_userbyid(g.grantor) as grantor, case g.grantee when 0 then 'PUBLIC' else pg_get_userbyid(g.grantee) end as grantee,
+  current_database() as specific_catalog, n.nspname as specific_schema, p.proname || '_' || p.oid as specific_name,
+  current_database() as routine_catalog, n.nspname as routine_schema, p.proname as routine_name, g.privilege_type,
+  case when g.is_grantable or g.grantee = p.proowner then 'YES' else 'NO' end as is_grantable
+from pg_proc p join pg_namespace n on n.oid = p.pronamespace,
+  lateral aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) g
+where g.grantee = 0 or pg_has_role(g.grantee, 'usage') or pg_has_role(g.grantor, 'usage')
 -- information_schema.schemata
 select current_database() as catalog_name, n.nspname as schema_name, pg_get_userbyid(n.nspowner) as schema_owner,
   null::name as default_character_set_catalog, null::name as default_character_set_schema,
   null::name as default_character_set_name, null::text as sql_path
 from pg_namespace n
+where has_schema_privilege(n.oid, 'usage, create')
 -- information_schema.tables
 select current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name,
   case when c.relpersistence = 't' then 'LOCAL TEMPORARY' when c.relkind = 'v' then 'VIEW' else 'BASE TABLE' end
@@ -55,7 +101,8 @@ select current_database() as table_catalog, n.nspname as table_schema, c.relname
   null::name as user_defined_type_name, case c.relkind when 'v' then 'NO' else 'YES' end as is_insertable_into,
   'NO' as is_typed, case when c.relpersistence = 't' then 'PRESERVE' end as commit_action
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
-where c.relkind in ('r', 'v', 'p')
+where c.relkind in ('r', 'v', 'p') and (has_any_column_privilege(c.oid, 'select, insert, update, references')
+  or has_table_privilege(c.oid, 'delete, truncate, trigger'))
 -- information_schema.views
 select current_database() as table_catalog, schemaname as table_schema, viewname as table_name,
   definition as view_definition, 'NONE' as check_option, 'NO' as is_updatable, 'NO' as is_insertable_into,
@@ -104,6 +151,7 @@ from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on
   left join pg_depend p on p.refobjid = c.oid and p.refobjsubid = a.attnum and p.deptype = 'i'
   left join pg_sequence s on s.seqrelid = p.objid
 where a.attnum > 0 and not a.attisdropped and c.relkind in ('r', 'v', 'p')
+  and has_column_privilege(c.oid, a.attnum, 'select, insert, update, references')
 -- information_schema.table_constraints
 select current_database() as constraint_catalog, n.nspname as constraint_schema, k.conname as constraint_name,
   current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name,

@@ -68,7 +68,7 @@ fn name_to_oid(
             Some(oid) => oid,
             None => return missing(state::INVALID_SCHEMA, "schema"),
         },
-        oid::REGROLE => 10,
+        oid::REGROLE => return missing(state::UNDEFINED_OBJECT, "role"),
         oid::REGCONFIG => configuration_named(text)?.oid(),
         oid::REGDICTIONARY => dictionary_named(text)?.oid(),
         oid::REGPROC | oid::REGPROCEDURE
@@ -156,7 +156,6 @@ fn oid_to_name(value: i64, kind: u32, catalog: &Catalog, search_path: &[String])
         oid::REGCLASS => catalog.shown_relation(number, search_path),
         oid::REGTYPE => Some(catalog.shown_type(DataType::plain(number), search_path)),
         oid::REGNAMESPACE => catalog.schemas.get(&number).map(|schema| schema.name.clone()),
-        oid::REGROLE => Some("postgres".to_owned()),
         oid::REGCONFIG => Configuration::numbered(number).map(|found| found.name().to_owned()),
         oid::REGDICTIONARY => Dictionary::numbered(number).map(Dictionary::name),
         oid::REGPROC | oid::REGPROCEDURE if catalog.routines.contains_key(&number) => {

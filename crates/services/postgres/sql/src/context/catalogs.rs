@@ -23,11 +23,13 @@ impl Context {
             let (known, cache) = (&self.known_catalog, &mut self.catalog_cache);
             let mut known_root = self.known_root;
             let root = known_root.read(transaction, known.database)?;
-            if !known_root.is_as_old_as(self.known_root) {
+            let shared_rows_differ = !known_root.is_as_old_as(self.known_root);
+            if shared_rows_differ {
                 refuse_if_renamed(transaction, known.database, &self.database)?;
             }
-            self.known_root = known_root;
             self.known_catalog = catalog::reload(transaction, cache, root, known, has_temporary)?;
+            self.reload_roles(shared_rows_differ)?;
+            self.known_root = known_root;
             self.transaction.catalog_is_current = true;
         }
         Ok(self.known_catalog.clone())
@@ -47,8 +49,9 @@ impl Context {
         let schema = self.catalog()?.schema_name(table.schema).to_owned();
         settings.search_path = Arc::from(["public".to_owned(), schema]);
         let own = std::mem::replace(&mut self.settings, settings);
+        let defines = std::mem::take(&mut self.roles.defines);
         let bound = bind(self);
-        self.settings = own;
+        (self.settings, self.roles.defines) = (own, defines);
         match bound {
             Err(Fail::Error(error)) if !PASSING.iter().any(|one| error.code.0.starts_with(one)) => {
                 Ok(None)
@@ -61,10 +64,18 @@ impl Context {
     pub(crate) fn open_database(&mut self) -> Result<()> {
         let databases = Databases::load(self.transaction()?, Check::Never)?;
         let found = databases.named(&self.database);
+        if found.is_none() {
+            self.check_knows_databases()?;
+        }
         let message = format!("database \"{}\" does not exist", self.database);
         let found = found.ok_or_else(|| Error::new(state::INVALID_DATABASE, message))?;
         Arc::make_mut(&mut self.known_catalog).database = found;
-        self.settings.begin_with(databases.settings_of(found, &self.user));
+        self.reload_roles(true)?;
+        self.check_login()?;
+        let mut initial = databases.settings_of(found, &self.user);
+        let login = self.roles.principal(&self.user);
+        initial.retain(|name, role| *name != "role" || login.is_member_of(role));
+        self.settings.begin_with(initial);
         Ok(())
     }
 
@@ -81,6 +92,7 @@ impl Context {
         }
         let mut after = (*before).clone();
         let result = self.with_numbers(&mut after, change)?;
+        crate::ddl::access::settle(self, &before, &mut after)?;
         self.refuse_tables_in_use(&before, &after)?;
         crate::ddl::lock_changed(self, &before, &after)?;
         let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));

@@ -12,6 +12,7 @@ pub(crate) struct Savepoint {
     written: Written,
     deferred: DeferredMark,
     destructive: usize,
+    account_changes: usize,
 }
 
 /// A place within a statement.
@@ -39,6 +40,7 @@ impl Context {
             written: self.written_so_far(),
             deferred: self.transaction.deferred.mark(),
             destructive: self.transaction.destructive.len(),
+            account_changes: self.transaction.account_changes.len(),
         }
     }
 
@@ -53,6 +55,7 @@ impl Context {
         }
         self.transaction.deferred.go_back_to(&savepoint.deferred);
         self.transaction.destructive.truncate(savepoint.destructive);
+        self.transaction.account_changes.truncate(savepoint.account_changes);
     }
 
     pub(crate) fn written_so_far(&self) -> Written {

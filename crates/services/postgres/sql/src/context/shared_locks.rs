@@ -127,7 +127,7 @@ impl Context {
         if self.transaction.held.len() > crate::limits::LOCKED_ROWS && !is_table_lock(&unknown[0]) {
             return Ok(());
         }
-        if let Some(refusal) = self.write_refusal.as_ref().filter(|_| !is_advisory(&unknown[0])) {
+        if let Some(refusal) = self.write_refusal().filter(|_| !is_advisory(&unknown[0])) {
             return Err(refusal.clone().into());
         }
         // An advisory lock needs no row.

@@ -14,6 +14,8 @@ use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
 #[derive(Default)]
 pub(crate) struct StatementState {
+    /// The schema change that runs has CASCADE.
+    pub(crate) cascades: bool,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) start: i64,
     pub(crate) run: Run,

@@ -160,7 +160,7 @@ impl Context {
     }
 
     fn take_tables(&mut self, wanted: Vec<TableLock>, waits: bool) -> Result<()> {
-        if let Some(refusal) = &self.write_refusal {
+        if let Some(refusal) = self.write_refusal() {
             return Err(refusal.clone().into());
         }
         let wanted = each_once(wanted);

@@ -10,6 +10,7 @@ use super::reliance::Reliance;
 use super::shared_locks::Held;
 use super::table_locks::TableLocks;
 use super::{Context, Isolation};
+use crate::access::AccountChange;
 use crate::plpgsql::cursors::Cursors;
 use crate::write::Deferred;
 
@@ -24,10 +25,12 @@ pub(crate) struct TransactionState {
     pub(super) view_is_current: bool,
     pub(super) catalog_is_current: bool,
     /// It has changed the catalog, and is not committed.
-    pub(super) catalog_is_changed: bool,
+    pub(crate) catalog_is_changed: bool,
     pub(super) base: Option<Base>,
     /// It creates, renames or drops a database.
     pub(crate) changes_databases: bool,
+    /// What the host does once it is committed.
+    pub(crate) account_changes: Vec<AccountChange>,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
     /// Descriptions of what it drops or empties.

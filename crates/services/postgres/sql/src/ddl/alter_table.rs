@@ -19,8 +19,8 @@ use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
 use super::widening::{self, Cost};
 use super::{
-    create_table, drops, inheritance, partition_rules, partitions, proofs, renames, retyped_keys,
-    skipping, triggers,
+    access, create_table, drops, inheritance, objects, partition_rules, partitions, proofs,
+    renames, retyped_keys, skipping, triggers,
 };
 use crate::bind::{Binder, Typed, column_of, views_of_column};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
@@ -96,7 +96,13 @@ pub(super) fn run_view(context: &mut Context, alter: &ast::AlterView) -> Result<
         AlterViewOperation::RenameColumn { old_column_name, new_column_name } => {
             AlterTableOperation::RenameColumn { old_column_name, new_column_name }
         }
-        _ => return Err(Error::unsupported("ALTER VIEW other than RENAME and OWNER").into()),
+        AlterViewOperation::SetOptions { options } => {
+            AlterTableOperation::SetOptionsParens { options }
+        }
+        AlterViewOperation::ResetOptions { options } => AlterTableOperation::ResetOptions {
+            options: options.into_iter().map(|name| vec![name].into()).collect(),
+        },
+        _ => return Err(Error::unsupported("This form of ALTER VIEW").into()),
     };
     if let Ok(relation) = super::find_table(context, &alter.name)
         && !relation.is_view()
@@ -237,30 +243,28 @@ pub(super) fn operate(
             triggers::switch_references(context, catalog, &mut table.relation, name, true)
         }
         AlterTableOperation::ValidateConstraint { name } => validate(table, &folded(name)),
-        // Owners, storage options and replica identities have no effect here.
-        AlterTableOperation::OwnerTo { .. }
-        | AlterTableOperation::ReplicaIdentity { .. }
+        AlterTableOperation::OwnerTo { new_owner } => {
+            access::set_table_owner(context, catalog, &mut table.relation, new_owner)
+        }
+        AlterTableOperation::SetOptionsParens { options } if table.relation.is_view() => {
+            objects::set_view_options(context, &mut table.relation, options, options)
+        }
+        AlterTableOperation::ResetOptions { options } if table.relation.is_view() => {
+            objects::set_view_options(context, &mut table.relation, options, &[])
+        }
+        // Storage options and replica identities have no effect here.
+        AlterTableOperation::ReplicaIdentity { .. }
         | AlterTableOperation::SetOptionsParens { .. }
         | AlterTableOperation::ResetOptions { .. }
-        | AlterTableOperation::SetLogged
-        | AlterTableOperation::NoForceRowLevelSecurity
-        | AlterTableOperation::DisableRowLevelSecurity => Ok(()),
+        | AlterTableOperation::SetLogged => Ok(()),
         AlterTableOperation::EnableRowLevelSecurity
-        | AlterTableOperation::ForceRowLevelSecurity => {
-            warn_of_row_security(context, &table.relation);
-            Ok(())
+        | AlterTableOperation::DisableRowLevelSecurity
+        | AlterTableOperation::ForceRowLevelSecurity
+        | AlterTableOperation::NoForceRowLevelSecurity => {
+            access::switch_row_security(context, catalog, &mut table.relation, operation)
         }
         other => Err(Error::unsupported(format!("ALTER TABLE … {other}")).into()),
     }
-}
-
-fn warn_of_row_security(context: &mut Context, table: &Relation) {
-    let message = format!(
-        "row-level security has no effect: every user of the database can reach all rows of \"{}\"",
-        table.name
-    );
-    let hint = "Keep rows that some users must not see in another database.";
-    context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
 }
 
 fn rename_table(catalog: &Catalog, relation: &mut Relation, name: &ObjectName) -> Result<()> {
@@ -566,6 +570,15 @@ pub(super) fn alter_column(
                 return refuse(state::INVALID_TABLE_DEFINITION, message);
             }
             relation.columns[position].not_null = false;
+        }
+        // Its default takes numbers without a privilege on the sequence.
+        AlterColumnOperation::SetDefault { .. }
+            if relation.columns[position].identity.is_some() =>
+        {
+            let table = &relation.name;
+            let message =
+                format!("column \"{name}\" of relation \"{table}\" is an identity column");
+            return refuse(state::SYNTAX_ERROR, message);
         }
         AlterColumnOperation::SetDefault { value } => {
             let text = create_table::default_text(context, &relation.columns[position], value)?;

@@ -1,14 +1,16 @@
-//! CREATE, ALTER and DROP DATABASE. Each is a transaction of its own.
+//! CREATE, ALTER and DROP DATABASE.
 
 use sql_types::error::{Error, state};
 use transactions::Check;
 
-use super::{rebuild, skipping};
+use super::{access, rebuild, skipping};
+use crate::access::Principal;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
 use crate::catalog::{self, Relation};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::parser::{DatabaseChange, NewValue};
+use crate::parser::access::RoleName;
+use crate::parser::{DatabaseChange, DatabaseOptions, NewValue};
 
 /// Runs the statement, and returns its command tag.
 pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -> Result<String> {
@@ -16,18 +18,23 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
     context.transaction.changes_databases = true;
     let mut databases = Databases::load(context.transaction()?, Check::AtCommit)?;
     match change {
-        DatabaseChange::Create { name, owner, warnings } => {
+        DatabaseChange::Create { name, options } => {
+            require_creator(context, "create")?;
             refuse_if_taken(&databases, name)?;
-            if owner.as_ref().is_some_and(|owner| *owner != context.user) {
-                context.notice("WARNING", super::no_effect_on_rights("OWNER"));
-            }
-            warnings.iter().for_each(|warning| context.notice("WARNING", warning.clone()));
+            options.warnings.iter().for_each(|warning| context.notice("WARNING", warning.clone()));
             let next_oid = context.catalog()?.next_oid;
             let oid = databases.add(name, next_oid);
             catalog::create(context.transaction()?, oid);
+            set_first_owner(context, oid, options.owner.clone())?;
+            limit_connections(context, oid, options)?;
+        }
+        DatabaseChange::Alter { name, options } => {
+            let oid = require_owner(context, name)?;
+            limit_connections(context, oid, options)?;
         }
         DatabaseChange::Rename { name, to } => {
-            let oid = find(context, &databases, name)?;
+            let oid = find(context, name)?;
+            require_creator(context, "rename")?;
             refuse_if_taken(&databases, to)?;
             databases.rename(oid, to);
             context.notify_of_rename(oid)?;
@@ -38,18 +45,77 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
                 skipping(context, state::SUCCESS, message);
                 return Ok(change.tag().to_owned());
             }
-            let oid = find(context, &databases, name)?;
+            let oid = find(context, name)?;
             clear(context, oid)?;
             databases.remove(oid);
+            context.change_directory(|directory| _ = directory.databases.remove(&oid))?;
             context.note_destructive(format!("DROP DATABASE {name}"));
         }
         DatabaseChange::Set { role, database, name, value } => {
+            let role = role.as_ref().map(|role| access::name_of(context, role)).transpose()?;
+            match (&role, database) {
+                (None, Some(database)) => _ = require_owner(context, database)?,
+                (role, _) => access::require_to_configure(context, role.as_deref())?,
+            }
             let whose = (role.as_deref(), database.as_deref());
             set(context, &mut databases, whose, name.as_deref(), value)?;
         }
     }
     databases.save(context.transaction()?);
     Ok(change.tag().to_owned())
+}
+
+fn require_creator(context: &mut Context, action: &str) -> Result<()> {
+    if context.holds_for_all(Principal::creates_databases)? {
+        return Ok(());
+    }
+    refuse(state::INSUFFICIENT_PRIVILEGE, format!("permission denied to {action} database"))
+}
+
+/// Returns the number of the database.
+fn require_owner(context: &mut Context, name: &str) -> Result<u32> {
+    let roles = access::roles_in(context, name)?;
+    match context.holds_for_all(|one| roles.principal(&one.name).may_alter(roles.database()))? {
+        true => Ok(roles.database),
+        false => Err(roles.database().not_owned()),
+    }
+}
+
+fn set_first_owner(context: &mut Context, database: u32, named: Option<String>) -> Result<()> {
+    let creator = context.principal()?.name.clone();
+    let named = named.filter(|name| *name != creator).map(RoleName::Named);
+    let owner = named.map(|role| access::new_owner(context, &role)).transpose()?.flatten();
+    let owner = owner.unwrap_or(creator);
+    // A database without an entry belongs to that role.
+    if !context.stores_access()? || owner == context.roles()?.bootstrap() {
+        return Ok(());
+    }
+    context.change_directory(|directory| {
+        directory.databases.entry(database).or_default().access.set_owner(&owner);
+    })
+}
+
+fn limit_connections(context: &mut Context, oid: u32, options: &DatabaseOptions) -> Result<()> {
+    let roles = context.roles()?;
+    let mut database = roles.directory.database(oid).clone();
+    if let Some(limit) = options.connection_limit {
+        database.connection_limit = u32::try_from(limit).ok();
+    }
+    if let Some(allows) = options.allows_connections {
+        database.rejects_connections = !allows;
+    }
+    if database == *roles.directory.database(oid) {
+        return Ok(());
+    }
+    if database.rejects_connections && oid == roles.database {
+        let message = "cannot disallow connections for current database";
+        return refuse(state::INVALID_PARAMETER_VALUE, message);
+    }
+    if !context.stores_access()? {
+        access::warn_before_upgrade(context, "a limit on connections");
+        return Ok(());
+    }
+    context.change_directory(|directory| _ = directory.databases.insert(oid, database))
 }
 
 /// Changes what sessions of a role or database begin with.
@@ -77,6 +143,7 @@ fn set(
         (Some(key), NewValue::Current) => context.settings.get(key).map(str::to_owned),
         _ => None,
     };
+    key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
     databases.set(database, role, key.as_deref(), value.as_deref());
     Ok(())
 }
@@ -89,16 +156,15 @@ fn refuse_if_taken(databases: &Databases, name: &str) -> Result<()> {
 }
 
 /// A database that may be changed.
-fn find(context: &Context, databases: &Databases, name: &str) -> Result<u32> {
-    match databases.named(name) {
-        None => refuse(state::INVALID_DATABASE, format!("database \"{name}\" does not exist")),
-        Some(oid) if oid == context.known_catalog.database => {
+fn find(context: &mut Context, name: &str) -> Result<u32> {
+    match require_owner(context, name)? {
+        oid if oid == context.known_catalog.database => {
             refuse(state::OBJECT_IN_USE, "cannot drop or rename the currently open database")
         }
-        Some(DEFAULT_DATABASE) => {
+        DEFAULT_DATABASE => {
             Err(Error::unsupported("Dropping or renaming the database postgres").into())
         }
-        Some(oid) => Ok(oid),
+        oid => Ok(oid),
     }
 }
 

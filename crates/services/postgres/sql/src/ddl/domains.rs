@@ -44,6 +44,7 @@ impl Domain {
             oid,
             schema,
             name,
+            access: crate::access::Access::default(),
             base,
             parent: None,
             not_null: false,

@@ -598,6 +598,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
             let hint = "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions.";
             return Err(Error::new(state::WRONG_OBJECT_TYPE, message).hint(hint).into());
         }
+        require_truncate(context, truncate, &table)?;
         let below = if target.only { Vec::new() } else { context.catalog()?.descendants(&table) };
         for table in std::iter::once(table).chain(below) {
             if tables.iter().all(|known| known.oid != table.oid) {
@@ -628,6 +629,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
             }
             let message = format!("truncate cascades to table \"{}\"", referring.name);
             context.notice("NOTICE", Error::new(state::SUCCESS, message));
+            require_truncate(context, truncate, &referring)?;
             tables.push(referring);
         }
     }
@@ -649,6 +651,15 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
         fire_for_truncate(context, table, false)?;
     }
     end_statement(context)
+}
+
+fn require_truncate(context: &mut Context, truncate: &Truncate, table: &Relation) -> Result<()> {
+    context.require(crate::access::Privileges::TRUNCATE, table.securable())?;
+    if truncate.identity != Some(TruncateIdentityOption::Restart) {
+        return Ok(());
+    }
+    let sequences = owned_sequences(&*context.catalog()?, table.oid, None);
+    sequences.iter().try_for_each(|sequence| context.require_owner(sequence.securable()))
 }
 
 /// Gives the tables new storages. A single empty table is only locked.

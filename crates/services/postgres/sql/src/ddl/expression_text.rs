@@ -82,7 +82,7 @@ impl<'a> Writer<'a> {
         };
         let style = Style { date_style: DateStyle::Iso, ..Style::clone(style) };
         let (catalog, search_path) = (&*self.catalog, &*self.search_path);
-        let forms = Forms { style: &style, catalog, search_path, now: self.now };
+        let forms = Forms { style: &style, roles: None, catalog, search_path, now: self.now };
         match input(text, kind, &forms) {
             Ok(value) => quoted_literal(&to_text(&value, kind, &forms)),
             Err(_) => quoted_literal(text),

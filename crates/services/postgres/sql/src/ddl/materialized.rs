@@ -63,7 +63,15 @@ pub(super) fn refresh(context: &mut Context, refresh: &RefreshMaterializedView) 
     if refresh.concurrently {
         refuse_concurrently(context, &view, with_data)?;
     }
-    let bound = Binder::of_kept(context).view_rows(&view)?;
+    // A view from before owners were stored runs with the privileges of its caller, as it did.
+    let principal = context.principal()?;
+    let exists = |owner: &&String| context.roles.known.exists(owner);
+    let owner = view.access.owner.as_ref().filter(exists).unwrap_or(&principal.name);
+    context.as_owner(owner, |context| fill_again(context, &view, with_data))
+}
+
+fn fill_again(context: &mut Context, view: &Relation, with_data: bool) -> Result<()> {
+    let bound = Binder::of_kept(context).view_rows(view)?;
     let oid = view.oid;
     context.change_catalog(|context, catalog| {
         let mut view = (*view).clone();

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use sql_types::error::{Error, state};
 use sqlparser::ast::{
     AlterIndexOperation, AlterType, AlterTypeAddValuePosition, AlterTypeOperation, CommentObject,
-    CreateView, DataType as DataTypeName, Ident, ObjectName, SchemaName,
-    UserDefinedTypeCompositeAttributeDef, UserDefinedTypeRepresentation,
+    CreateTableOptions, CreateView, DataType as DataTypeName, Ident, ObjectName, SchemaName,
+    SqlOption, UserDefinedTypeCompositeAttributeDef, UserDefinedTypeRepresentation,
 };
 
 use super::create_table::storage_options;
 use super::{any_target, dependents, find_in, renames, skipping, target, user_types};
+use crate::access::{Access, Privileges};
 use crate::bind::{Binder, column_of, refuse_wrong_check, relations_of_view, view_text};
 use crate::catalog::stored_text::printed;
 use crate::catalog::{Catalog, Column, Enum, Label, Relation, RelationKind, Schema};
@@ -23,7 +24,8 @@ use crate::temporary;
 const LABEL_DISTANCE: i64 = 1 << 32;
 
 pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<()> {
-    let bound = Binder::of_kept(context).settled_query(&create.query)?;
+    let bound =
+        context.describing(|context| Binder::of_kept(context).settled_query(&create.query))?;
     let query = view_text(context, &printed(&create.query), &[])?;
     let is_temporary = create.temporary || reads_temporary(context, create, &query)?;
     context.change_catalog(|context, catalog| {
@@ -50,13 +52,41 @@ pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<
             let oid = catalog.take_oid_in(schema);
             Relation::new(oid, schema, name, RelationKind::View)
         };
-        let known = existing.map_or_else(|| new(catalog), |known| (*known).clone());
+        let mut known = existing.map_or_else(|| new(catalog), |known| (*known).clone());
+        if replaces {
+            context.require_on_schema(Privileges::CREATE, schema)?;
+            take_over(context, &mut known)?;
+        }
         let options = storage_options(&create.options);
         let view = Relation { columns, query: Some(query), options, ..known };
         refuse_wrong_check(&view)?;
         catalog.put_relation(view);
         Ok(())
     })
+}
+
+/// A changed view must not read with the privileges of an owner that its author lacks.
+fn take_over(context: &mut Context, view: &mut Relation) -> Result<()> {
+    context.require_owner(view.securable())?;
+    let principal = context.principal()?;
+    if !principal.owns(&view.access) && context.stores_access()? {
+        view.access.set_owner(&principal.name);
+    }
+    Ok(())
+}
+
+/// SET and RESET of a view's options.
+pub(super) fn set_view_options(
+    context: &mut Context,
+    view: &mut Relation,
+    removed: &[impl ToString],
+    added: &[SqlOption],
+) -> Result<()> {
+    take_over(context, view)?;
+    let name = |option: &str| option.split([' ', '=']).next().map(str::to_lowercase);
+    view.options.retain(|known| removed.iter().all(|one| name(&one.to_string()) != name(known)));
+    view.options.extend(storage_options(&CreateTableOptions::With(added.to_vec())));
+    refuse_wrong_check(view)
 }
 
 /// A view that reads temporary relations is one itself.
@@ -115,7 +145,7 @@ pub(super) fn create_schema(
     name: &SchemaName,
     if_not_exists: bool,
 ) -> Result<()> {
-    let name = schema_name(name);
+    let (access, name) = (super::access::schema_access(context, name)?, schema_name(name));
     context.change_catalog(|context, catalog| {
         if catalog.schema_named(&name).is_some() {
             let message = format!("schema \"{name}\" already exists");
@@ -127,7 +157,7 @@ pub(super) fn create_schema(
         }
         refuse_reserved(&name)?;
         let oid = catalog.take_oid();
-        catalog.schemas.insert(oid, Schema { oid, name, comment: None });
+        catalog.schemas.insert(oid, Schema { oid, name, access, comment: None });
         Ok(())
     })
 }
@@ -169,7 +199,14 @@ pub(super) fn create_type(
         }
         let oid = catalog.take_type_oid();
         let mut position = 0;
-        let mut entry = Enum { oid, schema, name, labels: Vec::new(), comment: None };
+        let mut entry = Enum {
+            oid,
+            schema,
+            name,
+            access: Access::default(),
+            labels: Vec::new(),
+            comment: None,
+        };
         for label in labels {
             position += LABEL_DISTANCE;
             let oid = catalog.take_oid();
@@ -370,7 +407,7 @@ pub(super) fn comment(
         }),
         CommentObject::Type | CommentObject::Domain => user_types::comment(context, name, comment),
         CommentObject::Extension => super::extensions::comment(context, name, comment),
-        CommentObject::Database | CommentObject::Role => Ok(()),
+        CommentObject::Database => Ok(()),
         other => Err(Error::unsupported(format!("COMMENT ON {other}")).into()),
     }
 }

@@ -8,6 +8,7 @@ use sqlparser::ast;
 
 use super::expression_text::Writer;
 use super::{dependents, drops, overloads, skipping, target};
+use crate::access::{Access, Privileges};
 use crate::bind::{Binder, is_open};
 use crate::catalog::routine::{Language, Volatility};
 use crate::catalog::{Catalog, Parameter, Routine, TEMPORARY_SCHEMA};
@@ -40,6 +41,9 @@ pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()
         match catalog.routines.values().find(is_same) {
             Some(known) => {
                 replace(known, &mut routine, create.replaces)?;
+                context.require_on_schema(Privileges::CREATE, known.schema)?;
+                context.require_owner(known.securable())?;
+                routine.access.clone_from(&known.access);
                 routine.comment.clone_from(&known.comment);
             }
             None => routine.oid = catalog.take_oid(),
@@ -64,7 +68,7 @@ fn check(context: &mut Context, routine: &Routine) -> Result<()> {
         Some("off") => Ok(()),
         // Only a call tells the types.
         _ if routine.is_open() => Ok(()),
-        _ => plpgsql::check(context, routine),
+        _ => context.describing(|context| plpgsql::check(context, routine)),
     }
 }
 
@@ -99,6 +103,8 @@ fn replace(known: &Routine, routine: &mut Routine, replaces: bool) -> Result<()>
 }
 
 fn create_temporary(context: &mut Context, mut routine: Routine, replaces: bool) -> Result<()> {
+    context.require_on_database(Privileges::TEMPORARY)?;
+    routine.access = Access::owned_by(&context.principal()?.name);
     let mut all = (*context.temporary).clone();
     let known = all.iter().position(|known| known.name == routine.name && is_same(known, &routine));
     if let Some(place) = known {
@@ -217,6 +223,8 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         volatility: Volatility::Volatile,
         strict: false,
         security_definer: false,
+        runs_as_owner: false,
+        access: Access::default(),
         leakproof: false,
         parallel: 'u',
         cost: None,
@@ -285,7 +293,10 @@ fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]
         match option {
             RoutineOption::Volatility(volatility) => routine.volatility = *volatility,
             RoutineOption::Strict(strict) => routine.strict = *strict,
-            RoutineOption::SecurityDefiner(definer) => routine.security_definer = *definer,
+            RoutineOption::SecurityDefiner(definer) => {
+                routine.security_definer = *definer;
+                routine.runs_as_owner = *definer && context.stores_access()?;
+            }
             RoutineOption::Leakproof(leakproof) => routine.leakproof = *leakproof,
             RoutineOption::Parallel(letter) => routine.parallel = *letter,
             RoutineOption::Cost(cost) => routine.cost = Some(*cost),
@@ -305,6 +316,7 @@ fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]
                 if let Some(value) = value {
                     // Finds mistakes now.
                     context.settings.clone().set(name, value)?;
+                    context.check_setting(name, value)?;
                     routine.settings.push((name.clone(), value.clone()));
                 }
             }
@@ -322,7 +334,11 @@ fn kind_name(kind: RoutineKind) -> &'static str {
 }
 
 /// The function that a signature names, which must be the only one.
-fn find(context: &mut Context, kind: RoutineKind, signature: &Signature) -> Result<Arc<Routine>> {
+pub(super) fn find(
+    context: &mut Context,
+    kind: RoutineKind,
+    signature: &Signature,
+) -> Result<Arc<Routine>> {
     let types = match &signature.types {
         None => None,
         Some(types) => {
@@ -389,6 +405,7 @@ pub(super) fn drop(
             }
             Err(fail) => return Err(fail),
         };
+        super::access::require_drop(context, routine.securable())?;
         if context.is_temporary(&routine) {
             let mut all = (*context.temporary).clone();
             all.retain(|known| !Arc::ptr_eq(known, &routine));
@@ -414,6 +431,7 @@ pub(super) fn comment(
     comment: Option<String>,
 ) -> Result<()> {
     let mut routine = (*find(context, kind, signature)?).clone();
+    context.require_owner(routine.securable())?;
     routine.comment = comment;
     context.change_catalog(|_, catalog| {
         catalog.routines.insert(routine.oid, Arc::new(routine));
@@ -428,6 +446,7 @@ pub(super) fn alter(
     change: &RoutineChange,
 ) -> Result<()> {
     let routine = find(context, kind, signature)?;
+    context.require_owner(routine.securable())?;
     let mut after = (*routine).clone();
     if let RoutineChange::Options(options) = change {
         apply(context, &mut after, options)?;

@@ -236,7 +236,6 @@ pub(super) fn change_sequence(
                 set_type(&mut sequence, data_type(context, name)?);
             }
             SequenceChange::RenameTo(name) => new_name = Some(names::folded(name)),
-            SequenceChange::Accepted => {}
         }
     }
     if let Some(last) = restart {

@@ -40,6 +40,8 @@ pub(super) fn add_columns(
         return refuse(state::SYNTAX_ERROR, "LIKE needs the name of a table");
     };
     let source = find_in(catalog, context, name)?;
+    let wanted = crate::access::Privileges::SELECT | crate::access::Privileges::USAGE;
+    context.require(wanted, source.securable())?;
     let options = options.iter().map(|option| option.to_string().replace('\'', ""));
     let like = Like { source, options: options.collect() };
     let source = like.source.clone();

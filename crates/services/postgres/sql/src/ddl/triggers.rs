@@ -8,6 +8,7 @@ use sqlparser::ast::{Ident, ObjectName};
 
 use super::expression_text::Writer;
 use super::{find_in, require_level_6, skipping};
+use crate::access::Privileges;
 use crate::bind::{column_of, trigger_condition};
 use crate::catalog::routine::TriggerConstraint;
 use crate::catalog::{Catalog, ConstraintKind, Relation, RelationKind, Trigger, TriggerEvent};
@@ -33,6 +34,8 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
         let message = format!("function {shown}() does not exist");
         return refuse(state::UNDEFINED_FUNCTION, message);
     };
+    context.require_on_schema(Privileges::USAGE, function.schema)?;
+    context.require(Privileges::EXECUTE, function.securable())?;
     if !function.is_trigger() {
         let message = format!("function {shown} must return type trigger");
         return refuse(INVALID_DEFINITION, message);
@@ -320,12 +323,19 @@ pub(super) fn switch_references(
     if name.quote_style.is_some() || folded(name) != "all" {
         return Ok(());
     }
+    let is_key =
+        |one: &crate::catalog::Constraint| matches!(one.kind, ConstraintKind::ForeignKey(_));
+    let has_keys = table.constraints.iter().any(is_key) || !referring(catalog, table).is_empty();
+    if has_keys && !context.principal()?.administers() {
+        let message = "permission denied: foreign keys are system triggers";
+        return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+    }
     table.disabled_references.clear();
     // Members below that level would go on checking them.
     if disabled && context.transaction()?.feature_level() >= STAGES_LEVEL {
         let referring = referring(catalog, table);
         let all = table.constraints.iter().chain(referring.iter().map(|(_, key)| key));
-        let keys = all.filter(|one| matches!(one.kind, ConstraintKind::ForeignKey(_)));
+        let keys = all.filter(|one| is_key(one));
         table.disabled_references = keys.map(|key| key.oid).collect();
     }
     Ok(())

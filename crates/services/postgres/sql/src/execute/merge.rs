@@ -11,7 +11,7 @@ use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::Result;
 use crate::plan::{Merge, MergeStep};
-use crate::write::{Change, Queue};
+use crate::write::{Change, Queue, check_policies};
 
 pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("MERGE")?;
@@ -45,7 +45,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
         let is_written = match (step, key) {
             (MergeStep::Insert(values), _) => {
                 let new = evaluate_all(values, &row, context)?;
-                merge.writer.insert(new, context)?.is_some()
+                merge.writer.insert_checked(new, &merge.checks.inserted, context)?.is_some()
             }
             (MergeStep::Nothing, _) | (_, None) => false,
             (_, Some(key)) if !context.add_new_key(&mut seen, &key)? => {
@@ -53,12 +53,19 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
                 let hint = "Ensure that not more than one source row matches any one target row.";
                 return Err(Error::new(state::CARDINALITY_VIOLATION, message).hint(hint).into());
             }
-            (MergeStep::Delete, Some(key)) => merge.writer.delete(&key, &old, context)?,
+            (MergeStep::Delete, Some(key)) => {
+                check_policies(&merge.checks.before_delete, &old, context)?;
+                merge.writer.delete(&key, &old, context)?
+            }
             (MergeStep::Update(assignments), Some(key)) => {
+                check_policies(&merge.checks.before_update, &old, context)?;
                 let mut new = old.clone();
                 assign(assignments, &row, &mut new, context)?;
                 let set = set_columns(assignments);
-                merge.writer.update_one(Change::new(key, old, new), &set, context)?.is_some()
+                merge
+                    .writer
+                    .update_one(Change::new(key, old, new), &set, &merge.checks.updated, context)?
+                    .is_some()
             }
         };
         count += usize::from(is_written);

@@ -16,8 +16,8 @@ use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
-use crate::plan::{Delete, Expr, Insert, MergeStep, Node, OnConflict, PlanKind, Update};
-use crate::write::{Change, Queue, TableWriter, in_turn};
+use crate::plan::{Delete, Expr, Insert, Merge, MergeStep, Node, OnConflict, PlanKind, Update};
+use crate::write::{Change, Queue, check_policies, in_turn};
 
 /// Of the rows that a DELETE has found. Beyond it, only their keys are kept.
 const KEPT_TARGET_BYTES: usize = 1 << 20;
@@ -68,6 +68,13 @@ fn reads_between_writes(plan: &PlanKind) -> bool {
         |expr: &Expr| expr.contains(|part, _| matches!(part, Expr::Subquery(_) | Expr::Program(_)));
     let any_reads = |assignments: &[(usize, Expr)]| assignments.iter().any(|(_, one)| reads(one));
     match plan {
+        PlanKind::Insert(Insert { checks, .. })
+        | PlanKind::Update(Update { checks, .. })
+        | PlanKind::Merge(Merge { checks, .. })
+            if checks.conditions().any(reads) =>
+        {
+            true
+        }
         PlanKind::Insert(insert) => {
             let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
             insert.returning.iter().any(reads)
@@ -141,8 +148,11 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
         context.burn(4)?;
         context.report(Phase::Writing, number);
         let written = match &insert.conflict {
-            Some(conflict) => upsert(&insert.writer, conflict, row, &mut changed, context)?,
-            None => insert.writer.insert(row, context)?.map(|row| (row, false)),
+            Some(conflict) => upsert(insert, conflict, row, &mut changed, context)?,
+            None => insert
+                .writer
+                .insert_checked(row, &insert.checks.inserted, context)?
+                .map(|row| (row, false)),
         };
         let Some((mut written, was_there)) = written else { continue };
         count += 1;
@@ -157,13 +167,14 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
 /// Inserts a row, or does what ON CONFLICT says. Returns what was written, if anything, and whether
 /// the row was there.
 fn upsert(
-    writer: &TableWriter,
+    Insert { writer, checks, .. }: &Insert,
     conflict: &OnConflict,
     row: Row,
     changed: &mut ChangedRows,
     context: &mut Context,
 ) -> Result<Option<(Row, bool)>> {
     let Some(row) = writer.prepared(row, context)? else { return Ok(None) };
+    check_policies(&checks.inserted, &row, context)?;
     let Some((key, old)) = writer.find_conflict(&row, &conflict.indexes, context)? else {
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
     };
@@ -175,6 +186,8 @@ fn upsert(
     changed.add(&key, context);
     context.reserve_ahead(changed)?;
     context.lock_all(std::iter::once(&key))?;
+    // Before WHERE, which must not see a hidden row.
+    check_policies(&checks.before_update, &old, context)?;
     let mut both = old.clone();
     both.extend(row);
     if let Some(condition) = &update.condition
@@ -185,7 +198,9 @@ fn upsert(
     let mut new = old.clone();
     assign(&update.assignments, &both, &mut new, context)?;
     let set = set_columns(&update.assignments);
-    Ok(writer.update_one(Change::new(key, old, new), &set, context)?.map(|new| (new, true)))
+    Ok(writer
+        .update_one(Change::new(key, old, new), &set, &checks.updated, context)?
+        .map(|new| (new, true)))
 }
 
 pub(super) fn set_columns(assignments: &[(usize, Expr)]) -> Vec<usize> {
@@ -284,7 +299,12 @@ fn update_rows(
         change.joined = joined;
         changes.add(change, context)?;
     }
-    let written = update.writer.update(changes, &set_columns(&update.assignments), context)?;
+    let written = update.writer.update(
+        changes,
+        &set_columns(&update.assignments),
+        &update.checks.updated,
+        context,
+    )?;
     updated.count += written.len();
     if update.returning.is_empty() {
         return Ok(());

@@ -11,10 +11,10 @@ use super::{Function, function};
 use crate::catalog::PG_CATALOG;
 use crate::catalog::definition::{self, Form};
 use crate::catalog::extensions::installed;
-use crate::catalog::relation_rows::DATABASE_OWNER;
 use crate::catalog::stored_names::shown_from;
 use crate::catalog::stored_text::with_standard_strings;
 use crate::context::Context;
+use crate::effects::Reach;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Signature;
 use crate::settings::SERVER_VERSION;
@@ -27,8 +27,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         )))
     }),
     function("current_database", &[], NAME, |c, _, _| Ok(Datum::text(&c.database))).stable(),
-    function("current_user", &[], NAME, |c, _, _| Ok(Datum::text(&c.user))).stable(),
-    function("session_user", &[], NAME, |c, _, _| Ok(Datum::text(&c.user))).stable(),
     function("current_schema", &[], NAME, |c, _, _| {
         Ok(existing_schemas(c, false)?.first().map_or(Datum::Null, Datum::text))
     })
@@ -49,10 +47,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         .stable(),
     function("set_config", &[TEXT, TEXT, BOOL], TEXT, |c, a, _| {
         let (name, value) = (a[0].as_text().to_owned(), a[1].as_text().to_owned());
-        c.settings.set(&name, &value)?;
-        let result = Datum::text(c.settings.get(&name).unwrap_or_default());
-        c.changed_settings.push((name, value, a[2].is_true()));
-        Ok(result)
+        c.set_within_statement(name, value, a[2].is_true())?;
+        Ok(Datum::text(c.settings.get(a[0].as_text()).unwrap_or_default()))
     })
     .volatile(),
     function("pg_table_is_visible", &[OID], BOOL, |c, a, _| {
@@ -71,8 +67,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
-    // No object has rights of its own that could differ from these.
-    function("acldefault", &[CHAR, OID], 1009, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_collation_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("format_type", &[OID, INT4], TEXT, |c, a, _| {
         if a[0].is_null() {
@@ -85,11 +79,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .lenient()
     .stable(),
-    function("pg_get_expr", &[TEXT, OID], TEXT, |c, a, _| stored(c, a[0].as_text())).stable(),
-    function("pg_get_expr", &[TEXT, OID, BOOL], TEXT, |c, a, _| {
-        stored(c, &form(a.get(2)).expression(a[0].as_text()))
-    })
-    .stable(),
+    function("pg_get_expr", &[TEXT, OID], TEXT, |c, a, _| expression(c, a)).stable(),
+    function("pg_get_expr", &[TEXT, OID, BOOL], TEXT, |c, a, _| expression(c, a)).stable(),
     function("pg_get_indexdef", &[OID], TEXT, |c, a, _| index_definition(c, a, 0)).stable(),
     function("pg_get_indexdef", &[OID, INT4, BOOL], TEXT, |c, a, _| {
         index_definition(c, a, a[1].as_int().unwrap_or(0))
@@ -102,11 +93,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_viewdef", &[OID, BOOL], TEXT, |c, a, _| view_definition(c, a)).stable(),
     function("pg_get_viewdef", &[TEXT], TEXT, |c, a, _| named_view_definition(c, a)).stable(),
     function("pg_get_viewdef", &[TEXT, BOOL], TEXT, |c, a, _| named_view_definition(c, a)).stable(),
-    function("pg_get_userbyid", &[OID], NAME, |c, a, _| {
-        let is_owner = number(&a[0]) == DATABASE_OWNER;
-        Ok(Datum::text(if is_owner { "pg_database_owner" } else { &c.user }))
-    })
-    .stable(),
     function("pg_get_statisticsobjdef_columns", &[OID], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_ruledef", &[OID, BOOL], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_partkeydef", &[OID], TEXT, |c, a, _| {
@@ -133,7 +119,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         description(c, &a[0], a[1].as_int().unwrap_or(0))
     })
     .stable(),
-    function("shobj_description", &[OID, NAME], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("to_regclass", &[TEXT], REGCLASS, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
         let parts = split_name(a[0].as_text());
@@ -150,25 +135,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(catalog.find_type(&parts, &path).map_or(Datum::Null, |oid| Datum::Int(i64::from(oid))))
     })
     .stable(),
-    // Rights are given per database: to read, or to write as well.
-    function("has_table_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_table_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_schema_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_schema_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_database_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_database_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_column_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_column_privilege", &[ANY, ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_any_column_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_sequence_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_sequence_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_function_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_function_privilege", &[ANY, ANY, TEXT], BOOL, privilege).stable(),
-    function("has_type_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_language_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("has_tablespace_privilege", &[ANY, TEXT], BOOL, privilege).stable(),
-    function("pg_has_role", &[ANY, TEXT], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
-    function("pg_has_role", &[ANY, ANY, TEXT], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_encoding_to_char", &[INT4], NAME, |_, a, _| {
         Ok(Datum::text(if a[0].as_int() == Some(6) { "UTF8" } else { "" }))
     }),
@@ -239,32 +205,20 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
     })?;
     context.claim_assumed()?;
     let process = process.as_int().and_then(|id| i32::try_from(id).ok()).unwrap_or(0);
-    let is_there = context.outside.stop(process, ends_session)?;
+    let (principal, sessions) = (context.principal()?, context.outside.activity(Reach::All));
+    let may_stop = sessions.iter().find(|one| one.process_id == process).is_some_and(|session| {
+        let is_plain = !context.roles.principal(&session.user).attributes.superuser;
+        let may_signal =
+            principal.inherits(&session.user) || principal.inherits("pg_signal_backend");
+        principal.attributes.superuser || (is_plain && may_signal)
+    });
+    let reach = if may_stop { Reach::All } else { Reach::Own };
+    let is_there = context.outside.stop(process, ends_session, reach)?;
     if !is_there {
         let message = format!("PID {process} is not a PostgreSQL server process");
         context.notice("WARNING", Error::new(state::WARNING, message));
     }
     Ok(Datum::Bool(is_there))
-}
-
-/// Whether the session's user has one of the rights that the last argument names.
-fn privilege(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
-    const READING: [&str; 6] = ["select", "usage", "connect", "execute", "temporary", "temp"];
-    const WRITING: [&str; 7] =
-        ["insert", "update", "delete", "truncate", "references", "trigger", "create"];
-    let names = arguments.last().map_or("", Datum::as_text).to_lowercase();
-    let may_write = context.write_refusal.is_none();
-    let mut has_one = false;
-    for name in names.split(',') {
-        let name = name.trim();
-        let plain = name.strip_suffix(" with grant option").unwrap_or(name);
-        if !READING.contains(&plain) && !WRITING.contains(&plain) {
-            let message = format!("unrecognized privilege type: \"{name}\"");
-            return refuse(state::INVALID_PARAMETER_VALUE, message);
-        }
-        has_one |= may_write || READING.contains(&plain);
-    }
-    Ok(Datum::Bool(has_one))
 }
 
 fn number(value: &Datum) -> u32 {
@@ -273,7 +227,7 @@ fn number(value: &Datum) -> u32 {
 
 fn existing_schemas(context: &mut Context, implicit: bool) -> Result<Vec<String>> {
     let catalog = context.catalog()?;
-    let mut names: Vec<String> = context.settings.search_path.to_vec();
+    let mut names: Vec<String> = context.usable_path()?.to_vec();
     names.retain(|name| catalog.schema_named(name).is_some());
     if implicit && !names.iter().any(|name| name == "pg_catalog") {
         names.insert(0, "pg_catalog".to_owned());
@@ -297,6 +251,13 @@ fn stored(context: &mut Context, text: &str) -> Result<Datum> {
     let catalog = context.catalog()?;
     let text = shown_from(text, &catalog, &context.settings.search_path);
     Ok(for_session(with_standard_strings(&text), context))
+}
+
+fn expression(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    match super::privileges::policy_condition(context, arguments)? {
+        Some(condition) => Ok(condition),
+        None => stored(context, &form(arguments.get(2)).expression(arguments[0].as_text())),
+    }
 }
 
 fn form(pretty: Option<&Datum>) -> Form {

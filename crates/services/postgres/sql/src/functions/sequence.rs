@@ -8,16 +8,26 @@ use sql_types::value::datum::{Datum, Record};
 use transactions::Check;
 
 use super::{Function, function};
+use crate::access::Privileges;
 use crate::catalog::{Relation, Sequence};
 use crate::context::{Context, Isolation, TableMode, TableUse};
 use crate::outcome::{Fail, Pause, Result, refuse};
 use crate::plan::Signature;
 use crate::sequences::{SequenceState, epoch_of, sequence_key};
 
-pub(super) static FUNCTIONS: &[Function] = &[
+/// An identity column needs no privilege on its sequence.
+pub(crate) static NEXT_IDENTITY: Function =
     function("nextval", &[REGCLASS], INT8, |c, a, _| next_value(c, &a[0]).map(Datum::Int))
-        .volatile(),
+        .volatile();
+
+pub(super) static FUNCTIONS: &[Function] = &[
+    function("nextval", &[REGCLASS], INT8, |c, a, _| {
+        require(c, &a[0], Privileges::USAGE | Privileges::UPDATE)?;
+        next_value(c, &a[0]).map(Datum::Int)
+    })
+    .volatile(),
     function("currval", &[REGCLASS], INT8, |c, a, _| {
+        require(c, &a[0], Privileges::USAGE | Privileges::SELECT)?;
         let relation = sequence(c, &a[0])?.0;
         match c.sequences.current(relation.oid) {
             Some(value) => Ok(Datum::Int(value)),
@@ -53,6 +63,11 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_serial_sequence", &[TEXT, TEXT], TEXT, |c, a, _| serial_sequence(c, a))
         .stable(),
 ];
+
+fn require(context: &mut Context, name: &Datum, one_of: Privileges) -> Result<()> {
+    let (relation, _) = sequence(context, name)?;
+    context.require(one_of, relation.securable())
+}
 
 fn sequence(context: &mut Context, value: &Datum) -> Result<(Arc<Relation>, Sequence)> {
     let catalog = context.catalog()?;
@@ -122,6 +137,7 @@ fn own_state(
 }
 
 fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
+    require(context, value, Privileges::USAGE | Privileges::SELECT)?;
     let (relation, sequence) = sequence(context, value)?;
     let oid = relation.oid;
     if relation.is_temporary() && !context.sequences.is_own(oid) {
@@ -135,6 +151,7 @@ fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
 }
 
 fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -> Result<Datum> {
+    require(context, name, Privileges::UPDATE)?;
     let (relation, sequence) = sequence(context, name)?;
     let (oid, last) = (relation.oid, value.as_int().unwrap_or(0));
     if !(sequence.least..=sequence.greatest).contains(&last) {

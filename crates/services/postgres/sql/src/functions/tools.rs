@@ -1,4 +1,4 @@
-//! Functions that graphical tools and generators of interfaces ask: about rights, sequences,
+//! Functions that graphical tools and generators of interfaces ask: about sequences,
 //! indexes and the server.
 
 use std::sync::Arc;
@@ -15,7 +15,6 @@ use crate::catalog::relation_rows::access_method;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 
-const ACL_ITEMS: u32 = 1034;
 const TEXTS: u32 = 1009;
 const INTEGERS: u32 = 1007;
 
@@ -26,9 +25,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     // Rows of the catalog have the number of its last change, and so count as new each time.
     function("age", &[XID], INT4, |_, _, _| Ok(Datum::Int(0))).stable(),
-    // No object has rights of its own.
-    function("aclexplode", &[ACL_ITEMS], RECORD, |_, _, _| Ok(Datum::array(RECORD, Vec::new())))
-        .set(),
     function("pg_sequence_parameters", &[OID], RECORD, |c, a, _| sequence(c, &a[0])).stable(),
     function("parse_ident", &[TEXT], TEXTS, |_, a, _| parts_of_name(a[0].as_text(), true)),
     function("parse_ident", &[TEXT, BOOL], TEXTS, |_, a, _| {

@@ -1,9 +1,10 @@
 //! Statements about whole databases.
 
-use sql_types::error::{Error, state};
+use sql_types::error::Error;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::access::{RoleName, parse_role};
 use super::collations;
 use super::utility::{Utility, take_words};
 use crate::names::folded;
@@ -12,9 +13,11 @@ use crate::names::folded;
 pub(crate) enum DatabaseChange {
     Create {
         name: String,
-        owner: Option<String>,
-        /// About options that have no effect, and that a user would rely on.
-        warnings: Vec<Error>,
+        options: DatabaseOptions,
+    },
+    Alter {
+        name: String,
+        options: DatabaseOptions,
     },
     Rename {
         name: String,
@@ -26,11 +29,22 @@ pub(crate) enum DatabaseChange {
     },
     /// What sessions begin with. `None` stands for all roles, databases or settings.
     Set {
-        role: Option<String>,
+        role: Option<RoleName>,
         database: Option<String>,
         name: Option<String>,
         value: NewValue,
     },
+}
+
+/// `None` where the statement says nothing.
+#[derive(Debug, Default)]
+pub(crate) struct DatabaseOptions {
+    pub(crate) owner: Option<String>,
+    /// Negative for none.
+    pub(crate) connection_limit: Option<i32>,
+    pub(crate) allows_connections: Option<bool>,
+    /// About options that have no effect, and that a user would rely on.
+    pub(crate) warnings: Vec<Error>,
 }
 
 #[derive(Debug)]
@@ -42,12 +56,16 @@ pub(crate) enum NewValue {
 }
 
 impl DatabaseChange {
+    pub(crate) fn needs_own_transaction(&self) -> bool {
+        !matches!(self, Self::Set { .. } | Self::Alter { .. })
+    }
+
     pub(crate) fn tag(&self) -> &'static str {
         match self {
             Self::Create { .. } => "CREATE DATABASE",
-            Self::Set { database: Some(_), role: None, .. } | Self::Rename { .. } => {
-                "ALTER DATABASE"
-            }
+            Self::Set { database: Some(_), role: None, .. }
+            | Self::Rename { .. }
+            | Self::Alter { .. } => "ALTER DATABASE",
             Self::Set { .. } => "ALTER ROLE",
             Self::Drop { .. } => "DROP DATABASE",
         }
@@ -58,7 +76,11 @@ impl DatabaseChange {
 pub(super) fn parse(parser: &mut Parser<'_>) -> Result<Option<Utility>, ParserError> {
     let change = if take_words(parser, &["create", "database"]) {
         let name = folded(&parser.parse_identifier()?);
-        return Ok(Some(parse_options(parser, name)));
+        let Some(options) = parse_options(parser) else {
+            let what = "A TEMPLATE with content, or an ENCODING other than UTF8,";
+            return Ok(Some(Utility::Unsupported(what)));
+        };
+        DatabaseChange::Create { name, options }
     } else if take_words(parser, &["drop", "database"]) {
         let if_exists = take_words(parser, &["if", "exists"]);
         let name = folded(&parser.parse_identifier()?);
@@ -75,23 +97,25 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Result<Option<Utility>, ParserEr
             DatabaseChange::Rename { name, to: folded(&parser.parse_identifier()?) }
         } else if let Some((setting, value)) = parse_setting(parser)? {
             DatabaseChange::Set { role: None, database: Some(name), name: setting, value }
+        } else if let Some(options) = parse_options(parser)
+            && (options.connection_limit.is_some() || options.allows_connections.is_some())
+        {
+            DatabaseChange::Alter { name, options }
         } else {
             while parser.next_token().token != Token::EOF {}
-            let what = "ALTER DATABASE other than RENAME, OWNER, SET and RESET";
-            return Ok(Some(Utility::Unsupported(what)));
+            return Ok(Some(Utility::Unsupported("This form of ALTER DATABASE")));
         }
     } else if take_words(parser, &["alter", "role"]) || take_words(parser, &["alter", "user"]) {
         let role = match take_words(parser, &["all"]) {
             true => None,
-            false => Some(folded(&parser.parse_identifier()?)),
+            false => Some(parse_role(parser)?),
         };
         let database = match take_words(parser, &["in", "database"]) {
             true => Some(folded(&parser.parse_identifier()?)),
             false => None,
         };
         let Some((name, value)) = parse_setting(parser)? else {
-            while parser.next_token().token != Token::EOF {}
-            return Ok(Some(Utility::Unsupported("ALTER ROLE other than SET and RESET")));
+            return parser.expected("SET or RESET", parser.peek_token());
         };
         DatabaseChange::Set { role, database, name, value }
     } else {
@@ -140,10 +164,10 @@ fn parse_setting(
     }
 }
 
-/// Reads `WITH OWNER = ann ENCODING 'UTF8' …` of CREATE DATABASE.
-fn parse_options(parser: &mut Parser<'_>, name: String) -> Utility {
+/// Reads `WITH OWNER = ann ENCODING 'UTF8' …` of a database. `None` if one is not supported.
+fn parse_options(parser: &mut Parser<'_>) -> Option<DatabaseOptions> {
     take_words(parser, &["with"]);
-    let (mut owner, mut warnings, mut is_supported) = (None, Vec::new(), true);
+    let (mut options, mut is_supported) = (DatabaseOptions::default(), true);
     while let Token::Word(option) = parser.next_token().token {
         if option.value.eq_ignore_ascii_case("connection") {
             take_words(parser, &["limit"]);
@@ -157,34 +181,18 @@ fn parse_options(parser: &mut Parser<'_>, name: String) -> Utility {
             _ => String::new(),
         };
         let is = |known: &[&str]| known.iter().any(|one| one.eq_ignore_ascii_case(&value));
-        let no_effect = |option| Error::new(state::WARNING, format!("{option} has no effect"));
-        let warning = match option.value.to_lowercase().as_str() {
-            _ if is(&["default"]) => continue,
-            "template" => {
-                is_supported &= is(&["template0", "template1"]);
-                continue;
-            }
-            "encoding" => {
-                is_supported &= is(&["utf8", "utf-8", "unicode", "6"]);
-                continue;
-            }
-            "owner" => {
-                owner = Some(value);
-                continue;
-            }
+        match option.value.to_lowercase().as_str() {
+            _ if is(&["default"]) => {}
+            "template" => is_supported &= is(&["template0", "template1"]),
+            "encoding" => is_supported &= is(&["utf8", "utf-8", "unicode", "6"]),
+            "owner" => options.owner = Some(value),
             "locale" | "lc_collate" | "icu_locale" if !collations::is_byte_order(&value) => {
-                collations::no_effect(&value)
+                options.warnings = vec![collations::no_effect(&value)];
             }
-            "connection" | "connection_limit" if !is(&["-1"]) => no_effect("CONNECTION LIMIT"),
-            "allow_connections" if !is(&["true", "on", "1"]) => no_effect("ALLOW_CONNECTIONS"),
-            _ => continue,
-        };
-        if !warnings.contains(&warning) {
-            warnings.push(warning);
+            "connection" | "connection_limit" => options.connection_limit = value.parse().ok(),
+            "allow_connections" => options.allows_connections = Some(is(&["true", "on", "1"])),
+            _ => {}
         }
     }
-    match is_supported {
-        true => Utility::Database(DatabaseChange::Create { name, owner, warnings }),
-        false => Utility::Unsupported("A TEMPLATE with content, or an ENCODING other than UTF8,"),
-    }
+    is_supported.then_some(options)
 }

@@ -49,11 +49,6 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
         }
         parser.prev_token();
     }
-    if take_words(parser, &["alter", "default", "privileges"]) {
-        rest(parser);
-        let tag = "ALTER DEFAULT PRIVILEGES";
-        return Ok(Some(Utility::Ignored { tag, warning: crate::ddl::no_effect_on_rights(tag) }));
-    }
     if let Some(moved) = parse_move(parser)? {
         return Ok(Some(moved));
     }

@@ -211,7 +211,7 @@ fn parse_attributes(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
     })
 }
 
-fn expect_words(parser: &mut Parser<'_>, words: &[&str]) -> Parsing<()> {
+pub(super) fn expect_words(parser: &mut Parser<'_>, words: &[&str]) -> Parsing<()> {
     match take_words(parser, words) {
         true => Ok(()),
         false => parser.expected(&words.join(" "), parser.peek_token()),
@@ -284,7 +284,7 @@ fn parse_do(parser: &mut Parser<'_>) -> Parsing<Program> {
 }
 
 /// A quoted text, in whatever quotes.
-fn parse_text(parser: &mut Parser<'_>) -> Parsing<String> {
+pub(super) fn parse_text(parser: &mut Parser<'_>) -> Parsing<String> {
     let next = parser.next_token();
     match next.token {
         Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Ok(text),
@@ -301,7 +301,7 @@ fn parse_word(parser: &mut Parser<'_>) -> Parsing<String> {
     }
 }
 
-fn parse_signature(parser: &mut Parser<'_>) -> Parsing<Signature> {
+pub(super) fn parse_signature(parser: &mut Parser<'_>) -> Parsing<Signature> {
     let name = parser.parse_object_name(false)?;
     if !parser.consume_token(&Token::LParen) {
         return Ok(Signature { name, types: None });

@@ -48,6 +48,7 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
         }
     }
     super::operators::join(&mut kept);
+    spell_set_role(&mut kept);
     spell_key_locks(&mut kept);
     spell_concurrent_drop(&mut kept);
     super::rewrites::rewrite(&mut kept);
@@ -211,23 +212,28 @@ fn before_minus(symbol: &str) -> Option<Token> {
     })
 }
 
-/// The tag of `ALTER … OWNER TO`, which has no effect: rights are given per database.
-pub(super) fn owner_change(tokens: &[TokenWithSpan]) -> Option<&'static str> {
-    let changes = tokens.len() > 4
-        && words_at(tokens, 0, &["alter"])
-        && words_at(tokens, tokens.len() - 3, &["owner", "to"]);
-    let kinds = [
-        ("schema", "ALTER SCHEMA"),
-        ("type", "ALTER TYPE"),
-        ("sequence", "ALTER SEQUENCE"),
-        ("view", "ALTER VIEW"),
-        ("database", "ALTER DATABASE"),
-        ("function", "ALTER FUNCTION"),
-        ("procedure", "ALTER PROCEDURE"),
-        ("routine", "ALTER ROUTINE"),
-    ];
-    let kind = kinds.iter().find(|(word, _)| words_at(tokens, 1, &[word]));
-    changes.then(|| kind.map_or("ALTER TABLE", |(_, tag)| tag))
+/// `SET ROLE ann` is read as `SET "role" = 'ann'`, and SET SESSION AUTHORIZATION likewise.
+fn spell_set_role(tokens: &mut Vec<TokenWithSpan>) {
+    const SETTINGS: [&[&str]; 3] =
+        [&["role"], &["session", "authorization"], &["session_authorization"]];
+    if !words_at(tokens, 0, &["set"]) {
+        return;
+    }
+    let mut all = [1, 2].into_iter().flat_map(|at| SETTINGS.map(|words| (at, words)));
+    let Some((at, words)) = all.find(|(at, words)| words_at(tokens, *at, words)) else { return };
+    let value = match &tokens[at + words.len()..] {
+        [value] => value,
+        [sign, value] if sign.token == Token::Eq || is_word(sign, "to") => value,
+        _ => return,
+    };
+    let value = match &value.token {
+        Token::Word(word) => {
+            Token::SingleQuotedString(crate::names::folded(&word.clone().into_ident(value.span)))
+        }
+        other => other.clone(),
+    };
+    let spelled = [Token::make_word(&words.join("_"), Some('"')), Token::Eq, value];
+    tokens.splice(at.., spelled.map(TokenWithSpan::wrap));
 }
 
 /// `FOR KEY SHARE` is read as `FOR SHARE FOR SHARE`, and `FOR NO KEY UPDATE` likewise. A version

@@ -7,6 +7,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::Command;
+use super::access::{self, AccessStatement};
 use super::database::{self, DatabaseChange};
 use super::objects::{self, ObjectChange};
 use super::reindex::{self, Reindex};
@@ -51,6 +52,7 @@ pub(crate) enum Utility {
         schema: Ident,
     },
     Database(DatabaseChange),
+    Access(Box<AccessStatement>),
     MoveRows(MoveRows),
     Program(Program),
     Object(ObjectChange),
@@ -100,8 +102,6 @@ pub(crate) enum SequenceChange {
     OwnedBy(Option<ObjectName>),
     DataType(sqlparser::ast::DataType),
     RenameTo(Ident),
-    /// OWNER TO and the like.
-    Accepted,
 }
 
 #[derive(Debug)]
@@ -214,6 +214,9 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
         }
         return Ok(Some(Utility::SetConstraints { names, deferred }));
     }
+    if let Some(statement) = access::parse(parser)? {
+        return Ok(Some(statement));
+    }
     if let Some(leftover) = leftovers::parse(parser)? {
         return Ok(Some(leftover));
     }
@@ -226,11 +229,7 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
             return Ok(Some(utility));
         }
     }
-    let unsupported: [(&[&str], &str); 7] = [
-        (&["create", "user"], "CREATE USER in SQL"),
-        (&["create", "role"], "CREATE ROLE in SQL"),
-        (&["drop", "role"], "DROP ROLE in SQL"),
-        (&["drop", "user"], "DROP USER in SQL"),
+    let unsupported: [(&[&str], &str); 3] = [
         (&["prepare", "transaction"], "PREPARE TRANSACTION"),
         (&["commit", "prepared"], "COMMIT PREPARED"),
         (&["rollback", "prepared"], "ROLLBACK PREPARED"),
@@ -367,9 +366,6 @@ pub(super) fn parse_sequence_change(parser: &mut Parser<'_>) -> Parsing<Sequence
         SequenceChange::OwnedBy(if nothing { None } else { Some(parser.parse_object_name(false)?) })
     } else if take_words(parser, &["rename", "to"]) {
         SequenceChange::RenameTo(parser.parse_identifier()?)
-    } else if take_words(parser, &["owner", "to"]) {
-        parser.parse_identifier()?;
-        SequenceChange::Accepted
     } else if take_words(parser, &["as"]) {
         SequenceChange::DataType(parser.parse_data_type()?)
     } else {

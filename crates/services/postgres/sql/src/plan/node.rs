@@ -329,6 +329,16 @@ impl Node {
         Self::Filter { input: Arc::new(self), condition }
     }
 
+    /// Security barrier: of the conditions above it, only those that reveal nothing about a row
+    /// may be computed before those below it. It is a LIMIT without bounds.
+    pub(crate) fn behind_barrier(self) -> Self {
+        Self::Limit { input: Arc::new(self), offset: None, count: None, ties: Vec::new() }
+    }
+
+    pub(crate) fn is_barrier(&self) -> bool {
+        matches!(self, Self::Limit { offset: None, count: None, .. })
+    }
+
     /// The node without what EXPLAIN has put around it.
     pub(crate) fn unmeasured(&self) -> &Self {
         match self {

@@ -5,6 +5,8 @@
 
 use sql_types::value::cast::Strictness;
 
+use sql_types::value::data_type::{element_of, is_integer, oid};
+
 use crate::plan::Expr;
 
 /// Functions that have a result for any arguments.
@@ -42,6 +44,20 @@ pub(super) fn may_fail(expr: &Expr) -> bool {
         _ => true,
     };
     !is_total || expr.children().into_iter().any(may_fail)
+}
+
+/// Whether computing it shows nothing of a row: neither by an error, nor to a function of a user.
+/// A value that is the same for all rows counts too, since a row may decide whether it is computed.
+pub(super) fn is_leakproof(expr: &Expr) -> bool {
+    !expr.contains(|part, _| match part {
+        Expr::Program(_) | Expr::Subquery(_) | Expr::Call(_) => true,
+        Expr::Cast { from, to, how, .. } => {
+            let widens = is_integer(from.oid) && is_integer(to.oid);
+            *how != Strictness::Implicit || !(widens || to.oid == oid::TEXT)
+        }
+        Expr::Array { element, .. } => element_of(*element).is_some(),
+        _ => false,
+    })
 }
 
 fn is_same_for_all_rows(expr: &Expr) -> bool {

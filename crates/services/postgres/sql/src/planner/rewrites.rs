@@ -2,7 +2,7 @@
 //!
 //! Invariant: a volatile condition stays where it is written, or reaches only the scan below it.
 
-use super::fallible::may_fail;
+use super::fallible::{is_leakproof, may_fail};
 use crate::plan::{Comparison, Expr, Node, Quantifier, SetOperation, SubqueryKind};
 
 /// Parts of an expression into which a projection's values are put. Views over views could double
@@ -91,7 +91,13 @@ pub(super) fn passing(node: &Node, conditions: Vec<Expr>) -> (Vec<Expr>, Vec<Exp
     for condition in conditions {
         match through(node, &condition).filter(|_| !condition.is_volatile()) {
             Some(passed) => below.push(passed),
-            None => above.push(condition),
+            None => {
+                // An index computes the values of its search once, and from no row.
+                if node.is_barrier() && !condition.is_volatile() {
+                    below.push(Expr::Implied(Box::new(condition.stated().clone())));
+                }
+                above.push(condition);
+            }
         }
     }
     (below, above)
@@ -115,6 +121,7 @@ fn through(node: &Node, condition: &Expr) -> Option<Expr> {
             let is_key = |column: &usize| on.contains(&Expr::Column(*column));
             condition.columns().iter().all(is_key) && keeps_groups()
         }
+        node if node.is_barrier() => is_leakproof(condition),
         // Each copy of the subquery would build its own maps.
         Node::Combine { .. } | Node::Append { .. } if condition.has_correlated_subquery() => false,
         Node::Combine { operation: SetOperation::Union, all: true, .. }

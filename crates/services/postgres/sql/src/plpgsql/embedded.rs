@@ -5,7 +5,7 @@ use std::sync::Arc;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
-use sqlparser::ast::{ContextModifier, Set, Statement};
+use sqlparser::ast::{ContextModifier, Reset, Set, Statement};
 
 use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
@@ -76,9 +76,7 @@ impl Frame {
     }
 
     fn bound(&self, sql: &Sql, context: &mut Context) -> Result<Bound> {
-        let catalog = context.catalog()?;
-        context.programs.renew(&catalog, &context.settings.search_path);
-        let id = sql.prepared.id();
+        let id = (context.environment()?, sql.prepared.id());
         let tables = self.tables.iter().map(|table| (table.name.clone(), table.id));
         let tables: Vec<(String, usize)> = tables.collect();
         if let Some(known) = context.programs.plans.get(&id)
@@ -105,6 +103,7 @@ impl Frame {
             }
         };
         let planned = Planned { fields: self.fields.clone(), tables, bound: bound.clone() };
+        let id = (context.environment()?, id.1);
         context.programs.plans.insert(id, planned);
         Ok(bound)
     }
@@ -375,10 +374,19 @@ fn run_command(statement: &Prepared, context: &mut Context) -> Result<Answer> {
                 let Some(value) = setting_value(values) else {
                     return Err(Error::unsupported("SET … TO DEFAULT in a function").into());
                 };
-                context.settings.set(&name, &value)?;
-                let is_local = *scope == Some(ContextModifier::Local);
-                context.changed_settings.push((name, value, is_local));
+                context.set_within_statement(
+                    name,
+                    value,
+                    *scope == Some(ContextModifier::Local),
+                )?;
                 Ok("SET".to_owned())
+            }
+            Statement::Reset(reset) if let Reset::ConfigurationParameter(name) = &reset.reset => {
+                let (name, mut settings) = (names::parts(name).join("."), context.settings.clone());
+                settings.reset(&name)?;
+                let value = settings.get(&name).unwrap_or_default().to_owned();
+                context.set_within_statement(name, value, false)?;
+                Ok("RESET".to_owned())
             }
             statement => ddl::run(context, statement),
         },

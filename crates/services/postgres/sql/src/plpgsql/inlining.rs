@@ -68,6 +68,8 @@ fn may_inline(call: &ProgramCall) -> bool {
         && routine.returns_set
         && routine.volatility != Volatility::Volatile
         && !routine.strict
+        && !routine.runs_as_owner
+        && (!call.is_kept || routine.access.acl.is_none())
         && routine.settings.is_empty()
         && routine.domain.is_none()
         && routine.inputs().all(|input| input.domain.is_none())

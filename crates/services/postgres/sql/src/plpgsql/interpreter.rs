@@ -99,6 +99,7 @@ pub(super) struct Attempt {
     loops: usize,
     errors: usize,
     changed_settings: usize,
+    settings: crate::settings::Settings,
 }
 
 /// What follows an instruction.
@@ -154,9 +155,10 @@ impl Frame {
             let Some(handler) = handlers.iter().find(fits) else { continue };
             context.roll_back_to(&attempt.savepoint);
             context.changed_settings.truncate(attempt.changed_settings);
+            context.settings = attempt.settings;
             self.loops.truncate(attempt.loops);
             self.errors.truncate(attempt.errors);
-            self.begin_handling(error);
+            self.begin_handling(context.without_hidden_values(error));
             return Ok(handler.at);
         }
         Err(error.into())
@@ -293,6 +295,7 @@ impl Frame {
             loops: self.loops.len(),
             errors: self.errors.len(),
             changed_settings: context.changed_settings.len(),
+            settings: context.settings.clone(),
         });
     }
 

@@ -47,6 +47,8 @@ pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
         volatility: Volatility::Volatile,
         strict: false,
         security_definer: false,
+        runs_as_owner: false,
+        access: crate::access::Access::default(),
         leakproof: false,
         parallel: 's',
         cost: None,

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use rows::Timestamp;
 use transactions::Transaction;
 
+use crate::access::DirectoryCache;
 use crate::catalog::{Catalog, Root, root_key};
 use crate::outcome::Result;
 
@@ -21,7 +22,10 @@ const UNUSED_CATALOGS: usize = 16;
 
 /// The newest committed catalog of each database that the sessions of one node have read.
 #[derive(Default)]
-pub struct SharedCatalogs(Mutex<BTreeMap<u32, Newest>>);
+pub struct SharedCatalogs {
+    newest: Mutex<BTreeMap<u32, Newest>>,
+    pub(crate) directory: DirectoryCache,
+}
 
 #[derive(Clone)]
 struct Newest {
@@ -41,7 +45,7 @@ struct Parsed {
 /// One session's access to catalogs.
 #[derive(Default)]
 pub(crate) struct CatalogCache {
-    pub(super) shared: Arc<SharedCatalogs>,
+    pub(crate) shared: Arc<SharedCatalogs>,
     /// The last one that was read with uncommitted changes.
     own: Option<Arc<Parsed>>,
     /// Other sessions may have the catalog that this one knows.
@@ -50,7 +54,7 @@ pub(crate) struct CatalogCache {
 
 impl SharedCatalogs {
     fn all(&self) -> MutexGuard<'_, BTreeMap<u32, Newest>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the catalog to use: another session may have read the same one meanwhile.

@@ -12,8 +12,7 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::interval_text::{self, IntervalStyle, Range};
 use sql_types::value::time_zone::Zone;
 use sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, Ident, Reset, Set,
-    SetSessionAuthorizationParam, SetSessionAuthorizationParamKind, Statement, Value,
+    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, Ident, Reset, Set, Statement, Value,
 };
 
 pub(super) use self::index_build::IndexBuild;
@@ -23,7 +22,7 @@ use super::{Session, missing};
 use crate::context::Isolation;
 use crate::execute::{self, Rows, Running, Tag};
 use crate::names::{folded, parts};
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{Command, Motion, Parsed, Utility};
 use crate::plan::{OutputColumn, Plan};
 use crate::plpgsql::cursors::OpenCursor;
@@ -76,22 +75,35 @@ impl Session {
             if !known.uses_catalog {
                 return Ok(known);
             }
-            let catalog = self.context.catalog()?;
-            if let Some(plan) = self.plans.get(statement, &catalog) {
+            self.plans.use_for(self.context.principal()?);
+            if let Some(plan) = self.plans.get(statement, &self.context.known_catalog) {
                 return Ok(plan);
             }
         }
         let plan = bind::plan(&mut self.context, statement);
         let plan = Arc::new(plan.map_err(|fail| fail.positioned(&statement.text))?);
+        if plan.uses_catalog {
+            self.plans.use_for(self.context.principal()?);
+        }
         self.plans.insert(statement, &self.context.known_catalog, plan.clone());
         Ok(plan)
+    }
+
+    /// A plan that must not run. A statement may be prepared before its role is set.
+    pub(super) fn plan_to_describe(&mut self, statement: &Arc<Prepared>) -> Result<Arc<Plan>> {
+        match self.plan(statement) {
+            Err(Fail::Error(error)) if error.code == state::INSUFFICIENT_PRIVILEGE => {
+                self.context.describing(|context| bind::plan(context, statement)).map(Arc::new)
+            }
+            planned => planned,
+        }
     }
 
     fn execute_utility(&mut self, utility: &Utility) -> Result<Running> {
         match utility {
             Utility::Copy(copy) => copy::start(&mut self.context, copy),
             Utility::Fetch { cursor, motion, moves } => self.fetch(cursor, *motion, *moves),
-            Utility::Database(change) => {
+            Utility::Database(change) if change.needs_own_transaction() => {
                 if self.block.as_ref().is_some_and(|block| block.explicit) {
                     let message = format!("{} cannot run inside a transaction block", change.tag());
                     return refuse(state::ACTIVE_TRANSACTION, message);
@@ -103,6 +115,7 @@ impl Session {
                     let message = "rows cannot move inside a transaction block";
                     return refuse(state::ACTIVE_TRANSACTION, message);
                 }
+                ddl::access::authorize_utility(&mut self.context, utility)?;
                 ddl::move_rows(&mut self.context, statement).map(Running::Complete)
             }
             other => {
@@ -192,13 +205,8 @@ impl Session {
         match set {
             Set::SingleAssignment { scope, variable, values, hivevar: _ } => {
                 let name = parts(variable).join(".");
-                if name == "session_authorization"
-                    && let Some(user) = setting_value(values)
-                {
-                    return self.refuse_other_role(&Ident::with_quote('"', user));
-                }
                 let local = *scope == Some(ContextModifier::Local);
-                self.change_setting(&name, setting_value(values), local)
+                self.set_checked(&name, setting_value(values), local)
             }
             Set::SetTimeZone { local, value } => {
                 let value = zone_value(value)?;
@@ -222,23 +230,14 @@ impl Session {
                 }
                 Ok(())
             }
-            Set::SetRole { role_name: Some(name), .. } => self.refuse_other_role(name),
-            Set::SetSessionAuthorization(SetSessionAuthorizationParam {
-                kind: SetSessionAuthorizationParamKind::User(name),
-                ..
-            }) => self.refuse_other_role(name),
-            Set::SetRole { .. } | Set::SetSessionAuthorization(_) => Ok(()),
             _ => Err(Error::unsupported("This form of SET").into()),
         }
     }
 
-    /// Nobody gets the rights of another user, so nobody may believe it.
-    fn refuse_other_role(&self, name: &Ident) -> Result<()> {
-        let name = folded(name);
-        if name == self.context.user || name == "none" {
-            return Ok(());
-        }
-        refuse(state::INVALID_PARAMETER_VALUE, format!("role \"{name}\" does not exist"))
+    /// As [`Self::change_setting`], if the current role may.
+    fn set_checked(&mut self, name: &str, value: Option<String>, local: bool) -> Result<()> {
+        value.iter().try_for_each(|value| self.context.check_setting(name, value))?;
+        self.change_setting(name, value, local)
     }
 
     /// `None` resets it.
@@ -268,6 +267,11 @@ impl Session {
                 self.context.transaction.isolation =
                     Isolation::named(self.context.settings.get(name));
             }
+            "role" | "session_authorization" => {
+                let principal = self.context.roles.principal(&self.context.settings.role);
+                let shown = if principal.attributes.superuser { "on" } else { "off" };
+                self.change_setting("is_superuser", Some(shown.to_owned()), local)?;
+            }
             "transaction_read_only" => {
                 self.context.transaction.read_only = self.context.settings.get(name) == Some("on");
             }
@@ -278,8 +282,6 @@ impl Session {
 
     fn execute_reset(&mut self, reset: &Reset) -> Result<()> {
         match reset {
-            // No session has another role than its user.
-            Reset::ConfigurationParameter(name) if parts(name) == ["role"] => Ok(()),
             Reset::ConfigurationParameter(name) => {
                 self.change_setting(&parts(name).join("."), None, false)
             }
@@ -287,12 +289,15 @@ impl Session {
                 let mut settings = self.context.settings.clone();
                 settings.reset_all();
                 if let Some(block) = &mut self.block {
-                    block.lasting_settings = settings.clone();
+                    block.lasting_settings.reset_all();
                 }
                 self.replace_settings(settings);
                 Ok(())
             }
-            Reset::SessionAuthorization => Ok(()),
+            Reset::SessionAuthorization => {
+                self.change_setting("session_authorization", None, false)?;
+                self.change_setting("role", None, false)
+            }
         }
     }
 
@@ -335,6 +340,7 @@ impl Session {
                 ddl::drop_temporary(&mut self.context)?;
                 self.plans.clear();
                 self.context.unlisten(None);
+                self.execute_reset(&Reset::SessionAuthorization)?;
                 self.execute_reset(&Reset::ALL)
             }
             DiscardObject::SEQUENCES => {
@@ -358,7 +364,7 @@ impl Session {
         let command = Command::Statement(Box::new(statement.clone()));
         let prepared = Arc::new(Prepared::new(Parsed { command }, types, self.text()));
         let plan = match prepared.command.is_planned() {
-            true => Some(self.plan(&prepared)?),
+            true => Some(self.plan_to_describe(&prepared)?),
             false => None,
         };
         self.keep_statement(&name, prepared, plan.as_deref(), true)

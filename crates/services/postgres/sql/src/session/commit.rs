@@ -31,6 +31,11 @@ impl Session {
         if self.is_on_errand() { &[] } else { &self.context.transaction.destructive }
     }
 
+    /// What the host must do once the last [`Need::Commit`] is committed.
+    pub fn account_changes(&self) -> &[crate::AccountChange] {
+        if self.is_on_errand() { &[] } else { &self.context.transaction.account_changes }
+    }
+
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
         if self.committing && (self.outcome.is_some() || !self.context.is_sealed()) {

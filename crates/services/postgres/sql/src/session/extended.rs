@@ -158,7 +158,7 @@ impl Session {
             self.open_block(false);
             self.context.begin_statement();
         }
-        self.plan(statement).map(Some)
+        self.plan_to_describe(statement).map(Some)
     }
 
     fn describe(

@@ -297,7 +297,9 @@ impl Session {
                 self.steps.push_back(Step::Setting { name, value: value.to_owned() });
             }
         }
-        if settings.search_path != self.context.settings.search_path {
+        if settings.search_path != self.context.settings.search_path
+            || settings.get("row_security") != self.context.settings.get("row_security")
+        {
             // Names may stand for other tables now.
             self.plans.clear();
         }

@@ -15,6 +15,7 @@ use crate::context::{Context, TableUse};
 use crate::execute::stored_row;
 use crate::outcome::Result;
 use crate::partitions::Layout;
+use crate::plan::RowCheck;
 
 #[derive(Debug)]
 pub(super) struct Child {
@@ -69,6 +70,7 @@ impl TableWriter {
         &self,
         changes: Queue<Change>,
         set: &[usize],
+        checks: &[RowCheck],
         context: &mut Context,
     ) -> Result<Queue<Change>> {
         let (mut own, mut others) = (Queue::default(), BTreeMap::<u32, Queue<Change>>::new());
@@ -84,11 +86,17 @@ impl TableWriter {
             let queue = others.entry(child.table.storage).or_default();
             queue.add(Change { old, new, ..change }, context)?;
         }
-        let mut written = self.update_own(own, set, context)?;
+        let mut written = self.update_own(own, set, checks, context)?;
         for (storage, changes) in others {
             let child = &self.children[&storage];
             let set = child.layout.set_columns(set);
-            for change in child.writer(context)?.update_own(changes, &set, context)?.into_items() {
+            let mut checks = checks.to_vec();
+            for check in &mut checks {
+                check.condition.map_columns(&mut |column| child.layout.place(column).unwrap_or(0));
+            }
+            for change in
+                child.writer(context)?.update_own(changes, &set, &checks, context)?.into_items()
+            {
                 let change = child.layout.change_for_table(change?);
                 self.capture(TriggerEvent::Update, Some(&change.old), Some(&change.new), context)?;
                 self.check_views(&change.new, context)?;

@@ -17,6 +17,7 @@ use transactions::{Check, KeySet};
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
 use super::{Change, Queue, Queued, Referring, TableWriter};
+use crate::access::{Privileges, denied};
 use crate::catalog::{
     Constraint, ConstraintKind, Deferral, ForeignKey, ReferentialAction, Relation, TriggerEvent,
     storage_prefix,
@@ -260,7 +261,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
                             alike.add(other.into_owned(), context)?;
                         }
                     }
-                    act(&check, alike, context)?;
+                    act_as_owner(&check, alike, context)?;
                 }
             } else if context.transaction.deferred.has(check.subject()) {
                 // The check keeps the table as it is now, and COMMIT has a newer view.
@@ -382,6 +383,7 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
     let key = foreign_key(&check.constraint);
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
+    require_of_owner(referred, [Privileges::SELECT, Privileges::UPDATE], context)?;
     context.use_table(referred.oid, TableUse::Refer)?;
     if is_there(referred, check, context)? {
         return Ok(());
@@ -432,6 +434,37 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
         .into())
 }
 
+/// As in PostgreSQL, a foreign key reads and writes a table with the privileges of its owner.
+fn require_of_owner(
+    table: &Relation,
+    wanted: [Privileges; 2],
+    context: &mut Context,
+) -> Result<()> {
+    if table.access.acl.is_none() || context.principal()?.permissions.writes {
+        return Ok(());
+    }
+    let owner = context.roles.principal(table.access.owner());
+    match wanted.into_iter().all(|one| owner.has_on_any_column(one, table.securable())) {
+        true => Ok(()),
+        false => Err(denied(table.securable()).into()),
+    }
+}
+
+fn act_as_owner(
+    first: &DeferredCheck,
+    checks: Queue<DeferredCheck>,
+    context: &mut Context,
+) -> Result<()> {
+    if context.principal()?.permissions.writes {
+        return act(first, checks, context);
+    }
+    let deletes = matches!(first.kind, CheckKind::Gone { new: None })
+        && foreign_key(&first.constraint).on_delete == ReferentialAction::Cascade;
+    let writing = if deletes { Privileges::DELETE } else { Privileges::UPDATE };
+    require_of_owner(&first.table, [Privileges::SELECT, writing], context)?;
+    context.as_owner(first.table.access.owner(), |context| act(first, checks, context))
+}
+
 /// Does with referring rows what their constraint says. They are found before the first one is
 /// written: what is new for one may be what another one has had.
 fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Context) -> Result<()> {
@@ -477,7 +510,7 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
             columns.iter().zip(values).for_each(|(&column, value)| new[column] = value);
             changes.add(Change::new(key, old, new), context)?;
         }
-        writer.update(changes, columns, context)?;
+        writer.update(changes, columns, &[], context)?;
     }
     if action == ReferentialAction::SetDefault {
         // Rows that had the defaults already refer to what is gone.

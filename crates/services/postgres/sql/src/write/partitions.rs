@@ -88,7 +88,11 @@ impl Parts {
             names.collect::<Vec<_>>().join(", "),
             shown.collect::<Vec<_>>().join(", ")
         );
-        Err(Error::new(state::CHECK_VIOLATION, message).detail(detail).into())
+        let schema = context.known_catalog.schema_name(self.table.schema);
+        Err(Error::new(state::CHECK_VIOLATION, message)
+            .detail(detail)
+            .of_table(schema, name)
+            .into())
     }
 
     fn place_of_key(&self, key: &Bytes) -> usize {

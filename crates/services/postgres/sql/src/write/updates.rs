@@ -12,6 +12,7 @@ use super::{Queue, Queued, TableWriter};
 use crate::catalog::TriggerEvent;
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
+use crate::plan::RowCheck;
 
 /// A row before and after.
 #[derive(Clone, Debug)]
@@ -111,11 +112,12 @@ impl TableWriter {
         &self,
         changes: Queue<Change>,
         set: &[usize],
+        checks: &[RowCheck],
         context: &mut Context,
     ) -> Result<Queue<Change>> {
         match self.children.is_empty() {
-            true => self.update_own(changes, set, context),
-            false => self.update_with_children(changes, set, context),
+            true => self.update_own(changes, set, checks, context),
+            false => self.update_with_children(changes, set, checks, context),
         }
     }
 
@@ -124,14 +126,15 @@ impl TableWriter {
         &self,
         changes: Queue<Change>,
         set: &[usize],
+        checks: &[RowCheck],
         context: &mut Context,
     ) -> Result<Queue<Change>> {
         if changes.len() < 2 || !self.precede_updates() {
-            return self.update_at_once(changes, set, context);
+            return self.update_at_once(changes, set, checks, context);
         }
         // The triggers of a row see what became of the rows before it.
         in_turn(changes, context, |changes, written: &mut Queue<Change>, context| {
-            written.append(self.update_at_once(changes, set, context)?, context)
+            written.append(self.update_at_once(changes, set, checks, context)?, context)
         })
     }
 
@@ -140,9 +143,10 @@ impl TableWriter {
         &self,
         change: Change,
         set: &[usize],
+        checks: &[RowCheck],
         context: &mut Context,
     ) -> Result<Option<Row>> {
-        let written = self.update(Queue::of(change), set, context)?.into_items().next();
+        let written = self.update(Queue::of(change), set, checks, context)?.into_items().next();
         Ok(written.transpose()?.map(|change| change.new))
     }
 
@@ -150,6 +154,7 @@ impl TableWriter {
         &self,
         mut changes: Queue<Change>,
         set: &[usize],
+        checks: &[RowCheck],
         context: &mut Context,
     ) -> Result<Queue<Change>> {
         if self.precede_updates() {
@@ -158,6 +163,8 @@ impl TableWriter {
         let mut some_leave = false;
         let changes = map(changes, context, |change, context| {
             let settled = self.settled(change, context)?;
+            let mut staying = settled.iter().filter(|change| !change.leaves);
+            staying.try_for_each(|change| super::check_policies(checks, &change.new, context))?;
             some_leave |= settled.as_ref().is_some_and(|change| change.leaves);
             Ok(settled)
         })?;
@@ -179,6 +186,7 @@ impl TableWriter {
         map(changes, context, |mut change, context| {
             if change.leaves {
                 let Some(new) = parts.prepared(change.new, context)? else { return Ok(None) };
+                super::check_policies(checks, &new, context)?;
                 change.new = parts.insert_prepared(new, context)?;
             }
             self.capture(TriggerEvent::Update, Some(&change.old), Some(&change.new), context)?;

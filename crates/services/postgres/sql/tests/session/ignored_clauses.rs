@@ -107,15 +107,11 @@ fn clauses_that_are_not_built_are_rejected() {
 fn what_users_rely_on_and_is_not_built_raises_one_warning() {
     let mut client = client();
     for statement in [
-        "alter table t enable row level security",
-        "alter table t force row level security",
-        "do $$ begin alter table t enable row level security; end $$",
         "grant select on t to ann",
         "revoke select on t from ann",
         "alter default privileges grant select on tables to ann",
         "create database shop owner ann",
         "create database books lc_collate 'en_US.UTF-8' lc_ctype 'en_US.UTF-8'",
-        "create database few connection limit 3",
         "create collation german (provider = icu, locale = 'de')",
         r#"create table n (a text collate "en-US-x-icu", b text collate "en-US-x-icu")"#,
         "create table m (a text collate german)",

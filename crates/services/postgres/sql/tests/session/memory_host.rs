@@ -285,15 +285,15 @@ impl Outside for OneTopic {
         (user != "stranger").then(|| Arc::new(OneTopic) as Arc<dyn Outside>)
     }
 
-    fn activity(&self) -> Vec<Activity> {
+    fn activity(&self, _: sql::Reach) -> Vec<Activity> {
         Vec::new()
     }
 
-    fn statements(&self) -> Vec<StatementCost> {
+    fn statements(&self, _: sql::Reach) -> Vec<StatementCost> {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool) -> Result<bool, Error> {
+    fn stop(&self, _: i32, _: bool, _: sql::Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }

@@ -79,7 +79,7 @@ impl SessionRunner {
                 && self.commits.staging.as_ref().is_some_and(Staging::notifies));
         let is_destructive = !session.destructive_operations().is_empty();
         let began = is_destructive.then(|| WallTime(self.host.wall_ms().unsigned_abs()));
-        let outcome = match client.check_right(right) {
+        let mut outcome = match client.check_right(right.left_by(session)) {
             Ok(()) if session.is_on_errand() => self.commit_errand(client, session, commit).await,
             Ok(()) => match self.check_commit_growth(client, session, &commit).await {
                 Ok(()) => self.commit_transaction(client, session, commit).await,
@@ -98,6 +98,12 @@ impl SessionRunner {
             let doubt = if outcome == Outcome::Unknown { " (outcome unknown)" } else { "" };
             for operation in session.destructive_operations() {
                 client.report_destructive(began, &format!("{operation}{doubt}"));
+            }
+        }
+        if matches!(outcome, Outcome::Committed(_)) && !session.account_changes().is_empty() {
+            let changes = session.account_changes().to_vec();
+            if let Err(error) = Box::pin(client.change_accounts(changes)).await {
+                outcome = Outcome::Refused(Box::new(error));
             }
         }
         session.provide_outcome(outcome);

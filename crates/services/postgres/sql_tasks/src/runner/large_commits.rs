@@ -23,7 +23,7 @@ impl SessionRunner {
         bulk: Bulk,
     ) {
         self.commits.staging = None;
-        if let Err(error) = client.check_right(Right::Write) {
+        if let Err(error) = client.check_right(Right::Write.left_by(session)) {
             return session.provide_staged(Err(Outcome::Refused(Box::new(error))));
         }
         if let Err(refused) = self.check_bulk_growth(client, session, &bulk).await {

@@ -230,7 +230,7 @@ fn decode(arguments: &[Datum]) -> Result<Datum> {
     Ok(Datum::Bytes(decoded.into()))
 }
 
-fn from_base64(text: &str) -> Option<Vec<u8>> {
+pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     let (mut bits, mut count, mut result) = (0_u32, 0, Vec::new());
     for byte in text.bytes().filter(|byte| !byte.is_ascii_whitespace() && *byte != b'=') {
         let value = match byte {

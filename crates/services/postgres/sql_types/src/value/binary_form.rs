@@ -345,7 +345,8 @@ mod tests {
     #[test]
     fn values_survive_their_binary_form() {
         let (style, catalog) = (Style::default(), EmptyCatalog);
-        let forms = Forms { style: &style, catalog: &catalog, search_path: &[], now: 0 };
+        let forms =
+            Forms { style: &style, roles: None, catalog: &catalog, search_path: &[], now: 0 };
         let samples = [
             (oid::NUMERIC, "0.00"),
             (oid::NUMERIC, "-12345.678"),

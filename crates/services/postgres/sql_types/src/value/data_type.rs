@@ -76,6 +76,7 @@ pub mod oid {
     pub const INT8RANGE: u32 = 3926;
     pub const JSONPATH: u32 = 4072;
     pub const REGNAMESPACE: u32 = 4089;
+    pub const ACLITEM: u32 = 1033;
     pub const REGROLE: u32 = 4096;
     pub const REGCOLLATION: u32 = 4191;
     pub const INT4MULTIRANGE: u32 = 4451;
@@ -301,6 +302,7 @@ pub fn is_textual(oid: u32) -> bool {
             | oid::UNKNOWN
             | oid::JSON
             | oid::PG_NODE_TREE
+            | oid::ACLITEM
             | oid::REFCURSOR
             | oid::CSTRING
     )

@@ -546,7 +546,8 @@ mod tests {
     #[test]
     fn ranges_sort_and_come_back() {
         let (style, catalog) = (Style::default(), EmptyCatalog);
-        let forms = Forms { style: &style, catalog: &catalog, search_path: &[], now: 0 };
+        let forms =
+            Forms { style: &style, roles: None, catalog: &catalog, search_path: &[], now: 0 };
         let kind = DataType::plain(oid::NUMRANGE);
         let texts = ["empty", "(,1)", "(,1]", "[1,2)", "[1,2]", "[1,)", "(1,2)", "[1.5,3)"];
         let values = texts.map(|text| input(text, kind, &forms).unwrap());

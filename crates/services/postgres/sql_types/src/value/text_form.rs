@@ -15,7 +15,7 @@ use super::network;
 use super::numeric::Numeric;
 use super::range;
 use super::time_zone::Zone;
-use super::type_catalog::TypeCatalog;
+use super::type_catalog::{RoleNames, TypeCatalog};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
 use crate::work::check_written;
@@ -52,9 +52,22 @@ impl Default for Style {
 pub struct Forms<'a> {
     pub style: &'a Style,
     pub catalog: &'a dyn TypeCatalog,
+    /// `None` knows roles by their numbers only.
+    pub roles: Option<&'a dyn RoleNames>,
     pub search_path: &'a [String],
     /// For `now` and `today`, in microseconds since 2000-01-01 UTC.
     pub now: i64,
+}
+
+fn role_named(text: &str, forms: &Forms<'_>) -> Option<u32> {
+    forms.roles?.role_named(super::cast::split_name(text).last()?)
+}
+
+fn name_of(value: i64, kind: u32, forms: &Forms<'_>) -> Option<String> {
+    let role =
+        || forms.roles.filter(|_| kind == oid::REGROLE)?.name_of_role(value.try_into().ok()?);
+    let role = role().map(|name| crate::identifier::quoted(&name));
+    role.or_else(|| forms.catalog.name_of(value, kind, forms.search_path))
 }
 
 pub fn invalid_text(data_type: DataType, text: &str) -> Error {
@@ -125,6 +138,7 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         other if relation_of_rows(other).is_some() => {
             return array_text::read_record(text, data_type, forms);
         }
+        oid::REGROLE if let Some(role) = role_named(text, forms) => Datum::Int(role.into()),
         other => return forms.catalog.value_named(text, other, forms.search_path),
     };
     super::cast::fit(value, data_type, super::cast::Strictness::Assignment)
@@ -449,7 +463,7 @@ fn write_int(value: i64, data_type: DataType, forms: &Forms<'_>, out: &mut Vec<u
             write_timestamp(value, zone, *date_style, *date_order, out);
         }
         oid::INT2 | oid::INT4 | oid::INT8 | oid::OID => write_decimal(value, out),
-        other => match forms.catalog.name_of(value, other, forms.search_path) {
+        other => match name_of(value, other, forms) {
             Some(name) => out.extend_from_slice(name.as_bytes()),
             None => write_decimal(value, out),
         },
@@ -553,7 +567,8 @@ mod tests {
     fn round_trip(text: &str, kind: u32) -> String {
         let style = Style::default();
         let catalog = crate::value::type_catalog::EmptyCatalog;
-        let forms = Forms { style: &style, catalog: &catalog, search_path: &[], now: 0 };
+        let forms =
+            Forms { style: &style, roles: None, catalog: &catalog, search_path: &[], now: 0 };
         let data_type = DataType::plain(kind);
         to_text(&input(text, data_type, &forms).unwrap(), data_type, &forms)
     }

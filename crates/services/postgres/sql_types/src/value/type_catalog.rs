@@ -23,6 +23,13 @@ pub trait TypeCatalog {
     fn name_of(&self, value: i64, kind: u32, search_path: &[String]) -> Option<String>;
 }
 
+/// What values of `regrole` stand for.
+pub trait RoleNames {
+    fn role_named(&self, name: &str) -> Option<u32>;
+
+    fn name_of_role(&self, oid: u32) -> Option<String>;
+}
+
 /// Of a database in which nothing is defined.
 #[cfg(test)]
 pub(crate) struct EmptyCatalog;

@@ -3,7 +3,7 @@
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 
-use super::{OWNER, Table, number};
+use super::{Table, number};
 use crate::catalog::Catalog;
 use crate::context::Context;
 use crate::locks::Strength;
@@ -29,9 +29,7 @@ pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) 
         if session.database == context.database {
             values.push(("datid", number(catalog.database)));
         }
-        if session.user == context.user {
-            values.push(("usesysid", number(OWNER)));
-        }
+        values.push(("usesysid", number(context.roles.known.oid(&session.user))));
         if let Some(client) = session.client {
             values.push(("client_addr", Datum::text(client.ip().to_string())));
             values.push(("client_port", Datum::Int(i64::from(client.port()))));

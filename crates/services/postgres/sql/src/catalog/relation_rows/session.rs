@@ -3,19 +3,12 @@
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
-use super::{DATABASE_OWNER, OWNER, Table, activity, number};
+use super::{OWNER, Table, activity, number};
 use crate::catalog::{Catalog, PG_CATALOG, extensions};
 use crate::context::Context;
 
 pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
     match table.relation.name.as_str() {
-        "pg_roles" | "pg_authid" => roles(context, table),
-        "pg_user" => table.add(&[
-            ("usename", Datum::text(&context.user)),
-            ("usesysid", number(OWNER)),
-            ("usecreatedb", Datum::Bool(true)),
-            ("usesuper", Datum::Bool(true)),
-        ]),
         "pg_settings" => {
             for (name, value) in context.settings.all() {
                 table.add(&[
@@ -73,24 +66,6 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
         }
         _ => {}
     }
-}
-
-fn roles(context: &Context, table: &mut Table) {
-    let inherits = ("rolinherit", Datum::Bool(true));
-    let unlimited = ("rolconnlimit", Datum::Int(-1));
-    table.add(&[
-        ("oid", number(OWNER)),
-        ("rolname", Datum::text(&context.user)),
-        ("rolsuper", Datum::Bool(true)),
-        ("rolcreaterole", Datum::Bool(true)),
-        ("rolcreatedb", Datum::Bool(true)),
-        ("rolcanlogin", Datum::Bool(true)),
-        ("rolbypassrls", Datum::Bool(true)),
-        inherits.clone(),
-        unlimited.clone(),
-    ]);
-    let name = Datum::text("pg_database_owner");
-    table.add(&[("oid", number(DATABASE_OWNER)), ("rolname", name), inherits, unlimited]);
 }
 
 fn prepared_statements(context: &Context, table: &mut Table) {

@@ -110,7 +110,7 @@ impl Context {
         if self.transaction.table_locks.wanted.is_empty() {
             return Ok(());
         }
-        if let Some(refusal) = &self.write_refusal {
+        if let Some(refusal) = self.write_refusal() {
             return Err(refusal.clone().into());
         }
         let tables = self.transaction.table_locks.wanted.keys();

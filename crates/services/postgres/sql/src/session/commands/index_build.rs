@@ -53,6 +53,11 @@ impl Session {
         if let Some(build) = &mut self.index_build {
             build.steps.run_step(&mut self.context, statement)?;
         } else {
+            match command {
+                Command::Statement(create) => ddl::access::authorize(&mut self.context, create)?,
+                Command::Utility(one) => ddl::access::authorize_utility(&mut self.context, one)?,
+                Command::Empty => {}
+            }
             let mut steps = ddl::IndexBuild::new(&mut self.context, statement)?;
             steps.run_step(&mut self.context, statement)?;
             let build = IndexBuild { steps, conflicts: 0, unknown_outcomes: 0 };

@@ -1,0 +1,352 @@
+//! Principal: all that one role may do in one database.
+//!
+//! It has the union of its SQL privileges and of the cluster's permissions on the database. The
+//! permission to read gives SELECT on everything. The permission to write gives all privileges,
+//! and all schema changes. Neither passes by row-level security.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+use sql_types::value::type_catalog::RoleNames;
+
+use super::{
+    Access, Account, AccountChange, Accounts, Acl, Attributes, DATABASE_OWNER, Directory,
+    ObjectKind, PUBLIC_ROLE, Privileges, Role, Securable,
+};
+use crate::catalog::{INFORMATION_SCHEMA, PG_CATALOG, Relation};
+use crate::temporary;
+
+/// PostgreSQL's number for the role that owns the system catalogs.
+const BOOTSTRAP_OID: u32 = 10;
+
+/// PostgreSQL's predefined roles, without those for the server's files.
+const PREDEFINED: [(u32, &str); 9] = [
+    (6171, DATABASE_OWNER),
+    (6181, "pg_read_all_data"),
+    (6182, "pg_write_all_data"),
+    (3373, "pg_monitor"),
+    (3374, "pg_read_all_settings"),
+    (3375, "pg_read_all_stats"),
+    (3377, "pg_stat_scan_tables"),
+    (4200, "pg_signal_backend"),
+    (4544, "pg_checkpoint"),
+];
+
+/// The roles as one session sees them.
+#[derive(Clone)]
+pub(crate) struct Roles {
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) accounts: Arc<dyn Accounts>,
+    /// See [`Accounts::revision`].
+    pub(crate) revision: Option<u64>,
+    /// Of the open transaction.
+    pub(crate) pending: Vec<AccountChange>,
+    pub(crate) login: String,
+    pub(crate) database: u32,
+    pub(crate) database_name: String,
+}
+
+#[derive(Debug)]
+pub(crate) struct Principal {
+    pub(crate) name: String,
+    pub(crate) attributes: Attributes,
+    /// The permissions of its own account, and of those that it inherits from.
+    pub(crate) permissions: Account,
+    /// The roles whose privileges it has, itself included.
+    inherited: BTreeSet<String>,
+    /// The roles that it may become.
+    memberships: BTreeSet<String>,
+}
+
+impl Roles {
+    pub(crate) fn authenticates(&self) -> bool {
+        self.revision.is_some()
+    }
+
+    pub(crate) fn is_predefined(name: &str) -> bool {
+        PREDEFINED.iter().any(|(_, known)| *known == name)
+    }
+
+    fn is_created(&self, name: &str) -> bool {
+        self.directory.roles.get(name).is_some_and(|role| role.is_created)
+    }
+
+    /// The superuser that always exists.
+    pub(crate) fn bootstrap(&self) -> &'static str {
+        if self.authenticates() { "root" } else { "postgres" }
+    }
+
+    /// The user as it will be after the commit.
+    pub(crate) fn account(&self, user: &str) -> Option<Account> {
+        for change in self.pending.iter().rev() {
+            match change {
+                AccountChange::Create { name } | AccountChange::Rename { to: name, .. }
+                    if name == user =>
+                {
+                    return Some(Account::default());
+                }
+                AccountChange::Drop { name } | AccountChange::Rename { name, .. }
+                    if name == user =>
+                {
+                    return None;
+                }
+                _ => {}
+            }
+        }
+        self.accounts.find(user, &self.database_name)
+    }
+
+    pub(crate) fn exists(&self, name: &str) -> bool {
+        self.directory.roles.contains_key(name)
+            || [self.bootstrap(), &self.login].contains(&name)
+            || Self::is_predefined(name)
+            || self.account(name).is_some()
+    }
+
+    pub(crate) fn names(&self) -> BTreeSet<String> {
+        let fixed = PREDEFINED.iter().map(|(_, name)| *name).chain([self.bootstrap(), &self.login]);
+        let users = self.accounts.names().into_iter().filter(|name| self.exists(name));
+        fixed.map(str::to_owned).chain(self.directory.roles.keys().cloned()).chain(users).collect()
+    }
+
+    /// A role that CREATE ROLE did not make has a number that follows from its name.
+    pub(crate) fn oid(&self, name: &str) -> u32 {
+        let predefined = PREDEFINED.iter().find(|(_, known)| *known == name);
+        match (self.directory.roles.get(name), predefined) {
+            _ if name == PUBLIC_ROLE => 0,
+            _ if name == self.bootstrap() => BOOTSTRAP_OID,
+            (Some(role), _) if role.is_created => role.oid,
+            (_, Some((oid, _))) => *oid,
+            _ => {
+                let hash = Sha256::digest(name);
+                u32::from_be_bytes([0x40 | (hash[0] >> 2), hash[1], hash[2], hash[3]])
+            }
+        }
+    }
+
+    /// What is stored about a role, or would be.
+    pub(crate) fn role(&self, name: &str) -> Role {
+        self.directory.roles.get(name).cloned().unwrap_or_else(|| {
+            let may_log_in = !self.authenticates() || self.account(name).is_some();
+            let login = may_log_in && !Self::is_predefined(name);
+            let of_monitor = ["pg_read_all_settings", "pg_read_all_stats", "pg_stat_scan_tables"];
+            let member_of = of_monitor.into_iter().filter(|_| name == "pg_monitor");
+            Role {
+                oid: 0,
+                is_created: false,
+                attributes: Attributes { login, ..Attributes::default() },
+                member_of: member_of.map(|role| (role.to_owned(), false)).collect(),
+                comment: None,
+            }
+        })
+    }
+
+    pub(crate) fn database(&self) -> Securable<'_> {
+        let (oid, name) = (self.database, &self.database_name);
+        let access = &self.directory.database(oid).access;
+        Securable { oid, kind: ObjectKind::Database, noun: "database", name, schema: None, access }
+    }
+
+    /// The same roles in another database.
+    pub(crate) fn in_database(&self, database: u32, name: &str) -> Self {
+        Self { database, database_name: name.to_owned(), ..self.clone() }
+    }
+
+    /// A role, and all that it reaches through the memberships of roles that `passes` allows.
+    pub(crate) fn reached(&self, name: &str, passes: fn(&Role) -> bool) -> BTreeSet<String> {
+        let (mut reached, mut open) = (BTreeSet::new(), vec![name.to_owned()]);
+        while let Some(name) = open.pop() {
+            if !reached.insert(name.clone()) {
+                continue;
+            }
+            let role = self.role(&name);
+            if passes(&role) {
+                open.extend(role.member_of.into_keys());
+            }
+            if self.database().access.owner.as_deref().unwrap_or(self.bootstrap()) == name {
+                reached.insert(DATABASE_OWNER.to_owned());
+            }
+        }
+        reached
+    }
+
+    pub(crate) fn principal(&self, name: &str) -> Principal {
+        let inherited = self.reached(name, |role| !role.attributes.no_inherit);
+        let is_root = match self.authenticates() {
+            true => self.account(name).is_some_and(|account| account.is_root),
+            false if name == self.bootstrap() => true,
+            false => name != PUBLIC_ROLE && !self.is_created(name) && !Self::is_predefined(name),
+        };
+        let mut permissions = Account { is_root, writes: is_root, ..Account::default() };
+        let names = inherited.iter().filter(|_| self.authenticates());
+        for account in names.filter_map(|name| self.account(name)) {
+            permissions.reads |= account.reads;
+            permissions.writes |= account.reads && account.writes;
+            permissions.manages_databases |= account.manages_databases;
+        }
+        let mut attributes = self.role(name).attributes;
+        attributes.superuser |= is_root;
+        attributes.login |= is_root;
+        attributes.replication |= is_root;
+        attributes.create_role |= is_root;
+        attributes.bypass_row_security |= is_root;
+        attributes.create_database |= is_root || permissions.manages_databases;
+        let memberships = self.reached(name, |_| true);
+        Principal { name: name.to_owned(), attributes, permissions, inherited, memberships }
+    }
+}
+
+impl RoleNames for Roles {
+    fn role_named(&self, name: &str) -> Option<u32> {
+        self.exists(name).then(|| self.oid(name))
+    }
+
+    fn name_of_role(&self, oid: u32) -> Option<String> {
+        let has_oid = |name: &&str| self.oid(name) == oid;
+        let usual = [self.bootstrap(), &self.login].into_iter().find(has_oid);
+        let created = || self.directory.roles.iter().find(|(_, role)| role.oid == oid && oid != 0);
+        let found = usual.or_else(|| created().map(|(name, _)| name.as_str())).map(str::to_owned);
+        found.or_else(|| self.names().into_iter().find(|name| has_oid(&name.as_str())))
+    }
+}
+
+impl Principal {
+    /// Whether it has all privileges in the database, and may change all objects.
+    pub(crate) fn administers(&self) -> bool {
+        self.attributes.superuser || self.permissions.writes
+    }
+
+    pub(crate) fn creates_databases(&self) -> bool {
+        self.attributes.superuser || self.attributes.create_database
+    }
+
+    /// Whether it has the privileges of a role without SET ROLE.
+    pub(crate) fn inherits(&self, role: &str) -> bool {
+        self.attributes.superuser || role == PUBLIC_ROLE || self.inherited.contains(role)
+    }
+
+    pub(crate) fn is_member_of(&self, role: &str) -> bool {
+        self.attributes.superuser || self.memberships.contains(role)
+    }
+
+    /// Whether it has the admin option of a role.
+    pub(crate) fn is_admin_of(&self, role: &str, roles: &Roles) -> bool {
+        let mut own = self.memberships.iter().filter_map(|name| roles.directory.roles.get(name));
+        self.attributes.superuser || own.any(|one| one.member_of.get(role) == Some(&true))
+    }
+
+    pub(crate) fn owns(&self, access: &Access) -> bool {
+        self.inherits(access.owner())
+    }
+
+    /// Whether it may alter or drop an object, and grant privileges on it.
+    pub(crate) fn may_alter(&self, object: Securable<'_>) -> bool {
+        match object.kind {
+            // That role stands for the owner of one database only.
+            ObjectKind::Database if self.name == DATABASE_OWNER => false,
+            ObjectKind::Database => self.permissions.manages_databases || self.owns(object.access),
+            _ => self.permissions.writes || self.owns(object.access) || is_own_temporary(object),
+        }
+    }
+
+    pub(crate) fn privileges(&self, object: Securable<'_>) -> Privileges {
+        use Privileges as P;
+        let kind = object.kind;
+        if self.administers() || is_own_temporary(object) {
+            return kind.all();
+        }
+        let granted = match &object.access.acl {
+            Some(acl) => self.granted(acl),
+            None if self.owns(object.access) => kind.all(),
+            None => kind.public(),
+        };
+        let [reads_all, writes_all] =
+            ["pg_read_all_data", "pg_write_all_data"].map(|role| self.inherits(role));
+        let is_system = matches!(object.oid, PG_CATALOG | INFORMATION_SCHEMA);
+        let implied = [
+            (self.permissions.reads, kind.reading()),
+            (reads_all, P::SELECT),
+            (writes_all, P::INSERT | P::UPDATE | P::DELETE),
+            (kind == ObjectKind::Schema && (reads_all || writes_all || is_system), P::USAGE),
+        ];
+        let implied = implied.into_iter().filter(|(applies, _)| *applies);
+        implied.fold(granted, |all, (_, more)| all | more) & kind.all()
+    }
+
+    /// Whether it has one of these privileges.
+    pub(crate) fn has(&self, wanted: Privileges, object: Securable<'_>) -> bool {
+        self.privileges(object).has_any(wanted)
+    }
+
+    /// As [`Self::has`], on the table or on the column at this position.
+    pub(crate) fn has_on_column(&self, wanted: Privileges, table: &Relation, at: usize) -> bool {
+        self.has(wanted, table.securable())
+            || table.access.columns.get(&at).is_some_and(|acl| self.granted(acl).has_any(wanted))
+    }
+
+    pub(crate) fn has_on_any_column(&self, wanted: Privileges, object: Securable<'_>) -> bool {
+        self.has(wanted, object)
+            || object.access.columns.values().any(|acl| self.granted(acl).has_any(wanted))
+    }
+
+    fn granted(&self, acl: &Acl) -> Privileges {
+        let own = acl.items().iter().filter(|item| self.inherits(&item.grantee));
+        own.fold(Privileges::NONE, |all, item| all | item.privileges)
+    }
+
+    /// The role in whose name it grants most of these privileges, and which of them.
+    pub(crate) fn best_grantor(
+        &self,
+        wanted: Privileges,
+        object: Securable<'_>,
+        column: Option<usize>,
+    ) -> (String, Privileges) {
+        if self.may_alter(object) {
+            return (object.access.owner().to_owned(), wanted);
+        }
+        let of_column = column.and_then(|at| object.access.columns.get(&at));
+        let options = |role: &String| {
+            let items = object.access.acl.iter().chain(of_column).flat_map(Acl::items);
+            let own = items.filter(|item| item.grantee == *role);
+            own.fold(Privileges::NONE, |all, item| all | item.grantable) & wanted
+        };
+        let roles = self.inherited.iter().chain([&self.name]);
+        let best = roles.max_by_key(|role| options(role).each().count()).unwrap_or(&self.name);
+        (best.clone(), options(best))
+    }
+
+    /// Whether the table's policies apply to it.
+    pub(crate) fn is_restricted_on(&self, table: &Relation) -> bool {
+        table.row_security.is_enabled
+            && !self.attributes.superuser
+            && !self.attributes.bypass_row_security
+            && (table.row_security.is_forced || !self.owns(&table.access))
+    }
+
+    /// Whether it may read all rows and columns.
+    pub(crate) fn reads_whole(&self, table: &Relation) -> bool {
+        self.has(Privileges::SELECT, table.securable()) && !self.is_restricted_on(table)
+    }
+
+    /// A user of the cluster needs a permission or a grant of its own: PUBLIC does not let it in.
+    pub(crate) fn may_connect(&self, roles: &Roles) -> bool {
+        let database = roles.database();
+        if self.attributes.superuser || self.permissions.reads {
+            return true;
+        }
+        if roles.is_created(&self.name) || self.name == PUBLIC_ROLE {
+            return self.has(Privileges::CONNECT, database);
+        }
+        let initial = Acl::initial(ObjectKind::Database, database.access.owner());
+        let mut acl = database.access.acl.clone().unwrap_or(initial);
+        acl.remove_grantee(PUBLIC_ROLE);
+        roles.directory.roles.contains_key(&self.name)
+            && self.granted(&acl).has_any(Privileges::CONNECT)
+    }
+}
+
+/// The session's temporary schema, or an object in it that has no owner.
+fn is_own_temporary(object: Securable<'_>) -> bool {
+    object.access.owner.is_none() && object.schema.unwrap_or(object.oid) == temporary::SCHEMA
+}

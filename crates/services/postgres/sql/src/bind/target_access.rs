@@ -1,0 +1,210 @@
+//! Target Access: the privileges and policies of the table that a statement writes.
+//!
+//! A write through views needs its privilege on each of them: the current role on the outermost,
+//! and each view's owner on the next. A write that reads a column of its target needs SELECT too,
+//! and then sees only the rows that a query would.
+
+use std::sync::Arc;
+
+use sql_types::error::Error;
+
+use super::Binder;
+use super::policies::Clause;
+use super::privileges::{Reached, position_of};
+use super::scope::ScopeColumn;
+use crate::access::{PolicyCommand, Privileges};
+use crate::catalog::Relation;
+use crate::outcome::{Result, refuse};
+use crate::plan::{Expr, MergeStep, MergeWhen, Node, OnConflict, RowChecks};
+
+const NEW_ROW: [&str; 2] = ["new row", ""];
+const USING: &str = " (USING expression)";
+
+pub(super) struct TargetAccess {
+    pub(super) table: Reached,
+    /// The innermost first, each with the places of its columns in the table.
+    pub(super) views: Vec<(Reached, Vec<Option<usize>>)>,
+    /// One for each column, and a last one for system columns. Empty if reading needs no check.
+    guards: Vec<usize>,
+    /// The statement is known to read no column.
+    is_blind: bool,
+}
+
+impl TargetAccess {
+    pub(super) fn new(table: Reached) -> Self {
+        Self { table, views: Vec::new(), guards: Vec::new(), is_blind: false }
+    }
+
+    fn check(&self, wanted: Privileges, column: Option<usize>) -> Result<(), Error> {
+        for (view, places) in self.views.iter().rev() {
+            let own = |at| places.iter().position(|place| *place == Some(at)).unwrap_or(usize::MAX);
+            view.check(wanted, column.map(own))?;
+        }
+        self.table.check(wanted, column)
+    }
+
+    pub(super) fn require(
+        &self,
+        wanted: Privileges,
+        columns: impl IntoIterator<Item = usize>,
+    ) -> Result<()> {
+        self.check(wanted, None)?;
+        Ok(columns.into_iter().try_for_each(|at| self.check(wanted, Some(at)))?)
+    }
+
+    fn require_update(&self, assignments: &[(usize, Expr)]) -> Result<()> {
+        self.require(Privileges::UPDATE, assignments.iter().map(|(column, _)| *column))
+    }
+
+    /// Guards the target's columns.
+    pub(super) fn guard(&self, columns: &mut [ScopeColumn]) {
+        for column in columns {
+            let guard = self.guards.get(position_of(column)).or(self.guards.last());
+            column.guard = column.guard.or(guard.copied());
+        }
+    }
+
+    /// What the old rows of a command have to pass.
+    pub(super) fn clauses(&self, command: PolicyCommand) -> Vec<Clause> {
+        [Clause::Using(command)]
+            .into_iter()
+            .chain((!self.is_blind).then_some(Clause::VISIBLE))
+            .collect()
+    }
+}
+
+impl Binder<'_> {
+    /// Must come before the target's columns are named.
+    pub(super) fn prepare_guards(&mut self, access: &mut TargetAccess) -> Result<()> {
+        access.is_blind = std::mem::take(&mut self.checks.is_blind);
+        if access.check(Privileges::SELECT, Some(usize::MAX)).is_err()
+            || self.is_restricted(&access.table)?
+        {
+            let columns = (0..access.table.relation.columns.len()).chain([usize::MAX]);
+            let guard = |at| self.add_guard(access.check(Privileges::SELECT, Some(at)).err());
+            access.guards = columns.map(guard).collect();
+        }
+        Ok(())
+    }
+
+    fn reads(&self, access: &TargetAccess) -> bool {
+        access.guards.iter().any(|guard| self.is_guard_used(*guard))
+    }
+
+    /// What a new row has to pass.
+    fn new_row_clauses(&self, access: &TargetAccess, command: PolicyCommand) -> Vec<Clause> {
+        [Clause::Check(command)]
+            .into_iter()
+            .chain(self.reads(access).then_some(Clause::VISIBLE))
+            .collect()
+    }
+
+    /// Has the statement bound again without the policies for SELECT, if it reads no column.
+    fn note_if_blind(&mut self, access: &TargetAccess) -> Result<()> {
+        self.checks.is_blind =
+            !access.is_blind && !self.reads(access) && self.is_restricted(&access.table)?;
+        Ok(())
+    }
+
+    /// These four follow the binding of their statement.
+    pub(super) fn check_insert(
+        &mut self,
+        access: &TargetAccess,
+        conflict: Option<&OnConflict>,
+    ) -> Result<RowChecks> {
+        let (table, mut checks) = (&access.table, RowChecks::default());
+        let arbiters = conflict.map_or(&[][..], |conflict| &conflict.indexes);
+        let indexes = table.relation.indexes.iter().filter(|index| arbiters.contains(&index.oid));
+        for key in indexes.flat_map(|index| &index.keys) {
+            let guard = key.column.map_or(access.guards.last(), |at| access.guards.get(at));
+            self.use_guard(guard.copied());
+        }
+        let clauses = self.new_row_clauses(access, PolicyCommand::Insert);
+        checks.inserted = self.row_checks(table, &clauses, NEW_ROW)?;
+        if let Some(update) = conflict.and_then(|conflict| conflict.update.as_ref()) {
+            access.require_update(&update.assignments)?;
+            let clauses = access.clauses(PolicyCommand::Update);
+            checks.before_update = self.row_checks(table, &clauses, ["new row", USING])?;
+            let clauses = self.new_row_clauses(access, PolicyCommand::Update);
+            checks.updated = self.row_checks(table, &clauses, NEW_ROW)?;
+        }
+        Ok(checks)
+    }
+
+    pub(super) fn check_update(
+        &mut self,
+        access: &TargetAccess,
+        assignments: &[(usize, Expr)],
+    ) -> Result<RowChecks> {
+        access.require_update(assignments)?;
+        let clauses = self.new_row_clauses(access, PolicyCommand::Update);
+        let updated = self.row_checks(&access.table, &clauses, NEW_ROW)?;
+        self.note_if_blind(access)?;
+        Ok(RowChecks { updated, ..RowChecks::default() })
+    }
+
+    pub(super) fn check_delete(&mut self, access: &TargetAccess) -> Result<()> {
+        access.require(Privileges::DELETE, [])?;
+        self.note_if_blind(access)
+    }
+
+    pub(super) fn check_merge(
+        &mut self,
+        access: &TargetAccess,
+        clauses: &[MergeWhen],
+    ) -> Result<RowChecks> {
+        use PolicyCommand::{Delete, Insert, Update};
+        let (table, old_row, mut checks) =
+            (&access.table, ["target row", USING], RowChecks::default());
+        for clause in clauses {
+            match &clause.step {
+                MergeStep::Insert(_) => {
+                    checks.inserted = self.row_checks(table, &[Clause::Check(Insert)], NEW_ROW)?;
+                }
+                MergeStep::Update(assignments) => {
+                    access.require_update(assignments)?;
+                    checks.before_update =
+                        self.row_checks(table, &[Clause::Using(Update)], old_row)?;
+                    let clauses = self.new_row_clauses(access, Update);
+                    checks.updated = self.row_checks(table, &clauses, NEW_ROW)?;
+                }
+                MergeStep::Delete => {
+                    access.require(Privileges::DELETE, [])?;
+                    checks.before_delete =
+                        self.row_checks(table, &[Clause::Using(Delete)], old_row)?;
+                }
+                MergeStep::Nothing => access.require(Privileges::SELECT, [])?,
+            }
+        }
+        Ok(checks)
+    }
+
+    /// The rows of a table that COPY may send.
+    pub(crate) fn copied_rows(
+        &mut self,
+        rows: Node,
+        table: &Arc<Relation>,
+        columns: &[usize],
+    ) -> Result<Arc<Node>> {
+        let access = TargetAccess::new(self.reach(table)?);
+        access.require(Privileges::SELECT, columns.iter().copied())?;
+        match self.restricted(rows, &access.table, &[Clause::VISIBLE])? {
+            rows if rows.is_barrier() => crate::planner::plan_query(rows, self.context),
+            rows => Ok(Arc::new(rows)),
+        }
+    }
+
+    pub(crate) fn check_copy_into(
+        &mut self,
+        table: &Arc<Relation>,
+        columns: &[usize],
+    ) -> Result<()> {
+        let access = TargetAccess::new(self.reach(table)?);
+        access.require(Privileges::INSERT, columns.iter().copied())?;
+        if self.is_restricted(&access.table)? {
+            let message = "COPY FROM not supported with row-level security";
+            return refuse(sql_types::error::state::FEATURE_NOT_SUPPORTED, message);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,244 @@
+//! Relations about roles and policies, and the owners and privileges in all others.
+
+use std::collections::BTreeMap;
+
+use sql_types::value::data_type::oid;
+use sql_types::value::datum::Datum;
+
+use super::{Table, letter, list, number, optional};
+use crate::access::{Access, Acl, ObjectKind, PolicyCommand, Roles, Securable};
+use crate::catalog::databases::Databases;
+use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
+use crate::context::Context;
+use crate::outcome::{Result, refuse};
+
+const PG_AUTHID: u32 = 1260;
+const PG_POLICY: u32 = 3256;
+
+pub(crate) fn acl_value(acl: Option<&Acl>) -> Datum {
+    let texts = |acl: &Acl| acl.items().iter().map(|item| Datum::text(item.text())).collect();
+    acl.map_or(Datum::Null, |acl| Datum::array(oid::ACLITEM, texts(acl)))
+}
+
+/// Adds the rows or the columns that depend on roles.
+pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    let (roles, principal) = (context.roles()?, context.principal()?);
+    // An object without an owner is shown as that of the user who may change it.
+    let stand_in = Some(principal.name.as_str()).filter(|_| principal.permissions.writes);
+    let mut owners = Owners { roles: &roles, stand_in, known: BTreeMap::new() };
+    match table.relation.name.as_str() {
+        "pg_class" => classes(catalog, &mut owners, table),
+        "pg_namespace" => table.fill(["oid"], ["nspowner", "nspacl"], |[oid]| {
+            let is_own = oid >= FIRST_STORAGE || oid == PUBLIC;
+            Some(owners.of(catalog.securable(oid).filter(|_| is_own)?, true))
+        }),
+        "pg_proc" => table.fill(["oid"], ["proowner", "proacl"], |[oid]| {
+            Some(owners.of(catalog.routines.get(&oid)?.securable(), true))
+        }),
+        "pg_type" => table.fill(["oid", "typelem"], ["typowner", "typacl"], |[oid, element]| {
+            let object = catalog.securable_of_type(oid)?;
+            Some(owners.of(object, object.kind == ObjectKind::Type && element == 0))
+        }),
+        "pg_attribute" => table.fill(["attrelid", "attnum"], ["attacl"], |[oid, number]| {
+            let at = (number as usize).checked_sub(1)?;
+            Some([acl_value(Some(catalog.relation(oid)?.access.columns.get(&at)?))])
+        }),
+        "pg_database" => {
+            table.fill(["oid"], ["datdba", "datacl", "datconnlimit", "datallowconn"], |[oid]| {
+                let database = roles.directory.databases.get(&oid)?;
+                let owner =
+                    roles.oid(database.access.owner.as_deref().unwrap_or(roles.bootstrap()));
+                let limit = Datum::Int(database.connection_limit.map_or(-1, i64::from));
+                let acl = acl_value(database.access.acl.as_ref());
+                Some([number(owner), acl, limit, Datum::Bool(!database.rejects_connections)])
+            });
+        }
+        name @ ("pg_authid" | "pg_shadow")
+            if !principal.administers() && !principal.permissions.reads =>
+        {
+            let code = sql_types::error::state::INSUFFICIENT_PRIVILEGE;
+            return refuse(code, format!("permission denied for table {name}"));
+        }
+        "pg_roles" | "pg_authid" | "pg_user" | "pg_shadow" => role_rows(context, catalog, table)?,
+        "pg_auth_members" => memberships(&roles, table),
+        "pg_policy" => policies(catalog, &roles, table),
+        "pg_default_acl" => default_privileges(catalog, &roles, table),
+        "pg_description" => {
+            let all = catalog.relations.values().flat_map(|one| &one.row_security.policies);
+            all.for_each(|policy| describe(PG_POLICY, policy.oid, policy.comment.as_ref(), table));
+        }
+        "pg_shdescription" => {
+            for (name, role) in &roles.directory.roles {
+                describe(PG_AUTHID, roles.oid(name), role.comment.as_ref(), table);
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+struct Owners<'a> {
+    roles: &'a Roles,
+    stand_in: Option<&'a str>,
+    known: BTreeMap<&'a str, u32>,
+}
+
+impl<'a> Owners<'a> {
+    /// The number of the owner, and the ACL if the row is that of the object itself.
+    fn of(&mut self, object: Securable<'a>, has_acl: bool) -> [Datum; 2] {
+        let access: &Access = object.access;
+        let name = self.stand_in.filter(|_| access.is_unset()).unwrap_or(access.owner());
+        let oid = *self.known.entry(name).or_insert_with(|| self.roles.oid(name));
+        [number(oid), acl_value(access.acl.as_ref().filter(|_| has_acl))]
+    }
+}
+
+impl Table {
+    /// Sets columns of each row by the numbers in its `keys`.
+    pub(super) fn fill<const KEYS: usize, const COLUMNS: usize>(
+        &mut self,
+        keys: [&str; KEYS],
+        columns: [&str; COLUMNS],
+        mut values: impl FnMut([u32; KEYS]) -> Option<[Datum; COLUMNS]>,
+    ) {
+        let place = |name| {
+            let found = self.relation.columns.iter().position(|(column, _)| column == name);
+            found.expect("rows name columns of their relation")
+        };
+        let (keys, columns) = (keys.map(place), columns.map(place));
+        for row in &mut self.rows {
+            let key =
+                keys.map(|at| row[at].as_int().and_then(|it| it.try_into().ok()).unwrap_or(0));
+            for (at, value) in columns.into_iter().zip(values(key).into_iter().flatten()) {
+                row[at] = value;
+            }
+        }
+    }
+}
+
+fn classes<'a>(catalog: &'a Catalog, owners: &mut Owners<'a>, table: &mut Table) {
+    let indexed = std::cell::LazyCell::new(|| {
+        let all = catalog.relations.values();
+        let all = all.flat_map(|table| table.indexes.iter().map(move |index| (index.oid, table)));
+        all.collect::<BTreeMap<_, _>>()
+    });
+    table.fill(
+        ["oid"],
+        ["relowner", "relacl", "relrowsecurity", "relforcerowsecurity"],
+        |[oid]| {
+            let relation = catalog.relation(oid).or_else(|| indexed.get(&oid).copied())?;
+            let (object, security) = (relation.securable(), &relation.row_security);
+            let is_own = relation.oid == oid && object.kind != ObjectKind::Type;
+            let [owner, acl] = owners.of(object, is_own);
+            let [enabled, forced] =
+                [security.is_enabled, security.is_forced].map(|on| on && is_own);
+            Some([owner, acl, Datum::Bool(enabled), Datum::Bool(forced)])
+        },
+    );
+}
+
+/// Owners that are no roles any more are listed too, since tools look each owner up.
+fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    let (roles, check) = (context.roles()?, context.look());
+    let databases = Databases::load(context.transaction()?, check)?;
+    let mut names = roles.names();
+    names.extend(catalog.named_roles().into_iter().map(str::to_owned));
+    names.extend(roles.directory.databases.values().filter_map(|one| one.access.owner.clone()));
+    let of_users = matches!(table.relation.name.as_str(), "pg_user" | "pg_shadow");
+    // No hash of a password is shown, so a dump of roles has none.
+    let password = optional(
+        matches!(table.relation.name.as_str(), "pg_user" | "pg_roles").then_some("********"),
+    );
+    for name in names {
+        context.burn(10)?;
+        let attributes = roles.principal(&name).attributes;
+        let mut settings = databases.settings().iter();
+        let settings =
+            settings.find(|one| one.database.is_none() && one.role.as_ref() == Some(&name));
+        let all = [
+            ("oid", "usesysid", number(roles.oid(&name))),
+            ("rolname", "usename", Datum::text(&name)),
+            ("rolsuper", "usesuper", Datum::Bool(attributes.superuser)),
+            ("rolinherit", "", Datum::Bool(!attributes.no_inherit)),
+            ("rolcreaterole", "", Datum::Bool(attributes.create_role)),
+            ("rolcreatedb", "usecreatedb", Datum::Bool(attributes.create_database)),
+            ("rolcanlogin", "", Datum::Bool(attributes.login)),
+            ("rolreplication", "userepl", Datum::Bool(attributes.replication)),
+            ("rolbypassrls", "usebypassrls", Datum::Bool(attributes.bypass_row_security)),
+            ("rolconnlimit", "", Datum::Int(attributes.connection_limit.map_or(-1, i64::from))),
+            ("rolpassword", "passwd", password.clone()),
+            ("rolvaliduntil", "valuntil", attributes.valid_until.map_or(Datum::Null, Datum::Int)),
+            ("rolconfig", "useconfig", settings.map_or(Datum::Null, super::configuration)),
+        ];
+        let mut values =
+            all.map(|(role, user, value)| (if of_users { user } else { role }, value)).to_vec();
+        values.retain(|(name, _)| table.relation.columns.iter().any(|(known, _)| known == name));
+        if attributes.login || !of_users {
+            table.add(&values);
+        }
+    }
+    Ok(())
+}
+
+fn memberships(roles: &Roles, table: &mut Table) {
+    for member in roles.directory.roles.keys().map(String::as_str).chain(["pg_monitor"]) {
+        for (role, is_admin) in roles.role(member).member_of {
+            table.add(&[
+                ("roleid", number(roles.oid(&role))),
+                ("member", number(roles.oid(member))),
+                ("grantor", number(roles.oid(roles.bootstrap()))),
+                ("admin_option", Datum::Bool(is_admin)),
+            ]);
+        }
+    }
+}
+
+fn policies(catalog: &Catalog, roles: &Roles, table: &mut Table) {
+    for relation in catalog.relations.values() {
+        for policy in &relation.row_security.policies {
+            let command = match policy.command {
+                PolicyCommand::All => '*',
+                PolicyCommand::Select => 'r',
+                PolicyCommand::Insert => 'a',
+                PolicyCommand::Update => 'w',
+                PolicyCommand::Delete => 'd',
+            };
+            table.add(&[
+                ("oid", number(policy.oid)),
+                ("polname", Datum::text(&policy.name)),
+                ("polrelid", number(relation.oid)),
+                ("polcmd", letter(command)),
+                ("polpermissive", Datum::Bool(policy.is_permissive)),
+                ("polroles", list(oid::OID, policy.roles.iter().map(|it| roles.oid(it).into()))),
+                ("polqual", optional(policy.using.as_ref())),
+                ("polwithcheck", optional(policy.check.as_ref())),
+            ]);
+        }
+    }
+}
+
+fn default_privileges(catalog: &Catalog, roles: &Roles, table: &mut Table) {
+    for defaults in catalog.default_privileges.values() {
+        let kind = match defaults.kind {
+            ObjectKind::Sequence => 'S',
+            ObjectKind::Function => 'f',
+            ObjectKind::Type => 'T',
+            ObjectKind::Schema => 'n',
+            ObjectKind::Table | ObjectKind::Column | ObjectKind::Database => 'r',
+        };
+        table.add(&[
+            ("oid", number(defaults.oid)),
+            ("defaclrole", number(roles.oid(&defaults.role))),
+            ("defaclnamespace", number(defaults.schema.unwrap_or(0))),
+            ("defaclobjtype", letter(kind)),
+            ("defaclacl", acl_value(Some(&defaults.acl))),
+        ]);
+    }
+}
+
+fn describe(class: u32, oid: u32, comment: Option<&String>, table: &mut Table) {
+    if let Some(comment) = comment {
+        let description = ("description", Datum::text(comment));
+        table.add(&[("objoid", number(oid)), ("classoid", number(class)), description]);
+    }
+}

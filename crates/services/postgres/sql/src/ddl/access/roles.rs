@@ -1,0 +1,329 @@
+//! CREATE, ALTER and DROP ROLE, and memberships.
+//!
+//! A role that can log in is a user of the cluster. Invariant: no SQL role, not even a superuser,
+//! takes over a user that has roles of the cluster, since that could open other services.
+
+use sql_types::error::{Error, SqlState, state};
+use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::text_form::input;
+
+use super::{existing_role, known_roles, name_of, role_uses};
+use crate::access::{
+    AccountChange, Attributes, DATABASE_OWNER, Password, Principal, Role, Roles, missing_role,
+};
+use crate::context::Context;
+use crate::ddl::skipping;
+use crate::outcome::{Result, refuse};
+use crate::parser::access::{Membership, RoleChange, RoleName, RoleOptions};
+
+pub(super) const INVALID_GRANT: SqlState = SqlState("0LP01");
+
+/// Above the numbers of relations and of their row types.
+const FIRST_OID: u32 = 0x3000_0000;
+
+pub(super) fn run(context: &mut Context, change: &RoleChange) -> Result<()> {
+    match change {
+        RoleChange::Create { name, options } => create(context, name, options),
+        RoleChange::Alter { role, options } => alter(context, role, options),
+        RoleChange::Rename { role, to } => rename(context, role, to),
+        RoleChange::Drop { roles, if_exists } => {
+            require(context, manages_roles, "permission denied to drop role")?;
+            roles.iter().try_for_each(|role| drop(context, role, *if_exists))
+        }
+        RoleChange::Comment { role, comment } => {
+            let Some(name) = known_roles(context, std::slice::from_ref(role))?.pop() else {
+                return Ok(());
+            };
+            require_to_alter(context, &name, manages_roles)?;
+            change_role(context, &name, |role| role.comment.clone_from(comment))
+        }
+        RoleChange::Membership(membership) => change_membership(context, membership),
+    }
+}
+
+fn is_superuser(principal: &Principal) -> bool {
+    principal.attributes.superuser
+}
+
+fn manages_roles(principal: &Principal) -> bool {
+    principal.attributes.superuser || principal.attributes.create_role
+}
+
+fn require(context: &mut Context, test: impl Fn(&Principal) -> bool, message: &str) -> Result<()> {
+    match context.holds_for_all(test)? {
+        true => Ok(()),
+        false => refuse(state::INSUFFICIENT_PRIVILEGE, message),
+    }
+}
+
+fn require_to_alter(
+    context: &mut Context,
+    name: &str,
+    test: impl Fn(&Principal) -> bool,
+) -> Result<()> {
+    refuse_reserved(name)?;
+    match context.roles()?.principal(name).attributes.superuser {
+        true => require(context, is_superuser, "must be superuser to alter superusers"),
+        false => require(context, test, "permission denied"),
+    }
+}
+
+/// For ALTER ROLE … SET. `None` stands for all roles.
+pub(in crate::ddl) fn require_to_configure(
+    context: &mut Context,
+    role: Option<&str>,
+) -> Result<()> {
+    if context.holds_for_all(|one| one.permissions.is_root || one.permissions.manages_databases)? {
+        return Ok(());
+    }
+    let Some(name) = role else {
+        return require(context, is_superuser, "must be superuser to alter settings globally");
+    };
+    existing_role(context, &RoleName::Named(name.to_owned()))?;
+    require_to_alter(context, name, |one| manages_roles(one) || one.name == name)
+}
+
+/// See the module's invariant. The login counts here, whatever role it has set.
+fn require_account(context: &mut Context, name: &str) -> Result<()> {
+    let roles = context.roles()?;
+    let mut users = context.programs.author_names().chain([context.user.as_str()]);
+    if roles.account(name).is_none_or(|account| !account.has_cluster_roles)
+        || users.all(|user| user == name || roles.principal(user).permissions.is_root)
+    {
+        return Ok(());
+    }
+    let message = format!("permission denied to change user \"{name}\"");
+    let detail = "Only root may change a user that has roles of the cluster.";
+    Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).detail(detail).into())
+}
+
+fn refuse_reserved(name: &str) -> Result<()> {
+    let error = Error::new(state::RESERVED_NAME, format!("role name \"{name}\" is reserved"));
+    match name {
+        "public" | "none" => Err(error.into()),
+        _ if name.starts_with("pg_") => {
+            Err(error.detail("Role names starting with \"pg_\" are reserved.").into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn require_free(context: &mut Context, name: &str) -> Result<()> {
+    refuse_reserved(name)?;
+    if context.roles()?.exists(name) {
+        return refuse(state::DUPLICATE_OBJECT, format!("role \"{name}\" already exists"));
+    }
+    // A deleted user, or a login without authentication, may have left objects under this name.
+    if !context.holds_for_all(is_superuser)? && !role_uses::find(context, name)?.is_empty() {
+        let message = format!("must be superuser to take over the objects of \"{name}\"");
+        return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+    }
+    Ok(())
+}
+
+fn refuse_in_use(context: &mut Context, name: &str, action: &str) -> Result<()> {
+    let (roles, settings) = (context.roles()?, &context.settings);
+    if [settings.current_user(), &settings.role, &settings.session_user, &context.user]
+        .contains(&name)
+    {
+        return refuse(state::OBJECT_IN_USE, format!("current user cannot be {action}"));
+    }
+    if name == roles.bootstrap() || Roles::is_predefined(name) {
+        let message = format!("role {name} is required by the database system");
+        return refuse(state::DEPENDENT_OBJECTS, message);
+    }
+    Ok(())
+}
+
+fn change_role(context: &mut Context, name: &str, change: impl FnOnce(&mut Role)) -> Result<()> {
+    let mut role = context.roles()?.role(name);
+    let before = role.clone();
+    change(&mut role);
+    context.change_directory(|directory| {
+        if role != before {
+            directory.roles.insert(name.to_owned(), role);
+        }
+    })
+}
+
+fn create(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()> {
+    for (option, message) in [
+        (options.superuser, "must be superuser to create superusers"),
+        (options.replication, "must be superuser to create replication users"),
+        (options.bypass_row_security, "must be superuser to create bypassrls users"),
+    ] {
+        if option == Some(true) {
+            require(context, is_superuser, message)?;
+        }
+    }
+    require(context, manages_roles, "permission denied to create role")?;
+    require_free(context, name)?;
+    let role = context.roles()?.role(name);
+    context.change_directory(|directory| {
+        directory.created += 1;
+        let (oid, attributes) = (FIRST_OID + directory.created, Attributes::default());
+        directory.roles.insert(name.to_owned(), Role { oid, is_created: true, attributes, ..role });
+    })?;
+    apply(context, name, options)
+}
+
+fn alter(context: &mut Context, role: &RoleName, options: &RoleOptions) -> Result<()> {
+    let name = existing_role(context, role)?;
+    let replicates = context.roles()?.role(&name).attributes.replication;
+    if replicates
+        || options.superuser.or(options.replication).or(options.bypass_row_security).is_some()
+    {
+        let message = "must be superuser to change superuser, replication or bypassrls roles";
+        require(context, is_superuser, message)?;
+    }
+    let only_password = RoleOptions { password: options.password.clone(), ..Default::default() };
+    let is_own_password = |one: &Principal| one.name == name && *options == only_password;
+    require_to_alter(context, &name, |one| manages_roles(one) || is_own_password(one))?;
+    apply(context, &name, options)
+}
+
+fn apply(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()> {
+    let roles = context.roles()?;
+    let mut new = roles.role(name).attributes;
+    for (attribute, given) in [
+        (&mut new.superuser, options.superuser),
+        (&mut new.no_inherit, options.inherit.map(|inherits| !inherits)),
+        (&mut new.create_role, options.create_role),
+        (&mut new.create_database, options.create_database),
+        (&mut new.login, options.login),
+        (&mut new.replication, options.replication),
+        (&mut new.bypass_row_security, options.bypass_row_security),
+    ] {
+        *attribute = given.unwrap_or(*attribute);
+    }
+    if let Some(limit) = options.connection_limit {
+        new.connection_limit = u32::try_from(limit).ok();
+    }
+    if let Some(time) = &options.valid_until {
+        new.valid_until =
+            input(time, DataType::plain(oid::TIMESTAMPTZ), &context.forms())?.as_int();
+    }
+    if roles.account(name).is_none() && (options.login == Some(true) || options.password.is_some())
+    {
+        context.change_account(AccountChange::Create { name: name.to_owned() })?;
+    }
+    if let Some(password) = &options.password {
+        require_account(context, name)?;
+        password.check()?;
+        let password = Some(password.clone()).filter(|Password(text)| !text.is_empty());
+        context.change_account(AccountChange::SetPassword { name: name.to_owned(), password })?;
+    }
+    change_role(context, name, |role| role.attributes = new)?;
+    for membership in &options.memberships {
+        let mut named = membership.roles.iter().chain(&membership.members);
+        named.try_for_each(|role| existing_role(context, role).map(|_| ()))?;
+        change_membership(context, membership)?;
+    }
+    Ok(())
+}
+
+fn rename(context: &mut Context, role: &RoleName, to: &str) -> Result<()> {
+    let name = existing_role(context, role)?;
+    refuse_in_use(context, &name, "renamed")?;
+    require_to_alter(context, &name, manages_roles)?;
+    require_free(context, to)?;
+    if let Some(account) = context.roles()?.account(&name) {
+        if account.has_cluster_roles {
+            return Err(Error::unsupported("Renaming a user that has roles of the cluster").into());
+        }
+        context.change_account(AccountChange::Rename { name: name.clone(), to: to.to_owned() })?;
+    }
+    role_uses::rename(context, &name, to)?;
+    context.change_directory(|directory| {
+        let renamed = directory.roles.remove(&name).map(|role| (to.to_owned(), role));
+        directory.roles.extend(renamed);
+        for role in directory.roles.values_mut() {
+            let renamed = role.member_of.remove(&name).map(|admin| (to.to_owned(), admin));
+            role.member_of.extend(renamed);
+        }
+        directory.databases.values_mut().for_each(|one| one.access.replace_role(&name, to));
+    })
+}
+
+fn drop(context: &mut Context, role: &RoleName, if_exists: bool) -> Result<()> {
+    let name = name_of(context, role)?;
+    if if_exists && !context.roles()?.exists(&name) {
+        skipping(context, state::SUCCESS, missing_role(&name).message.clone() + ", skipping");
+        return Ok(());
+    }
+    existing_role(context, role)?;
+    refuse_in_use(context, &name, "dropped")?;
+    require_to_alter(context, &name, manages_roles)?;
+    require_account(context, &name)?;
+    let uses = role_uses::find(context, &name)?;
+    if !uses.is_empty() {
+        let message =
+            format!("role \"{name}\" cannot be dropped because some objects depend on it");
+        return Err(Error::new(state::DEPENDENT_OBJECTS, message).detail(uses.join("\n")).into());
+    }
+    role_uses::move_settings(context, &name, None)?;
+    if context.roles()?.account(&name).is_some() {
+        context.change_account(AccountChange::Drop { name: name.clone() })?;
+    }
+    context.change_directory(|directory| {
+        directory.roles.remove(&name);
+        directory.roles.values_mut().for_each(|role| _ = role.member_of.remove(&name));
+    })
+}
+
+fn change_membership(context: &mut Context, membership: &Membership) -> Result<()> {
+    let members = known_roles(context, &membership.members)?;
+    for role in known_roles(context, &membership.roles)? {
+        let roles = context.roles()?;
+        let is_plain = !roles.principal(&role).attributes.superuser;
+        let may = |one: &Principal| {
+            is_superuser(one)
+                || (is_plain && (manages_roles(one) || one.is_admin_of(&role, &roles)))
+        };
+        if !context.holds_for_all(may)? {
+            let message = match is_plain {
+                true => format!("must have admin option on role \"{role}\""),
+                false => "must be superuser to alter superusers".to_owned(),
+            };
+            return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+        }
+        for member in &members {
+            match membership.revokes {
+                true => remove_member(context, &role, member, membership.admin_option)?,
+                false => add_member(context, &role, member, membership.admin_option)?,
+            }
+        }
+    }
+    Ok(())
+}
+
+fn add_member(context: &mut Context, role: &str, member: &str, is_admin: bool) -> Result<()> {
+    let roles = context.roles()?;
+    refuse_reserved(member)?;
+    if role == DATABASE_OWNER {
+        return refuse(INVALID_GRANT, format!("role \"{role}\" cannot have explicit members"));
+    }
+    if roles.reached(role, |_| true).contains(member) {
+        return refuse(INVALID_GRANT, format!("role \"{role}\" is a member of role \"{member}\""));
+    }
+    if roles.role(member).member_of.get(role).is_some_and(|was_admin| *was_admin || !is_admin) {
+        let message = format!("role \"{member}\" is already a member of role \"{role}\"");
+        skipping(context, state::SUCCESS, message);
+        return Ok(());
+    }
+    super::enroll(context, &[role.to_owned()])?;
+    change_role(context, member, |member| _ = member.member_of.insert(role.to_owned(), is_admin))
+}
+
+fn remove_member(context: &mut Context, role: &str, member: &str, only_admin: bool) -> Result<()> {
+    refuse_reserved(member)?;
+    if !context.roles()?.role(member).member_of.contains_key(role) {
+        let message = format!("role \"{member}\" is not a member of role \"{role}\"");
+        context.notice("WARNING", Error::new(state::WARNING, message));
+        return Ok(());
+    }
+    change_role(context, member, |member| match only_admin {
+        true => _ = member.member_of.insert(role.to_owned(), false),
+        false => _ = member.member_of.remove(role),
+    })
+}
