@@ -215,15 +215,8 @@ pub(super) fn drop_relations(
         for (table, constraint) in referring {
             remove_constraint(catalog, table.oid, constraint.oid);
         }
-        let users = match relation.kind {
-            RelationKind::Sequence => dependents::of_sequence(catalog, relation, relations),
-            _ => Vec::new(),
-        };
-        if !users.is_empty() {
-            let what = format!("sequence {}", relation.name);
-            let shown = users.iter().map(|user| (user.shown.clone(), what.clone()));
-            settle_dependents(context, &what, &shown.collect::<Vec<_>>(), cascade)?;
-            dependents::drop_all(context, catalog, &users)?;
+        if relation.kind == RelationKind::Sequence {
+            settle_users_of_sequence(context, catalog, relation, relations, cascade)?;
         }
         settle_users_of_owned_sequences(context, catalog, relation, None, relations, cascade)?;
         if relation.has_rows() {
@@ -235,6 +228,21 @@ pub(super) fn drop_relations(
         super::triggers::drop_referencing(catalog, relation.oid);
     }
     Ok(())
+}
+
+/// Refuses to drop a sequence that defaults use, or drops these too.
+fn settle_users_of_sequence(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    sequence: &Relation,
+    dropped: &[Arc<Relation>],
+    cascade: bool,
+) -> Result<()> {
+    let users = dependents::of_sequence(catalog, sequence, dropped);
+    let what = format!("sequence {}", sequence.name);
+    let shown = users.iter().map(|user| (user.shown.clone(), what.clone()));
+    settle_dependents(context, &what, &shown.collect::<Vec<_>>(), cascade)?;
+    dependents::drop_all(context, catalog, &users)
 }
 
 /// Refuses to drop a column that views use, or drops these too.
