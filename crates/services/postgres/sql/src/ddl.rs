@@ -107,6 +107,10 @@ fn run_authorized(context: &mut Context, utility: &Utility) -> Result<Option<Str
             alter_sequence(context, name, *if_exists, changes)?;
             "ALTER SEQUENCE"
         }
+        Utility::SetSchema { tag: "ALTER TYPE", name, schema, .. } => {
+            user_types::set_schema(context, name, schema)?;
+            "ALTER TYPE"
+        }
         Utility::SetSchema { tag, name, if_exists, schema } => {
             schemas::move_relation(context, name, *if_exists, schema)?;
             *tag

@@ -14,6 +14,7 @@ mod hash;
 mod information;
 mod notify;
 mod privileges;
+pub(crate) mod quantified;
 pub(crate) mod reshape;
 mod search;
 mod sequence;

@@ -201,6 +201,13 @@ impl Binder<'_> {
         {
             return Ok(found);
         }
+        // Only the binder may call the functions with such a name: they trust their arguments.
+        if name.contains(' ') && !functions::named(name).is_empty() {
+            return refuse(
+                state::UNDEFINED_FUNCTION,
+                format!("function \"{name}\" does not exist"),
+            );
+        }
         if let Some(found) = self.spread_call(name, function)? {
             return Ok(found);
         }

@@ -9,12 +9,14 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
 };
+use sql_types::value::datum::Datum;
 use sql_types::vector::is_vector;
 use sqlparser::ast::{self, BinaryOperator, Expr as Ast};
 
 use super::expression::negate;
 use super::{Binder, Typed};
 use crate::functions;
+use crate::functions::quantified::{FOR_ALL, FOR_ANY};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Comparison, Expr, Node, Quantifier, SubqueryKind};
@@ -130,6 +132,12 @@ impl Binder<'_> {
             return self.compare_typed(comparison, left, right);
         }
         let symbol = symbol(operator);
+        if let Some((symbol, word)) = symbol.split_once(' ')
+            && ["ANY", "ALL"].contains(&word)
+        {
+            let quantifier = if word == "ANY" { Quantifier::Any } else { Quantifier::All };
+            return self.quantified_operator(symbol, left, right, quantifier);
+        }
         let (symbol, negated) = match symbol.as_str() {
             "!~" => ("~", true),
             "!~*" => ("~*", true),
@@ -429,6 +437,41 @@ impl Binder<'_> {
         Ok((value, array))
     }
 
+    /// `path <@ ANY (array)` and its like.
+    fn quantified_operator(
+        &mut self,
+        symbol: &str,
+        value: Typed,
+        array: Typed,
+        quantifier: Quantifier,
+    ) -> Result<Typed> {
+        let no_array = || {
+            Error::new(state::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side")
+        };
+        let element = match array.data_type.oid {
+            oid::UNKNOWN => functions::literal_beside(symbol, value.data_type),
+            known => DataType::plain(element_of(known).ok_or_else(no_array)?),
+        };
+        let left = match value.data_type {
+            DataType::UNKNOWN => functions::literal_before(symbol, element),
+            known => known,
+        };
+        let missing = |_| no_operator(&display_name(left), symbol, &display_name(element));
+        let (_, mut signature) = functions::resolve(symbol, &[left, element]).map_err(missing)?;
+        if signature.result != DataType::BOOL {
+            return refuse(
+                state::WRONG_OBJECT_TYPE,
+                "op ANY/ALL (array) requires operator to yield boolean",
+            );
+        }
+        let elements = array_of(signature.arguments[1].oid).ok_or_else(no_array)?;
+        signature.arguments =
+            vec![DataType::TEXT, signature.arguments[0], DataType::plain(elements)];
+        let symbol = Typed::new(Expr::Constant(Datum::text(symbol)), oid::TEXT);
+        let function = if quantifier == Quantifier::Any { &FOR_ANY } else { &FOR_ALL };
+        self.call_function(function, signature, vec![symbol, value, array])
+    }
+
     /// `name LIKE ANY (array)`: as a query over the array's elements.
     fn quantified_function(
         &mut self,
@@ -439,6 +482,9 @@ impl Binder<'_> {
     ) -> Result<Typed> {
         let symbol = symbol(operator);
         let (value, array) = (self.expression(value)?, self.expression(right)?);
+        if value.data_type.oid == oid::LTREE {
+            return self.quantified_operator(&symbol, value, array, quantifier);
+        }
         let array = match array.data_type.oid {
             oid::UNKNOWN => {
                 let texts = DataType::plain(array_of(oid::TEXT).unwrap_or(oid::ANYARRAY));
@@ -448,8 +494,7 @@ impl Binder<'_> {
             _ => array,
         };
         let name = if quantifier == Quantifier::Any { "any_matches" } else { "all_match" };
-        let operator =
-            Typed::new(Expr::Constant(sql_types::value::datum::Datum::text(symbol)), oid::TEXT);
+        let operator = Typed::new(Expr::Constant(Datum::text(symbol)), oid::TEXT);
         self.call(name, vec![operator, value, array])
     }
 

@@ -113,7 +113,7 @@ select current_database() as table_catalog, n.nspname as table_schema, c.relname
   a.attname as column_name, a.attnum::int4 as ordinal_position,
   case when a.attgenerated = '' then pg_get_expr(d.adbin, d.adrelid) end as column_default,
   case when a.attnotnull then 'NO' else 'YES' end as is_nullable,
-  case when b.typcategory = 'A' then 'ARRAY' when b.typtype in ('e', 'd') then 'USER-DEFINED'
+  case when b.typcategory = 'A' then 'ARRAY' when b.typnamespace <> 11 then 'USER-DEFINED'
     else format_type(b.oid, null) end as data_type,
   case when b.oid in (1042, 1043) and greatest(a.atttypmod, t.typtypmod) > 0 then greatest(a.atttypmod, t.typtypmod) - 4
     when b.oid in (1560, 1562) and greatest(a.atttypmod, t.typtypmod) > 0 then greatest(a.atttypmod, t.typtypmod) end as character_maximum_length,
@@ -204,7 +204,7 @@ select current_database() as sequence_catalog, schemaname as sequence_schema, se
 from pg_sequences
 -- information_schema.domains
 select current_database() as domain_catalog, n.nspname as domain_schema, t.typname as domain_name,
-  case when b.typcategory = 'A' then 'ARRAY' when b.typtype in ('e', 'd') then 'USER-DEFINED'
+  case when b.typcategory = 'A' then 'ARRAY' when b.typnamespace <> 11 then 'USER-DEFINED'
     else format_type(b.oid, null) end as data_type,
   t.typdefault as domain_default, current_database() as udt_catalog, nb.nspname as udt_schema,
   b.typname as udt_name

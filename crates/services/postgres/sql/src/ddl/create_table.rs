@@ -200,7 +200,7 @@ pub(super) fn refuse_unstorable(
         return refuse(state::INVALID_TABLE_DEFINITION, message);
     }
     if relation_of_rows(element_of(data_type.oid).unwrap_or(data_type.oid)).is_some() {
-        return super::user_types::require_level(context, "a column of a composite type");
+        return super::require_level_6(context, "a column of a composite type");
     }
     Ok(())
 }

@@ -366,6 +366,11 @@ impl<'a> Writer<'a> {
             parts.reverse();
             return (format!("({})", parts.join(&format!(" {operator} "))), Some(DataType::BOOL));
         }
+        // `<@ ANY` has an array behind it, which keeps its parentheses.
+        if matches!(operator, BinaryOperator::Custom(symbol) if symbol.contains(' ')) {
+            let (value, array) = (self.operand(left, BARE).0, self.shown(right, BARE).0);
+            return (format!("({value} {operator} ({array}))"), Some(DataType::BOOL));
+        }
         self.beside(left, self.operand(left, BARE), operator, right)
     }
 

@@ -30,7 +30,7 @@ pub(super) fn create(context: &mut Context, create: &CreateExtension) -> Result<
                 .into());
         };
         if ["btree_gist", "ltree", "vector"].contains(&known.name) {
-            user_types::require_level(context, &format!("extension \"{name}\""))?;
+            super::require_level_6(context, &format!("extension \"{name}\""))?;
         }
         let schema = match &create.schema {
             Some(schema) => {

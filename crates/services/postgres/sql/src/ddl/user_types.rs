@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::relation_of_rows;
-use sqlparser::ast::{AlterType, AlterTypeOperation, ObjectName};
+use sqlparser::ast::{AlterType, AlterTypeOperation, Ident, ObjectName};
 
 pub(super) use self::attributes::alter_composite;
 pub(super) use self::ranges::create_range;
@@ -19,32 +19,17 @@ pub(crate) use self::stored_values::follow_type_changes;
 pub(super) use self::stored_values::stored_columns;
 pub(super) use self::users::{drop_users, drop_users_of_rows, drop_users_of_schema};
 use super::domains::refuse_if_taken;
-use super::{dependents, renames};
-use crate::catalog::{Domain, Relation, RelationKind};
+use super::{dependents, renames, target};
+use crate::catalog::{Catalog, Domain, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
-/// Members below this feature level know neither vectors, `ltree`, geometric types and users'
-/// ranges, nor stored values of composite types.
-const TYPES_LEVEL: u32 = 6;
-
-pub(super) fn require_level(context: &mut Context, what: &str) -> Result<()> {
-    if context.transaction()?.feature_level() >= TYPES_LEVEL {
-        return Ok(());
-    }
-    let message = format!("{what} needs feature level {TYPES_LEVEL}");
-    Err(Error::new(state::FEATURE_NOT_SUPPORTED, message)
-        .hint("Finish the upgrade of the cluster first.")
-        .into())
-}
-
 /// ALTER TYPE … RENAME TO of a composite type, range or domain. Returns whether it was that.
 pub(super) fn rename(context: &mut Context, alter: &AlterType) -> Result<bool> {
     let AlterTypeOperation::Rename(rename) = &alter.operation else { return Ok(false) };
-    let (known, parts) = (context.catalog()?, parts(&alter.name));
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let kind = known.find_type(&parts, &context.settings.search_path).unwrap_or(0);
+    let known = context.catalog()?;
+    let kind = find(context, &known, &alter.name)?;
     let relation = relation_of_rows(kind).and_then(|oid| known.relation(oid));
     let (domain, name) = (known.domains.get(&kind), folded(&rename.new_name));
     if relation.is_none() && domain.is_none() {
@@ -78,15 +63,8 @@ pub(super) fn comment(
     name: &ObjectName,
     comment: Option<String>,
 ) -> Result<()> {
-    let parts = parts(name);
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     context.change_catalog(|context, catalog| {
-        let Some(kind) = catalog.find_type(&parts, &context.settings.search_path) else {
-            return refuse(
-                state::UNDEFINED_OBJECT,
-                format!("type \"{}\" does not exist", parts.join(".")),
-            );
-        };
+        let kind = find(context, catalog, name)?;
         let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid));
         if let Some(composite) = relation.filter(|one| one.kind == RelationKind::Composite) {
             catalog.put_relation(Relation { comment, ..Relation::clone(composite) });
@@ -98,5 +76,36 @@ pub(super) fn comment(
             return Err(Error::unsupported("A comment on this type").into());
         }
         Ok(())
+    })
+}
+
+/// ALTER TYPE … SET SCHEMA.
+pub(super) fn set_schema(context: &mut Context, name: &ObjectName, schema: &Ident) -> Result<()> {
+    context.change_catalog(|context, catalog| {
+        let kind = find(context, catalog, name)?;
+        let own = Ident::with_quote('"', parts(name).pop().unwrap_or_default());
+        let (schema, name) = target(catalog, context, &vec![schema.clone(), own].into())?;
+        if catalog.find_type(&[catalog.schema_name(schema), &name], &[]) != Some(kind) {
+            refuse_if_taken(catalog, schema, &name)?;
+        }
+        let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid));
+        if let Some(composite) = relation.filter(|one| one.kind == RelationKind::Composite) {
+            catalog.put_relation(Relation { schema, ..Relation::clone(composite) });
+        } else if let Some(entry) = catalog.enums.get_mut(&kind) {
+            Arc::make_mut(entry).schema = schema;
+        } else if let Some(entry) = catalog.domains.get_mut(&kind) {
+            Arc::make_mut(entry).schema = schema;
+        } else {
+            return refuse(state::WRONG_OBJECT_TYPE, format!("type {name} cannot be moved"));
+        }
+        renames::follow(context, catalog)
+    })
+}
+
+fn find(context: &Context, catalog: &Catalog, name: &ObjectName) -> Result<u32, Error> {
+    let parts = parts(name);
+    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    catalog.find_type(&parts, &context.settings.search_path).ok_or_else(|| {
+        Error::new(state::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", parts.join(".")))
     })
 }

@@ -189,7 +189,7 @@ pub(crate) fn compare(comparison: Comparison, left: &Datum, right: &Datum) -> Da
     Datum::Bool(comparison.holds(left.cmp(right)))
 }
 
-pub(super) fn quantify(quantifier: Quantifier, mut results: impl Iterator<Item = Datum>) -> Datum {
+pub(crate) fn quantify(quantifier: Quantifier, mut results: impl Iterator<Item = Datum>) -> Datum {
     let decides = quantifier == Quantifier::Any;
     let mut open = false;
     let decided = results.any(|result| {

@@ -74,7 +74,8 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
 
 /// `ALTER TABLE t SET SCHEMA s` and the like.
 fn parse_move(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
-    const KINDS: [(&[&str], &str); 4] = [
+    const KINDS: [(&[&str], &str); 5] = [
+        (&["alter", "type"], "ALTER TYPE"),
         (&["alter", "table"], "ALTER TABLE"),
         (&["alter", "view"], "ALTER VIEW"),
         (&["alter", "materialized", "view"], "ALTER MATERIALIZED VIEW"),

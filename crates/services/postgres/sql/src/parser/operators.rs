@@ -1,5 +1,6 @@
 //! Operators of extensions that `sqlparser` splits into several tokens, or binds too loosely.
 
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::spelling::words_at;
@@ -15,6 +16,7 @@ pub(super) fn join(tokens: &mut Vec<TokenWithSpan>) {
             tokens[at].token = Token::CustomBinaryOperator("@".to_owned());
         }
     }
+    join_quantifiers(tokens);
     if !(0..tokens.len()).any(|at| operator_at(&tokens[at..]).is_some()) {
         return;
     }
@@ -44,4 +46,30 @@ fn operator_at(tokens: &[TokenWithSpan]) -> Option<(&'static str, usize)> {
     }
     let text: String = parts.iter().map(|part| part.token.to_string()).collect();
     Some((OPERATORS.into_iter().find(|operator| *operator == text)?, count))
+}
+
+/// `sqlparser` reads ANY and ALL only behind comparisons and pattern matching. Behind other
+/// operators, they become a part of the operator: `<@ ANY`.
+fn join_quantifiers(tokens: &mut Vec<TokenWithSpan>) {
+    tokens.dedup_by(|next, operator| {
+        use Token::{
+            ArrowAt, AtArrow, AtAt, AtQuestion, CaretAt, CustomBinaryOperator, Mod, Overlap,
+            Question, ShiftLeft, ShiftRight,
+        };
+        let quantifier = match &next.token {
+            Token::Word(word) if matches!(word.keyword, Keyword::ANY | Keyword::SOME) => "ANY",
+            Token::Word(word) if word.keyword == Keyword::ALL => "ALL",
+            _ => return false,
+        };
+        let joins = matches!(operator.token, CustomBinaryOperator(_))
+            || [
+                ArrowAt, AtArrow, AtAt, AtQuestion, CaretAt, Mod, Overlap, Question, ShiftLeft,
+                ShiftRight,
+            ]
+            .contains(&operator.token);
+        if joins {
+            operator.token = CustomBinaryOperator(format!("{} {quantifier}", operator.token));
+        }
+        joins
+    });
 }

@@ -63,6 +63,9 @@ pub(super) fn name_parts(tokens: &mut Vec<TokenWithSpan>) {
 /// The columns from here to the end of the list. `end` stands behind a part, if no comma does.
 fn name_parts_of_list(tokens: &mut Vec<TokenWithSpan>, mut at: usize, end: &Token) {
     loop {
+        if *end == Token::Eq && tokens.get(at).is_some_and(|token| token.token == Token::LParen) {
+            name_parts_of_list(tokens, at + 1, &Token::RParen);
+        }
         let close = subscripts_end(tokens, at + 1);
         let is_part = close > at + 1
             && matches!(tokens[at].token, Token::Word(_))

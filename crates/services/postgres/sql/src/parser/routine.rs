@@ -143,7 +143,7 @@ pub(crate) enum Commented {
 #[derive(Debug)]
 pub(crate) enum AttributeChange {
     Add(Ident, DataType),
-    Drop(Ident),
+    Drop { name: Ident, if_exists: bool },
     Alter(Ident, DataType),
     Rename(Ident, Ident),
 }
@@ -192,12 +192,13 @@ fn parse_attributes(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
             let Some(verb) = verb else {
                 return parser.expected("ATTRIBUTE", parser.peek_token());
             };
+            let if_exists = verb == "drop" && take_words(parser, &["if", "exists"]);
             let name = parser.parse_identifier()?;
             let _ = take_words(parser, &["set", "data"]);
             let _ = verb == "alter" && take_words(parser, &["type"]);
             let change = match verb {
                 "add" => AttributeChange::Add(name, parser.parse_data_type()?),
-                "drop" => AttributeChange::Drop(name),
+                "drop" => AttributeChange::Drop { name, if_exists },
                 "rename" => {
                     expect_words(parser, &["to"])?;
                     AttributeChange::Rename(name, parser.parse_identifier()?)

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
+use sql_types::vector::is_vector;
 
 use super::costs::Goal;
 use super::{Planned, Planner};
@@ -40,9 +41,12 @@ impl Planner<'_> {
                 planned.estimate.total * if subquery.correlated { runs } else { 1.0 };
             subquery.plan = planned.node;
         } else if let Expr::Quantified { array, .. } = expr
-            && is_computed_list(array)
+            && may_be_long(array)
+            && is_same_in_run(array)
         {
             **array = self.computed_once((**array).clone());
+        } else if makes_vector(expr) && is_same_in_run(expr) {
+            *expr = self.computed_once(expr.clone());
         } else if let Some(value) = self.folded(expr)? {
             *expr = Expr::Constant(value);
         }
@@ -100,15 +104,22 @@ impl Planner<'_> {
     }
 }
 
-/// Whether an array may take long to compute, and is the same throughout a run.
-fn is_computed_list(array: &Expr) -> bool {
+fn makes_vector(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { to, .. } => is_vector(to.oid),
+        Expr::Call(call) => is_vector(call.signature.result.oid) && !expr.returns_set(),
+        _ => false,
+    }
+}
+
+fn is_same_in_run(value: &Expr) -> bool {
     let varies = |part: &Expr, _| match part {
         Expr::Column(_) | Expr::Outer { .. } | Expr::Program(_) => true,
         Expr::Subquery(subquery) => subquery.correlated,
         Expr::Call(call) => !call.function.is_immutable(),
         _ => false,
     };
-    may_be_long(array) && !array.contains(varies)
+    !value.contains(varies)
 }
 
 fn may_be_long(array: &Expr) -> bool {

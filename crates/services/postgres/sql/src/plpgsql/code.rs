@@ -72,8 +72,8 @@ impl Sql {
 #[derive(Debug)]
 pub(super) enum Target {
     Variable(usize),
-    /// A field of a record.
-    Field(usize, String),
+    /// A field of a record, or a field of that field, and so on.
+    Field(usize, Vec<String>),
     /// An element of an array.
     Element(usize, Vec<Sql>),
 }

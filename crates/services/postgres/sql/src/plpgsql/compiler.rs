@@ -635,13 +635,16 @@ impl Compiler<'_> {
         }
         let found = self.names.iter().rev().find_map(|known| match &names[..] {
             [only] if *known.name == **only => Some((known.slot, None)),
-            [first, field] if *known.name == **first => Some((known.slot, Some(field.clone()))),
+            [first, field] if *known.name == **first => {
+                Some((known.slot, Some(vec![field.clone()])))
+            }
             [block, name] if *known.block == **block && *known.name == **name => {
                 Some((known.slot, None))
             }
             [block, name, field] if *known.block == **block && *known.name == **name => {
-                Some((known.slot, Some(field.clone())))
+                Some((known.slot, Some(vec![field.clone()])))
             }
+            [first, path @ ..] if *known.name == **first => Some((known.slot, Some(path.to_vec()))),
             _ => None,
         });
         let message = format!("\"{}\" is not a known variable", names.join("."));

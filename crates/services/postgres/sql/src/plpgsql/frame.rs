@@ -176,25 +176,33 @@ impl Frame {
     fn assign_field(
         &mut self,
         slot: usize,
-        field: &str,
+        path: &[String],
         value: Datum,
         from: DataType,
         context: &mut Context,
     ) -> Result<()> {
         let fields = self.fields_of(slot, context)?;
-        let Some(position) = fields.iter().position(|(known, _)| known == field) else {
-            let name = &self.program.slots[slot].name;
-            let message = format!("record \"{name}\" has no field \"{field}\"");
-            return refuse(state::UNDEFINED_COLUMN, message);
-        };
-        let value = convert(value, from, fields[position].1, context)?;
-        let mut values = match &self.values[slot] {
-            Datum::Record(record) => record.values.clone(),
-            _ => Vec::new(),
-        };
-        values.resize(fields.len(), Datum::Null);
-        values[position] = value;
-        self.put(slot, Datum::Record(Arc::new(Record { fields, values })));
+        let mut whole = self.values[slot].clone();
+        let (mut part, mut kind, mut fields) = (&mut whole, from, fields);
+        for field in path {
+            let Some(position) = fields.iter().position(|(known, _)| known == field) else {
+                let name = &self.program.slots[slot].name;
+                let message = format!("record \"{name}\" has no field \"{field}\"");
+                return refuse(state::UNDEFINED_COLUMN, message);
+            };
+            let mut values = match &*part {
+                Datum::Record(record) => record.values.clone(),
+                _ => Vec::new(),
+            };
+            values.resize(fields.len(), Datum::Null);
+            kind = fields[position].1;
+            *part = Datum::Record(Arc::new(Record { fields, values }));
+            let Datum::Record(record) = part else { unreachable!("it was just assigned") };
+            part = &mut Arc::make_mut(record).values[position];
+            fields = context.known_catalog.row_fields(kind.oid).unwrap_or_default();
+        }
+        *part = convert(value, from, kind, context)?;
+        self.put(slot, whole);
         Ok(())
     }
 

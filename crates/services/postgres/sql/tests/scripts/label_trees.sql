@@ -22,3 +22,7 @@ create index on lists using gin (paths);
 insert into lists values ('{a.b,c}');
 select paths ?@> 'c.d' a, paths ?<@ 'a' b, paths ?~ '*.b' c, paths ?@ 'x' d, paths ~ 'c' e from lists where paths @> 'a.b.c'::ltree;
 select array['a', null]::ltree[] ~ 'a';
+select path from topics where path <@ any ('{Top.Art,0}') and path ~ all (array['*', '!0.*']::lquery[]) order by 1;
+select 'a'::ltree @> any ('{b,NULL}') a, null::ltree <@ all ('{}') b, inet '10.1.1.1' <<= some ('{10.0.0.0/8}') c, '[1]'::jsonb @> all (array['1', '2']::jsonb[]) d;
+create table branches (path ltree check (path <@ any ('{a,b}')));
+insert into branches values ('a.x'), ('c');

@@ -140,3 +140,20 @@ fn what_earlier_releases_accepted_keeps_its_meaning() {
     works(&mut client, "update t set t.v = 2");
     run(&mut client, "select * from t", "p|v\nnorth|2");
 }
+
+/// Trap: drivers send a vector as a text or an array, and the query casts it.
+#[test]
+fn the_vector_of_a_search_is_converted_once() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    works(&mut client, "create extension vector; create table t (v vector)");
+    works(&mut client, "insert into t select array[g] from generate_series(1, 50) g");
+    let plan =
+        client.query("explain select v from t order by v <-> '[7]'::text::vector limit 1", "");
+    assert!(plan.contains("InitPlan"), "{plan}");
+}
+
+#[test]
+fn a_query_cannot_call_internal_functions() {
+    fails(&client().query("select \"with field\"(1, 2, 0)", ""), "42883");
+}

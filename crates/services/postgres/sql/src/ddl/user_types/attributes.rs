@@ -12,7 +12,7 @@ use crate::catalog::stored_text::tokens_of;
 use crate::catalog::{Catalog, Column, Relation, RelationKind};
 use crate::context::Context;
 use crate::ddl::objects::attribute;
-use crate::ddl::{dependents, find_table};
+use crate::ddl::{dependents, find_table, skipping};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 use crate::parser::routine::AttributeChange;
@@ -38,7 +38,14 @@ pub(in crate::ddl) fn alter_composite(
                 refuse_if_taken(&after, &folded(name))?;
                 after.columns.push(attribute(context, name, kind)?);
             }
-            AttributeChange::Drop(name) => {
+            AttributeChange::Drop { name, if_exists: true }
+                if after.column_named(&folded(name)).is_none() =>
+            {
+                let (name, of) = (folded(name), &after.name);
+                let message = format!("column \"{name}\" of relation \"{of}\" does not exist");
+                skipping(context, state::SUCCESS, message + ", skipping");
+            }
+            AttributeChange::Drop { name, .. } => {
                 let place = column_of(&after, &folded(name))?;
                 after.columns[place].dropped = true;
             }
@@ -79,7 +86,7 @@ fn refuse_if_used(catalog: &Catalog, relation: &Relation, change: &AttributeChan
     };
     let users = dependents::find(catalog, |text| match change {
         AttributeChange::Add(..) => builds(text),
-        AttributeChange::Drop(name) => builds(text) || selects(text, &folded(name)),
+        AttributeChange::Drop { name, .. } => builds(text) || selects(text, &folded(name)),
         AttributeChange::Rename(name, _) => selects(text, &folded(name)),
         AttributeChange::Alter(..) => false,
     });

@@ -16,7 +16,7 @@ use crate::bind::Binder;
 use crate::catalog::Domain;
 use crate::context::Context;
 use crate::ddl::domains::refuse_if_taken;
-use crate::ddl::target;
+use crate::ddl::{require_level_6, target};
 use crate::names::parts;
 use crate::outcome::{Result, refuse};
 
@@ -25,7 +25,7 @@ pub(in crate::ddl) fn create_range(
     name: &ObjectName,
     options: &[RangeOption],
 ) -> Result<()> {
-    super::require_level(context, "a range type")?;
+    require_level_6(context, "a range type")?;
     let (mut bound, mut multirange_name) = (None, None);
     for option in options {
         match option {

@@ -13,20 +13,20 @@ use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{element_of, relation_of_rows};
 use sql_types::value::range::{bound_type, range_of};
 
-use super::{TYPES_LEVEL, require_level};
 use crate::catalog::extensions::of_type;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::ddl::partition_rules::is_in_key;
 use crate::ddl::rebuild::{self, Work};
+use crate::ddl::{has_level_6, require_level_6};
 use crate::functions::reshape::reshaped;
 use crate::outcome::{Result, refuse};
 
 /// Must follow each change of the catalog.
 pub(crate) fn follow_type_changes(context: &mut Context, before: &Catalog) -> Result<()> {
     let after = context.known_catalog.clone();
-    if context.transaction()?.feature_level() < TYPES_LEVEL && has_new_type(&after) {
-        return require_level(context, "a geometric, vector or ltree type");
+    if !has_level_6(context)? && has_new_type(&after) {
+        return require_level_6(context, "a geometric, vector or ltree type");
     }
     for table in after.relations.values().filter(|table| table.has_rows()) {
         let mut work = Work { rewrite: true, ..Work::default() };
