@@ -68,21 +68,7 @@ impl Connection {
             Ok(session) => session,
             Err(error) => return Err(self.dismiss(error.code, &error.message).await),
         };
-        let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
-        session.set_accounts(Arc::new(NodeAccounts(self.node.clone())));
-        let memory = Arc::clone(self.node.memory());
-        let most = memory.most() / SESSION_PART;
-        let written = Share::new(self.shared.written(&memory));
-        session.set_memory(Account::new(memory, most), written);
-        session.set_catalogs(Arc::clone(&self.shared.catalogs));
-        session.set_scratch(Arc::new(NodeScratch(self.node.clone())));
-        let (shared, user) = (Arc::clone(&self.shared), login.user.clone());
-        self.user.clone_from(&user);
-        self.show_login(&user, &session);
-        let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
-        let outside = OutsideTables { node, caller, shared, user, session: number, inbox };
-        session.set_outside(Arc::new(outside));
-        self.registration.attach(session.interrupter());
+        self.attach(&mut session, login.user);
         let Answered { session, result } =
             runner.connect(self, Box::new(session), now_micros()).await?;
         if let Err(error) = result {
@@ -97,6 +83,25 @@ impl Connection {
         backend::put_ready(&mut self.out, TransactionStatus::Idle);
         self.flush().await?;
         Ok(session)
+    }
+
+    /// Gives a new session the node's accounts, memory, files and views.
+    fn attach(&mut self, session: &mut Session, user: String) {
+        let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
+        session.set_accounts(Arc::new(NodeAccounts(self.node.clone())));
+        let memory = Arc::clone(self.node.memory());
+        let most = memory.most() / SESSION_PART;
+        let written = Share::new(self.shared.written(&memory));
+        session.set_memory(Account::new(memory, most), written);
+        session.set_catalogs(Arc::clone(&self.shared.catalogs));
+        session.set_scratch(Arc::new(NodeScratch(self.node.clone())));
+        let shared = Arc::clone(&self.shared);
+        self.user.clone_from(&user);
+        self.show_login(&user, session);
+        let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
+        let outside = OutsideTables { node, caller, shared, user, session: number, inbox };
+        session.set_outside(Arc::new(outside));
+        self.registration.attach(session.interrupter());
     }
 
     /// Gives the session a process id that no other one of the cluster has.

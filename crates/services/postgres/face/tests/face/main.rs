@@ -8,6 +8,7 @@ mod messages;
 mod neighbours;
 mod notifications;
 mod outbox;
+mod roles;
 mod sessions;
 mod shards;
 mod stops;

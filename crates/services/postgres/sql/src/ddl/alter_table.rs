@@ -243,6 +243,18 @@ pub(super) fn operate(
             triggers::switch_references(context, catalog, &mut table.relation, name, true)
         }
         AlterTableOperation::ValidateConstraint { name } => validate(table, &folded(name)),
+        other => set_property(context, catalog, table, other),
+    }
+}
+
+/// The operations that change neither columns nor constraints.
+fn set_property(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Table,
+    operation: &AlterTableOperation,
+) -> Result<()> {
+    match operation {
         AlterTableOperation::OwnerTo { new_owner } => {
             access::set_table_owner(context, catalog, &mut table.relation, new_owner)
         }

@@ -303,13 +303,14 @@ fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]
             RoutineOption::Rows(rows) => routine.rows = Some(*rows),
             RoutineOption::ResetAll => routine.settings.clear(),
             RoutineOption::SetFromCurrent(name) => {
-                let Some(value) = context.settings.get(name) else {
+                let Some(value) = context.settings.get(name).map(str::to_owned) else {
                     let message = format!("unrecognized configuration parameter \"{name}\"");
                     return refuse(state::UNDEFINED_OBJECT, message);
                 };
-                context.settings.clone().set(name, value)?;
+                context.settings.clone().set(name, &value)?;
+                context.check_setting(name, &value)?;
                 routine.settings.retain(|(known, _)| known != name);
-                routine.settings.push((name.clone(), value.to_owned()));
+                routine.settings.push((name.clone(), value));
             }
             RoutineOption::Set(name, value) => {
                 routine.settings.retain(|(known, _)| known != name);

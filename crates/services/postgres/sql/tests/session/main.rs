@@ -20,6 +20,7 @@ mod online_ddl;
 mod other_changes;
 mod plans;
 mod programs;
+mod roles;
 mod row_locks;
 mod rows_read;
 mod scripts;

@@ -1,0 +1,76 @@
+//! SQL roles on the cluster's users.
+
+use crate::client::{Client, Server};
+use crate::logins::{guard, log_in};
+
+const DENIED: [&str; 1] = ["error 42501"];
+
+fn open(server: &Server, user: &str) -> Client {
+    log_in(server, user, "postgres", user).expect("its password is its name")
+}
+
+fn run(client: &mut Client, statements: &str) {
+    let answers = client.query(statements);
+    assert!(!answers.iter().any(|answer| answer.starts_with("error")), "{statements}: {answers:?}");
+}
+
+#[test]
+fn a_user_from_sql_logs_in_until_it_is_dropped() {
+    let server = Server::start();
+    guard(&server, &[]);
+    let mut root = open(&server, "root");
+    let error = |password| log_in(&server, "ann", "postgres", password).err();
+    run(&mut root, "begin; create user ann password 'ann'; rollback");
+    assert_eq!(error("ann").as_deref(), Some("28P01"));
+
+    run(&mut root, "create user ann password 'ann'; create table t (a int)");
+    let (mut ann, mut other) = (open(&server, "ann"), open(&server, "ann"));
+    assert_eq!(ann.query("table t"), DENIED);
+    run(&mut root, "grant select on t to ann");
+    run(&mut ann, "table t");
+    assert_eq!(ann.query("select quorate.put('key', 'value')"), DENIED);
+
+    run(&mut ann, "alter user ann password 'new'");
+    run(&mut ann, "table t");
+    assert_eq!(other.query("table t"), DENIED);
+    assert_eq!([error("ann").as_deref(), error("new").as_deref()], [Some("28P01"), None]);
+
+    run(&mut root, "drop owned by ann; drop user ann");
+    assert_eq!(error("new").as_deref(), Some("28P01"));
+}
+
+#[test]
+fn a_superuser_of_sql_cannot_take_over_a_user_with_cluster_roles() {
+    let server = Server::start();
+    guard(&server, &[("bob", "topic:orders")]);
+    run(&mut open(&server, "root"), "create user ann superuser password 'ann'");
+    let mut ann = open(&server, "ann");
+    for statement in [
+        "alter user bob password 'mine'",
+        "alter user root password 'mine'",
+        "alter user bob rename to mine",
+        "drop user bob",
+        "set role root; alter user bob password 'mine'",
+    ] {
+        assert_eq!(ann.query(statement).pop().as_deref(), Some(DENIED[0]), "{statement}");
+    }
+}
+
+#[test]
+fn a_cluster_permission_changes_any_table_but_obeys_policies() {
+    let server = Server::start();
+    guard(&server, &[("ann", "database:postgres")]);
+    let (mut root, mut ann) = (open(&server, "root"), open(&server, "ann"));
+    run(&mut root, "create table t (a int); insert into t values (1), (2)");
+    run(&mut ann, "alter table t add b int; create index on t (b); update t set b = a");
+    run(&mut root, "alter table t enable row level security; create policy p on t using (a = 1)");
+    assert_eq!(ann.query("table t"), ["1|1", "SELECT 1"]);
+    for statement in [
+        "alter table t disable row level security",
+        "alter table t owner to ann",
+        "create policy mine on t using (true)",
+        "insert into t values (3)",
+    ] {
+        assert_eq!(ann.query(statement), DENIED, "{statement}");
+    }
+}
