@@ -30,6 +30,8 @@ create view of_app as select id, name from app.items
 create materialized view counted as select count(*) from notes
 create type mood as enum ('sad', 'glad')
 create domain small as int check (value < 10)
+create type pair as (a int, b int)
+create type span as range (subtype = int)
 create function count_notes() returns bigint language sql stable as 'select count(*) from notes'
 create function all_notes() returns setof notes language sql stable as 'select * from notes'
 create function notes_of_owner() returns setof notes language sql stable security definer as 'select * from notes'

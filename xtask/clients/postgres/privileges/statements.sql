@@ -135,6 +135,14 @@ alter sequence numbers increment 2
 alter function count_notes() security definer
 alter function count_notes() owner to team
 alter type mood add value 'made'
+alter type mood set schema app
+alter type span rename to made
+alter type pair add attribute made int
+alter type pair set schema app
+create type made as range (subtype = int)
+drop type span cascade
+comment on type pair is 'made'
+alter table staff no inherit people
 alter domain small set not null
 alter schema app owner to team
 comment on column notes.id is 'made'

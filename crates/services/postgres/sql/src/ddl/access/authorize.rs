@@ -99,6 +99,7 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
         | Utility::DropMissing { .. }
         | Utility::CommentConstraint { .. }
         | Utility::Unsupported(_) => return Ok(()),
+        Utility::SetSchema { tag: "ALTER TYPE", name, .. } => (Lookup::Type, name),
         Utility::AlterSequence { name, .. } | Utility::SetSchema { name, .. } => {
             (Lookup::Relation, name)
         }
