@@ -62,6 +62,8 @@ pub(super) struct CheckedKey {
 pub(super) struct KeyCheck {
     pub(super) key: Arc<CheckedKey>,
     group: Bytes,
+    /// The entry without the place of its row, which may be another one in each attempt.
+    keys: Bytes,
     entry: Bytes,
 }
 
@@ -163,7 +165,7 @@ impl CheckedKey {
         }
         entry.extend_from_slice(place);
         let entry = Bytes::from(entry);
-        Ok(Some(KeyCheck { key: self.clone(), group: entry.slice(..group_bytes), entry }))
+        Ok(Some(KeyCheck::new(self, entry.slice(..group_bytes), entry, place)))
     }
 
     fn member(
@@ -183,6 +185,11 @@ impl CheckedKey {
 }
 
 impl KeyCheck {
+    fn new(key: &Arc<CheckedKey>, group: Bytes, entry: Bytes, place: &[u8]) -> Self {
+        let keys = entry.slice(..entry.len().saturating_sub(place.len()));
+        Self { key: key.clone(), group, keys, entry }
+    }
+
     pub(super) fn run(&self, check: Check, context: &mut Context) -> Result<()> {
         let (key, catalog) = (&self.key, context.catalog()?);
         let Some(table) = catalog.relation(key.table) else { return Ok(()) };
@@ -192,7 +199,9 @@ impl KeyCheck {
         let Some(place) = context.get(&self.entry, Check::Never)? else {
             // The row may have stood between two that overlap when those were checked.
             return match self.neighbour(Direction::Ascending, check, context)? {
-                Some((entry, _)) => Self { entry, ..self.clone() }.run(check, context),
+                Some((entry, place)) => {
+                    Self::new(key, self.group.clone(), entry, &place).run(check, context)
+                }
                 None => Ok(()),
             };
         };
@@ -239,7 +248,7 @@ impl KeyCheck {
         }
     }
 
-    /// The next entry, if a range sorts the group.
+    /// The next entry, if a range sorts the group. Those with the same range count as later ones.
     fn neighbour(
         &self,
         direction: Direction,
@@ -250,11 +259,12 @@ impl KeyCheck {
             return Ok(None);
         }
         let group = Span::prefix(&self.group);
-        let span = match direction {
-            Direction::Ascending => Span { start: Span::key(&self.entry).end, ..group },
-            Direction::Descending => Span { end: self.entry.clone(), ..group },
+        let (span, limit) = match direction {
+            Direction::Ascending => (Span { start: self.keys.clone(), ..group }, 2),
+            Direction::Descending => (Span { end: self.keys.clone(), ..group }, 1),
         };
-        Ok(context.scan(&span, direction, 1, check)?.pop())
+        let entries = context.scan(&span, direction, limit, check)?;
+        Ok(entries.into_iter().find(|(entry, _)| *entry != self.entry))
     }
 }
 
@@ -327,11 +337,12 @@ impl Queued for KeyCheck {
 
     fn encode(&self, out: &mut Vec<u8>) {
         self.group.encode(out);
+        self.keys.encode(out);
         self.entry.encode(out);
     }
 
     fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
-        let (group, entry) = (self.group.decode(bytes)?, self.entry.decode(bytes)?);
-        Ok(Self { key: self.key.clone(), group, entry })
+        let (group, keys) = (self.group.decode(bytes)?, self.keys.decode(bytes)?);
+        Ok(Self { key: self.key.clone(), group, keys, entry: self.entry.decode(bytes)? })
     }
 }
