@@ -49,7 +49,7 @@ use self::place::Place;
 pub(crate) use self::program_call::is_own_function;
 use self::row_locks::Keys;
 use self::scope::{CommonTableName, Scope};
-pub(crate) use self::target::{is_writable, refuse_wrong_check};
+pub(crate) use self::target::{accepts_write, is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 use self::view_names::ViewNames;
 pub(crate) use self::view_names::{

@@ -14,6 +14,7 @@ mod hash;
 mod information;
 mod notify;
 mod privileges;
+mod properties;
 pub(crate) mod quantified;
 pub(crate) mod reshape;
 mod search;
@@ -103,6 +104,7 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
         definition::FUNCTIONS,
         size::FUNCTIONS,
         tools::FUNCTIONS,
+        properties::FUNCTIONS,
         enums::FUNCTIONS,
         sequence::FUNCTIONS,
         privileges::FUNCTIONS,
@@ -150,6 +152,7 @@ fn lists() -> Vec<&'static [Function]> {
         definition::FUNCTIONS,
         size::FUNCTIONS,
         tools::FUNCTIONS,
+        properties::FUNCTIONS,
         enums::FUNCTIONS,
         hash::FUNCTIONS,
         privileges::FUNCTIONS,

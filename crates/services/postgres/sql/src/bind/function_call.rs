@@ -466,7 +466,7 @@ impl Binder<'_> {
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let resolved = functions::resolve(name, &types);
         // `text(x)` and `int4(x)` are casts.
-        if resolved.is_err()
+        if (resolved.is_err() || types == [DataType::UNKNOWN])
             && let [_] = values[..]
             && let Some(kind) = sql_types::value::data_type::builtin_by_name(name)
         {

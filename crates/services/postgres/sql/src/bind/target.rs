@@ -17,8 +17,9 @@ use super::target_access::TargetAccess;
 use super::writes::column_of;
 use crate::access::PolicyCommand;
 use crate::catalog::{Relation, RelationKind, TriggerEvent};
+use crate::context::Context;
 use crate::names::{self, folded};
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, Command};
 use crate::plan::{Expr, Node};
 use crate::write::TableWriter;
@@ -205,6 +206,38 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
 pub(crate) fn is_writable(view: &Relation) -> bool {
     view.kind == RelationKind::View
         && (!view.triggers.is_empty() || matches!(simple(view), Ok(Ok(_))))
+}
+
+/// Whether a statement of this kind can change the relation, or one column, given the privileges.
+pub(crate) fn accepts_write(
+    context: &mut Context,
+    relation: &Relation,
+    event: TriggerEvent,
+    column: Option<usize>,
+    with_triggers: bool,
+) -> Result<bool> {
+    if relation.kind != RelationKind::View {
+        return Ok(relation.kind == RelationKind::Table);
+    }
+    let action = match event {
+        TriggerEvent::Insert => "insert into",
+        TriggerEvent::Update => "update",
+        _ => "delete from",
+    };
+    let catalog = context.catalog()?;
+    let name = [catalog.schema_name(relation.schema), &relation.name];
+    let name = ObjectName::from(name.map(|part| ast::Ident::with_quote('"', part)).to_vec());
+    let target = match context
+        .describing(|it| Binder::new(it, Vec::new()).target_behind(&name, action))
+    {
+        Err(Fail::Error(error)) if matches!(&error.code.0[..2], "42" | "55") => return Ok(false),
+        target => target?,
+    };
+    let has_column = target.columns.as_ref().is_none_or(|columns| match column {
+        Some(column) => matches!(columns.get(column), Some((_, Some(_)))),
+        None => event == TriggerEvent::Delete || columns.iter().any(|(_, at)| at.is_some()),
+    });
+    Ok(has_column && (with_triggers || !target.table.is_view()))
 }
 
 /// Refuses WITH CHECK OPTION for views that cannot be written to.

@@ -17,6 +17,9 @@ use crate::temporary;
 /// Always exists, and is not in the list.
 pub(crate) const DEFAULT_DATABASE: u32 = 5;
 const DEFAULT_NAME: &str = "postgres";
+/// `template1`, to which installers connect to create roles and databases. It stays empty, and is
+/// not listed.
+pub(crate) const TEMPLATE_DATABASE: u32 = 1;
 
 /// The number under which this list lies, in the place of a catalog.
 const SHARED: u32 = 0;
@@ -137,7 +140,7 @@ impl Databases {
 
 /// Permissions and budgets go by the name that a session has opened, so it must not outlive that.
 pub(crate) fn refuse_if_renamed(transaction: &mut Transaction, oid: u32, name: &str) -> Result<()> {
-    if oid == DEFAULT_DATABASE
+    if matches!(oid, DEFAULT_DATABASE | TEMPLATE_DATABASE)
         || Databases::load(transaction, Check::Never)?.named(name) == Some(oid)
     {
         return Ok(());

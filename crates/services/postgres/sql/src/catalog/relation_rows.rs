@@ -28,7 +28,7 @@ pub(crate) use self::wanted::{Wanted, key_columns};
 use super::databases::{Databases, InitialSettings};
 use super::index_methods;
 use super::system::{self, SystemRelation};
-use super::{Catalog, Relation, RelationKind};
+use super::{Catalog, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -233,7 +233,12 @@ fn types(catalog: &Catalog, table: &mut Table) {
             ("typcollation", number(kind.collation)),
         ]);
     }
-    catalog.relations.values().for_each(|relation| row_types(relation, table));
+    for relation in system_relations() {
+        row_types(relation.oid, super::PG_CATALOG, &relation.name, table);
+    }
+    for relation in catalog.relations.values().filter(|it| it.kind != RelationKind::Sequence) {
+        row_types(relation.oid, relation.schema, &relation.name, table);
+    }
     enum_types(catalog, table);
     domain_types(catalog, table);
 }
@@ -278,7 +283,6 @@ fn enum_types(catalog: &Catalog, table: &mut Table) {
         let shared = [
             ("typnamespace", number(entry.schema)),
             ("typowner", number(OWNER)),
-            ("typowner", number(OWNER)),
             ("typisdefined", Datum::Bool(true)),
             ("typdelim", letter(',')),
             ("typalign", letter('i')),
@@ -317,14 +321,14 @@ fn enum_types(catalog: &Catalog, table: &mut Table) {
 }
 
 /// The type of a relation's rows, and that of arrays of them.
-fn row_types(relation: &Relation, table: &mut Table) {
-    let oid = data_type::row_type(relation.oid);
+fn row_types(relation: u32, schema: u32, name: &str, table: &mut Table) {
+    let oid = data_type::row_type(relation);
     let is_wanted = table.wanted.has("oid", oid) || table.wanted.has("oid", oid + 1);
-    if relation.kind == RelationKind::Sequence || !is_wanted {
+    if !is_wanted {
         return;
     }
     let shared = [
-        ("typnamespace", number(relation.schema)),
+        ("typnamespace", number(schema)),
         ("typowner", number(OWNER)),
         ("typlen", Datum::Int(-1)),
         ("typisdefined", Datum::Bool(true)),
@@ -336,10 +340,10 @@ fn row_types(relation: &Relation, table: &mut Table) {
     let [input, output, receive, send] = [2290, 2291, 2402, 2403];
     let own = [
         ("oid", number(oid)),
-        ("typname", Datum::text(&relation.name)),
+        ("typname", Datum::text(name)),
         ("typtype", letter('c')),
         ("typcategory", letter('C')),
-        ("typrelid", number(relation.oid)),
+        ("typrelid", number(relation)),
         ("typinput", number(input)),
         ("typoutput", number(output)),
         ("typreceive", number(receive)),
@@ -349,7 +353,7 @@ fn row_types(relation: &Relation, table: &mut Table) {
     table.add(&[&shared[..], &own].concat());
     let array = [
         ("oid", number(oid + 1)),
-        ("typname", Datum::text(format!("_{}", relation.name))),
+        ("typname", Datum::text(format!("_{name}"))),
         ("typtype", letter('b')),
         ("typcategory", letter('A')),
         ("typinput", number(data_type::ARRAY_FUNCTIONS[0])),

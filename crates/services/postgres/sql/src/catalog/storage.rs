@@ -14,7 +14,7 @@ use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
 use transactions::{Check, Direction, Row, RowView, Transaction};
 
-use super::databases::DEFAULT_DATABASE;
+use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
 };
@@ -55,7 +55,7 @@ impl Root {
         let first = Self { next_oid: FIRST_STORAGE, ..Self::default() };
         match stored {
             Some(value) => serde_json::from_slice(&value).map(Some).map_err(damaged),
-            None => Ok((database == DEFAULT_DATABASE).then_some(first)),
+            None => Ok(matches!(database, DEFAULT_DATABASE | TEMPLATE_DATABASE).then_some(first)),
         }
     }
 

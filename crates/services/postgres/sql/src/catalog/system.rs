@@ -173,6 +173,15 @@ impl Catalog {
         Some(format!("{}.{}", quoted(self.schema_name(schema)), quoted(name)))
     }
 
+    /// The name of a type as such. A column of the type `character` would hold only one.
+    pub(crate) fn type_name(&self, kind: u32, search_path: &[String]) -> String {
+        match (kind, element_of(kind)) {
+            (oid::BPCHAR, _) => "character".to_owned(),
+            (_, Some(oid::BPCHAR)) => "character[]".to_owned(),
+            _ => self.shown_type(DataType::plain(kind), search_path),
+        }
+    }
+
     pub(crate) fn shown_type(&self, data_type: DataType, search_path: &[String]) -> String {
         if let Some(entry) = self.enums.get(&data_type.oid) {
             let visible = search_path.iter().any(|name| name == self.schema_name(entry.schema));

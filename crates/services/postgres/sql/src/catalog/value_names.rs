@@ -154,7 +154,7 @@ fn oid_to_name(value: i64, kind: u32, catalog: &Catalog, search_path: &[String])
     }
     match kind {
         oid::REGCLASS => catalog.shown_relation(number, search_path),
-        oid::REGTYPE => Some(catalog.shown_type(DataType::plain(number), search_path)),
+        oid::REGTYPE => Some(catalog.type_name(number, search_path)),
         oid::REGNAMESPACE => catalog.schemas.get(&number).map(|schema| schema.name.clone()),
         oid::REGCONFIG => Configuration::numbered(number).map(|found| found.name().to_owned()),
         oid::REGDICTIONARY => Dictionary::numbered(number).map(Dictionary::name),

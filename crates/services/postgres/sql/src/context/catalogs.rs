@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use transactions::Check;
 
 use super::Context;
-use crate::catalog::databases::{Databases, refuse_if_renamed};
+use crate::catalog::databases::{Databases, TEMPLATE_DATABASE, refuse_if_renamed};
 use crate::catalog::{self, Catalog, Relation};
 use crate::outcome::{Fail, Result};
 use crate::settings::Settings;
@@ -63,7 +63,8 @@ impl Context {
     /// Has the session use the database that its client named.
     pub(crate) fn open_database(&mut self) -> Result<()> {
         let databases = Databases::load(self.transaction()?, Check::Never)?;
-        let found = databases.named(&self.database);
+        let template = (self.database == "template1").then_some(TEMPLATE_DATABASE);
+        let found = databases.named(&self.database).or(template);
         if found.is_none() {
             self.check_knows_databases()?;
         }
@@ -86,6 +87,10 @@ impl Context {
     ) -> Result<T> {
         self.refuse_if_read_only("DDL")?;
         let mut before = self.catalog()?;
+        if before.database == TEMPLATE_DATABASE {
+            let error = Error::unsupported("Changing the database template1");
+            return Err(error.hint("Run this statement in each new database.").into());
+        }
         if std::mem::take(&mut self.catalog_cache.is_shared) {
             before = Arc::new(before.unshared());
             self.known_catalog = before.clone();

@@ -72,10 +72,11 @@ pub(super) static FUNCTIONS: &[Function] = &[
         if a[0].is_null() {
             return Ok(Datum::Null);
         }
-        let modifier =
-            a[1].as_int().and_then(|modifier| i32::try_from(modifier).ok()).unwrap_or(-1);
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
-        Ok(Datum::text(catalog.shown_type(DataType { oid: number(&a[0]), modifier }, &path)))
+        Ok(Datum::text(match a[1].as_int().and_then(|modifier| i32::try_from(modifier).ok()) {
+            Some(modifier) => catalog.shown_type(DataType { oid: number(&a[0]), modifier }, &path),
+            None => catalog.type_name(number(&a[0]), &path),
+        }))
     })
     .lenient()
     .stable(),
@@ -149,12 +150,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("pg_tablespace_location", &[OID], TEXT, |_, _, _| Ok(Datum::text(""))).stable(),
-    function("pg_column_is_updatable", &[REGCLASS, INT2, BOOL], BOOL, |_, _, _| {
-        Ok(Datum::Bool(true))
-    })
-    .stable(),
-    function("pg_relation_is_updatable", &[REGCLASS, BOOL], INT4, |_, _, _| Ok(Datum::Int(28)))
-        .stable(),
     function("pg_isolation_test_session_is_blocked", &[INT4, 1007], BOOL, |c, a, _| {
         Ok(Datum::Bool(c.is_blocked(a[0].as_int().unwrap_or(0))))
     })

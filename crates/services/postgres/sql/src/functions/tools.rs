@@ -11,7 +11,6 @@ use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::{Datum, Record};
 
 use super::{Function, function};
-use crate::catalog::relation_rows::access_method;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 
@@ -49,10 +48,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         let types = elements(&a[0]).iter().map(|kind| DataType::plain(type_of(kind)));
         let shown = types.map(|kind| catalog.shown_type(kind, &path));
         Ok(Datum::text(shown.collect::<Vec<_>>().join(", ")))
-    })
-    .stable(),
-    function("pg_indexam_has_property", &[OID, TEXT], BOOL, |_, a, _| {
-        Ok(property(a[0].as_int().unwrap_or(0), a[1].as_text()))
     })
     .stable(),
     // What the views of information_schema are made of.
@@ -113,17 +108,6 @@ fn sequence(context: &mut Context, value: &Datum) -> Result<Datum> {
     values.push(Datum::Int(i64::from(found.data_type.oid)));
     let fields = record_fields("pg_sequence_parameters").unwrap_or_else(|| Arc::from([]));
     Ok(Datum::Record(Arc::new(Record { fields, values })))
-}
-
-/// What the indexes of a method can do; NULL for other properties.
-fn property(method: i64, name: &str) -> Datum {
-    let is = |name| i64::from(access_method(name)) == method;
-    Datum::Bool(match name {
-        "can_order" | "can_unique" | "can_include" => is("btree"),
-        "can_multi_col" => is("btree") || is("gin"),
-        "can_exclude" => is("btree") || is("hash"),
-        _ => return Datum::Null,
-    })
 }
 
 /// A field of the second row if that is a domain, or one of the first row.

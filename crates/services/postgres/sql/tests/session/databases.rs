@@ -1,5 +1,6 @@
 //! Several databases in one store.
 
+use crate::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 
 #[test]
@@ -65,4 +66,16 @@ fn a_renamed_database_is_gone_for_the_sessions_of_its_old_name() {
     }
     let mut archive = host.connect_to("archive").expect("it has the new name");
     assert_eq!(archive.query("select * from t", ""), "a\n");
+}
+
+#[test]
+fn installers_create_roles_and_databases_from_template1() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect_to("template1").unwrap();
+    run(&mut client, "create user ann", "CREATE ROLE");
+    run(&mut client, "create database shop owner ann", "CREATE DATABASE");
+    run(&mut client, "grant all on database shop to ann", "GRANT");
+    fails(&client.query("create extension citext", ""), "0A000");
+    run(&mut client, "drop database shop", "DROP DATABASE");
+    run(&mut client, "drop user ann", "DROP ROLE");
 }

@@ -107,7 +107,7 @@ pub(super) fn to_json(
         Datum::Json(json) => (**json).clone(),
         Datum::Text(text) if data_type.oid == JSON => Json::parse(text)?,
         Datum::Int(_) | Datum::Numeric(_)
-            if category(data_type.oid) == 'N' && !is_name(data_type.oid) =>
+            if category(data_type.oid) == 'N' && !is_identifier(data_type.oid) =>
         {
             match value.as_numeric() {
                 number if number.is_finite() => Json::Number(number),
@@ -162,10 +162,10 @@ fn json_text(value: &Datum, data_type: DataType, forms: &Forms<'_>) -> String {
     }
 }
 
-fn is_name(kind: u32) -> bool {
+fn is_identifier(kind: u32) -> bool {
     matches!(
         kind,
-        REGCLASS
+        OID | REGCLASS
             | REGTYPE
             | REGPROC
             | REGNAMESPACE

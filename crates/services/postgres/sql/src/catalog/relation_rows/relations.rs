@@ -31,6 +31,7 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
             ("oid", number(relation.oid)),
             ("relname", Datum::text(&relation.name)),
             ("relnamespace", number(PG_CATALOG)),
+            ("reltype", number(data_type::row_type(relation.oid))),
             ("relowner", number(OWNER)),
             ("relkind", letter(relation.kind)),
             ("relam", number(if relation.kind == 'r' { 2 } else { 0 })),

@@ -1,0 +1,21 @@
+-- What ORMs and API generators ask about a schema when they start.
+create table t (a int, b int, c char(3));
+create index i on t (a, b desc) include (c);
+set client_min_messages = warning;
+create index h on t using hash (a);
+select n, p, pg_index_column_has_property('i'::regclass, n, p) as i, pg_index_column_has_property('h'::regclass, n, p) as h from generate_series(1, 4) n, unnest('{asc,nulls_first,orderable,returnable}'::text[]) p order by 1, 2;
+select pg_index_has_property('i'::regclass, 'clusterable') as i, pg_index_has_property('h'::regclass, 'clusterable') as h, pg_index_has_property('t'::regclass, 'clusterable') as t;
+select data_type from information_schema.columns where table_name = 't' and column_name = 'c';
+select format_type(1042, null), format_type(1042, -1), 1014::regtype;
+create type pair as (a int);
+create sequence s;
+create view counted as select count(*) from t;
+create view plain as select a, b + 1 as b from t;
+create view computed as select b + 1 as b from t;
+create function nothing() returns trigger language plpgsql as 'begin return null; end';
+create trigger nothing instead of insert on counted for each row execute function nothing();
+select relname, pg_relation_is_updatable(oid, true) as t, pg_relation_is_updatable(oid, false) as f from pg_class where relnamespace = 'public'::regnamespace order by 1;
+select pg_column_is_updatable('plain', 1::int2, false) as a, pg_column_is_updatable('plain', 2::int2, false) as b;
+select count(*) from pg_class c where relkind in ('r', 'v', 'm', 'c') and not exists (select from pg_type t where t.oid = c.reltype and t.typrelid = c.oid);
+select text('admin'), text('1.2.3.4'), text('1.2.3.4'::inet), date('2020-01-02');
+select row_to_json(x), to_jsonb(x) from (select 23::oid id, array[25::oid] a) x;
