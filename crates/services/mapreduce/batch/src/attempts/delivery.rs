@@ -20,6 +20,7 @@ use crate::error::permanent;
 use crate::job_store::copy_part;
 
 const MARKERS: &str = "public.quorate_batch_pieces";
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 /// A worker that stands still in a transaction would keep its marker locked against the next one.
 const BEGIN: &str = "begin; set local idle_in_transaction_session_timeout = '10s'; \
                      set local statement_timeout = '30s'";
@@ -36,19 +37,51 @@ pub(crate) struct Delivery<'a> {
 /// Checks that the user can write to a table or topic, and creates the table of markers. Returns
 /// the oid of a table.
 pub(crate) async fn prepare(cluster: &Cluster, output: &Location) -> io::Result<Option<u32>> {
-    let trial = match output {
-        Location::Table(table) => format!("select from {} limit 0", quoted(&table.name)),
-        Location::Topic(topic) => format!("begin; {}; rollback", send(topic, b"key\tvalue\n")),
-        Location::Files(_) => return Ok(None),
-    };
-    let markers = format!(
-        "create table if not exists {MARKERS} (job text, part text, start bigint, \
-         written timestamptz default now(), primary key (job, part, start))"
-    );
+    if matches!(output, Location::Files(_)) {
+        return Ok(None);
+    }
     let mut connection = cluster.database(database(output)).await?;
-    connection.execute(&trial).await?;
-    connection.execute(&markers).await?;
+    connection.execute("begin").await?;
+    let trial: &[u8] = if matches!(output, Location::Topic(_)) { b"key\tvalue\n" } else { b"" };
+    write(&mut connection, output, trial).await?;
+    connection.execute("rollback").await?;
+    prepare_markers(&mut connection).await.map_err(|error| match error {
+        SqlError::Refused { code, message } if code == INSUFFICIENT_PRIVILEGE => {
+            let message = format!("{message}: jobs must be able to insert into {MARKERS}");
+            SqlError::Refused { code, message }
+        }
+        other => other,
+    })?;
     Ok(oid(&mut connection, output).await?)
+}
+
+/// Only the first job needs the privilege to create the table.
+async fn prepare_markers(connection: &mut SqlConnection) -> Result<u64, SqlError> {
+    let find = format!("select 1 where to_regclass('{MARKERS}') is not null");
+    let statement = match connection.execute(&find).await? {
+        0 => format!(
+            "create table if not exists {MARKERS} (job text, part text, start bigint, \
+             written timestamptz default now(), primary key (job, part, start))"
+        ),
+        _ => format!("insert into {MARKERS} select '', '', 0 where false"),
+    };
+    connection.execute(&statement).await
+}
+
+/// Returns the number of rows or records.
+async fn write(
+    connection: &mut SqlConnection,
+    output: &Location,
+    lines: &[u8],
+) -> Result<u64, SqlError> {
+    match output {
+        Location::Table(table) => {
+            let copy = format!("copy {} from stdin", quoted(&table.name));
+            connection.copy(&copy, lines, &mut io::sink()).await
+        }
+        Location::Topic(topic) => connection.execute(&send(topic, lines)).await,
+        Location::Files(_) => unreachable!("directories have no pieces"),
+    }
 }
 
 /// `None`: the output is no table.
@@ -111,14 +144,7 @@ impl<'a> Delivery<'a> {
             None => self.cluster.database(database(output)).await?,
         };
         if connection.execute(&format!("{BEGIN}; {marker}")).await? == 1 {
-            let rows = match output {
-                Location::Table(table) => {
-                    let copy = format!("copy {} from stdin", quoted(&table.name));
-                    connection.copy(&copy, lines, &mut io::sink()).await?
-                }
-                Location::Topic(topic) => connection.execute(&send(topic, lines)).await?,
-                Location::Files(_) => unreachable!("directories have no pieces"),
-            };
+            let rows = write(&mut connection, output, lines).await?;
             if rows != *count {
                 let why = "a line is `\\.` or ends with a backslash, or a trigger skips rows";
                 return Err(permanent(format!("{count} lines gave {rows} rows: {why}")).into());
