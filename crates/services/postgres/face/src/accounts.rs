@@ -69,6 +69,7 @@ impl AccountWriter {
     pub(crate) async fn apply(
         &self,
         node: &NodeHandle,
+        login: &str,
         change: &AccountChange,
     ) -> Result<(), Error> {
         let add = |name: &String| AuthCommand::UserAdd {
@@ -79,18 +80,20 @@ impl AccountWriter {
         match change {
             AccountChange::Create { name } => write(node, add(name)).await,
             AccountChange::Drop { name } => {
+                check_again(node, login, name).await?;
                 write(node, AuthCommand::UserDelete { name: name.clone() }).await
             }
-            AccountChange::SetPassword { name, password: None } => {
-                store(node, name, Credentials::default()).await
-            }
-            AccountChange::SetPassword { name, password: Some(password) } => {
-                match self.credentials(node, name, password.clone()).await? {
-                    Some(credentials) => store(node, name, credentials).await,
-                    None => Ok(()),
-                }
+            AccountChange::SetPassword { name, password } => {
+                let credentials = match password {
+                    Some(password) => self.credentials(node, name, password.clone()).await?,
+                    None => Some(Credentials::default()),
+                };
+                let Some(credentials) = credentials else { return Ok(()) };
+                check_again(node, login, name).await?;
+                store(node, name, credentials).await
             }
             AccountChange::Rename { name, to } => {
+                check_again(node, login, name).await?;
                 write(node, add(to)).await?;
                 let accounts = node.accounts();
                 let hash =
@@ -129,6 +132,17 @@ impl AccountWriter {
         });
         hashed.await.map_err(not_applied)
     }
+}
+
+/// The user may have got a role of the cluster while the transaction was open.
+async fn check_again(node: &NodeHandle, login: &str, user: &str) -> Result<(), Error> {
+    node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await.map_err(not_applied)?;
+    let find =
+        |name| sql::Accounts::find(&NodeAccounts(node.clone()), name, "").unwrap_or_default();
+    if !node.is_guarded() || login == user || find(login).is_root || !find(user).has_cluster_roles {
+        return Ok(());
+    }
+    Err(not_applied(format!("only root may change \"{user}\", which has roles of the cluster")))
 }
 
 /// The stored form of [`node::scram_verifiers`], without the keys for SHA-512.

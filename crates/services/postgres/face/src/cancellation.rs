@@ -140,7 +140,8 @@ impl Sessions {
 
     /// What all sessions do, in the order of their process ids.
     pub(crate) fn activity(&self) -> Vec<Activity> {
-        self.running().by_id.values().filter_map(Cancellable::shown).collect()
+        let shown: Vec<_> = self.running().by_id.values().filter_map(Cancellable::shown).collect();
+        shown.into_iter().map(Activity::without_password).collect()
     }
 
     /// Stops the statement of a session, or the session, if it is one that `may` be stopped. `None`

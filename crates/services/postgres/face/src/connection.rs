@@ -276,8 +276,12 @@ impl Connection {
         self.node.may_use(self.caller.as_ref(), &resource, kind).map_err(|_| {
             let database = database.unwrap_or("*");
             let message = format!("permission denied for database \"{database}\"");
-            let hint =
-                format!("An administrator can grant database:{database} to a role of the user.");
+            let hint = match self.node.accounts().standing(self.caller.as_ref()) {
+                Ok(_) => {
+                    format!("An administrator can grant database:{database} to a role of the user.")
+                }
+                Err(_) => "The user or its password has changed. Log in again.".to_owned(),
+            };
             Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint)
         })
     }

@@ -35,6 +35,19 @@ impl Activity {
         self.text = Arc::from("<insufficient privilege>");
         (self.client, self.progress) = (None, None);
     }
+
+    /// Cuts the text off before the password of a role, which opens all protocols.
+    #[must_use]
+    pub fn without_password(mut self) -> Self {
+        let text = self.text.to_ascii_lowercase();
+        if let Some((before, _)) = text.split_once("password")
+            && ["create", "alter"].iter().any(|word| text.contains(word))
+            && text.split_whitespace().any(|word| matches!(word, "role" | "user" | "group"))
+        {
+            self.text = format!("{}password <hidden>", &self.text[..before.len()]).into();
+        }
+        self
+    }
 }
 
 /// What all calls of one statement have cost. Their literals do not count.

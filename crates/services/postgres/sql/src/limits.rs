@@ -161,5 +161,7 @@ pub const ROLES_BYTES: usize = 1 << 20;
 /// Users that one transaction creates, renames or drops, and passwords that it sets.
 pub const ACCOUNT_CHANGES: usize = 2000;
 pub const PASSWORD_BYTES: usize = 1024;
+/// Of the settings that sessions of one role or database begin with. Each login reads them all.
+pub const INITIAL_SETTINGS_BYTES: usize = 32 << 10;
 /// Roles whose privileges a session keeps computed.
 pub(crate) const CACHED_PRINCIPALS: usize = 64;

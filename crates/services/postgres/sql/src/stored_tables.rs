@@ -19,7 +19,6 @@ use crate::access::{Accounts, Directory, DirectoryCache, Principal, Privileges, 
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Column, Relation, RelationKind, load, storage_prefix};
 use crate::outcome::{Fail, Result, refuse};
-use crate::partitions::ancestors;
 
 /// Rows that are longer, as stored or as text, are not shown.
 const ROW_BYTES_MAX: usize = 32 << 20;
@@ -212,9 +211,10 @@ impl StoredDatabase {
         from: &[u8],
         limit: usize,
     ) -> std::result::Result<impl Iterator<Item = RowRead> + use<'a>, Unread> {
-        let mut tables = ancestors(&self.catalog, &table.relation);
-        tables.push(table.relation.clone());
-        if self.viewer.iter().any(|viewer| tables.iter().any(|one| viewer.is_restricted_on(one))) {
+        if self.viewer.iter().any(|viewer| {
+            viewer.is_restricted_on(&table.relation)
+                || viewer.is_restricted_above(&table.relation, &self.catalog)
+        }) {
             let message = format!("{} has row-level security: read it with SQL", table.name);
             refuse::<()>(state::INSUFFICIENT_PRIVILEGE, message)?;
         }

@@ -175,7 +175,7 @@ impl Client for Connection {
 
     async fn change_accounts(&mut self, changes: Vec<sql::AccountChange>) -> Result<(), Error> {
         for change in changes {
-            self.shared.accounts.apply(&self.node, &change).await?;
+            self.shared.accounts.apply(&self.node, &self.user, &change).await?;
             // A new password ends the user's other sessions, but not the one that has set it.
             if matches!(change, sql::AccountChange::SetPassword { name, .. } if name == self.user) {
                 let accounts = self.node.accounts();

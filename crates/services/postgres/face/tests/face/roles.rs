@@ -2,6 +2,7 @@
 
 use crate::client::{Client, Server};
 use crate::logins::{guard, log_in};
+use keyspace::command::AuthCommand;
 
 const DENIED: [&str; 1] = ["error 42501"];
 
@@ -31,6 +32,8 @@ fn a_user_from_sql_logs_in_until_it_is_dropped() {
     assert_eq!(ann.query("select quorate.put('key', 'value')"), DENIED);
 
     run(&mut ann, "alter user ann password 'new'");
+    let shown = root.query("select query from pg_stat_activity where query like 'alter%'");
+    assert_eq!(shown[0], "alter user ann password <hidden>");
     run(&mut ann, "table t");
     assert_eq!(other.query("table t"), DENIED);
     assert_eq!([error("ann").as_deref(), error("new").as_deref()], [Some("28P01"), None]);
@@ -48,12 +51,19 @@ fn a_superuser_of_sql_cannot_take_over_a_user_with_cluster_roles() {
     for statement in [
         "alter user bob password 'mine'",
         "alter user root password 'mine'",
-        "alter user bob rename to mine",
         "drop user bob",
         "set role root; alter user bob password 'mine'",
     ] {
         assert_eq!(ann.query(statement).pop().as_deref(), Some(DENIED[0]), "{statement}");
     }
+    assert_eq!(ann.query("alter user bob rename to mine"), ["error 0A000"]);
+
+    run(&mut ann, "create user cat password 'cat'");
+    run(&mut ann, "begin; alter user cat password 'mine'");
+    let (name, role) = ("cat".to_owned(), "root".to_owned());
+    server.change_accounts([AuthCommand::UserGrantRole { name, role }]);
+    assert_eq!(ann.query("commit").pop().as_deref(), Some("error 40003"));
+    open(&server, "cat");
 }
 
 #[test]
@@ -64,8 +74,10 @@ fn a_cluster_permission_changes_any_table_but_obeys_policies() {
     run(&mut root, "create table t (a int); insert into t values (1), (2)");
     run(&mut ann, "alter table t add b int; create index on t (b); update t set b = a");
     run(&mut root, "alter table t enable row level security; create policy p on t using (a = 1)");
+    run(&mut root, "create table child () inherits (t); insert into child values (4)");
     assert_eq!(ann.query("table t"), ["1|1", "SELECT 1"]);
     for statement in [
+        "table child",
         "alter table t disable row level security",
         "alter table t owner to ann",
         "create policy mine on t using (true)",

@@ -13,7 +13,7 @@ use super::accounts::NoAccounts;
 use super::{
     ACCESS_LEVEL, AccountChange, Accounts, Directory, Principal, Privileges, Roles, Securable,
 };
-use crate::catalog::ConstraintKind;
+use crate::catalog::{ConstraintKind, Relation};
 use crate::context::Context;
 use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
@@ -29,7 +29,9 @@ pub(crate) struct SessionRoles {
     is_uncommitted: bool,
     /// From which depth on functions run with the privileges of an owner.
     lent_from: Option<usize>,
-    /// The login is in the directory, so its privileges decide whether it may write.
+    /// See [`Context::maintain`].
+    is_restricted: bool,
+    /// The login's privileges decide whether it may write, not only the cluster's permissions.
     pub(crate) has_sql_privileges: bool,
     /// Statements are bound only to learn their types and names.
     pub(crate) only_describes: bool,
@@ -53,6 +55,7 @@ impl SessionRoles {
             principals: BTreeMap::new(),
             is_uncommitted: false,
             lent_from: None,
+            is_restricted: false,
             has_sql_privileges: false,
             only_describes: false,
             defines: false,
@@ -110,7 +113,8 @@ impl Context {
         }
         if !self.roles.is_uncommitted {
             self.roles.has_sql_privileges =
-                self.roles.known.directory.roles.contains_key(&self.user);
+                self.roles.known.directory.roles.contains_key(&self.user)
+                    && !self.roles.principal(&self.user).only_reads(&self.roles.known);
         }
         Ok(())
     }
@@ -190,6 +194,37 @@ impl Context {
         self.roles.lent_from = lent_from;
         self.settings.replace_definer(outer);
         result
+    }
+
+    /// The owner of a table, unless that is the current role. A table from before owners were
+    /// stored has none, and its code runs with the privileges of the caller.
+    pub(crate) fn other_owner<'a>(&self, table: &'a Relation) -> Option<&'a str> {
+        let owner = table.access.owner.as_deref()?;
+        (owner != self.settings.current_user() && self.roles.known.exists(owner)).then_some(owner)
+    }
+
+    /// Builds an index or refreshes a view as its owner, whose code must leave nothing behind that
+    /// would run as the caller. PostgreSQL calls this a security-restricted operation.
+    pub(crate) fn maintain<T>(
+        &mut self,
+        table: &Relation,
+        inside: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let Some(owner) = self.other_owner(table) else { return inside(self) };
+        let (settings, changed) = (self.settings.clone(), self.changed_settings.len());
+        let outer = std::mem::replace(&mut self.roles.is_restricted, true);
+        let result = self.as_owner(owner, inside);
+        (self.roles.is_restricted, self.settings) = (outer, settings);
+        self.changed_settings.truncate(changed);
+        result
+    }
+
+    pub(crate) fn refuse_if_restricted(&self, action: &str) -> Result<()> {
+        if !self.roles.is_restricted {
+            return Ok(());
+        }
+        let message = format!("cannot {action} within security-restricted operation");
+        refuse(state::INSUFFICIENT_PRIVILEGE, message)
     }
 
     /// Binds without checking privileges on tables and functions. What is bound must not run.

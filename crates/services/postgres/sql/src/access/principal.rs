@@ -14,7 +14,7 @@ use super::{
     Access, Account, AccountChange, Accounts, Acl, Attributes, DATABASE_OWNER, Directory,
     ObjectKind, PUBLIC_ROLE, Privileges, Role, Securable,
 };
-use crate::catalog::{INFORMATION_SCHEMA, PG_CATALOG, Relation};
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation};
 use crate::temporary;
 
 /// PostgreSQL's number for the role that owns the system catalogs.
@@ -47,7 +47,7 @@ pub(crate) struct Roles {
     pub(crate) database_name: String,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Principal {
     pub(crate) name: String,
     pub(crate) attributes: Attributes,
@@ -324,6 +324,28 @@ impl Principal {
             && (table.row_security.is_forced || !self.owns(&table.access))
     }
 
+    /// Whether policies apply to it on a table of which this one is a partition or a child.
+    pub(crate) fn is_restricted_above(&self, table: &Relation, catalog: &Catalog) -> bool {
+        let above = |table: &Relation| {
+            let partitioned = table.partition.as_ref().map(|partition| partition.parent);
+            table.parents.clone().into_iter().chain(partitioned)
+        };
+        let (mut open, mut seen) = (above(table).collect::<Vec<_>>(), BTreeSet::new());
+        while let Some(oid) = open.pop() {
+            let Some(parent) = catalog.relation(oid).filter(|_| seen.insert(oid)) else { continue };
+            if self.is_restricted_on(parent) {
+                return true;
+            }
+            open.extend(above(parent));
+        }
+        false
+    }
+
+    /// The same role with only its SQL privileges.
+    pub(crate) fn without_permissions(&self) -> Self {
+        Self { permissions: Account::default(), ..self.clone() }
+    }
+
     /// Whether it may read all rows and columns.
     pub(crate) fn reads_whole(&self, table: &Relation) -> bool {
         self.has(Privileges::SELECT, table.securable()) && !self.is_restricted_on(table)
@@ -338,6 +360,20 @@ impl Principal {
         if roles.is_created(&self.name) || self.name == PUBLIC_ROLE {
             return self.has(Privileges::CONNECT, database);
         }
+        self.connects_by_name(roles)
+    }
+
+    /// Whether the cluster's permission to read is all that it has in this database. It then cannot
+    /// write through what PUBLIC may do, such as calling an owner's function.
+    pub(super) fn only_reads(&self, roles: &Roles) -> bool {
+        self.permissions.reads
+            && !(self.administers() || self.creates_databases() || self.attributes.create_role)
+            && !roles.is_created(&self.name)
+            && !self.connects_by_name(roles)
+    }
+
+    fn connects_by_name(&self, roles: &Roles) -> bool {
+        let database = roles.database();
         let initial = Acl::initial(ObjectKind::Database, database.access.owner());
         let mut acl = database.access.acl.clone().unwrap_or(initial);
         acl.remove_grantee(PUBLIC_ROLE);

@@ -73,6 +73,14 @@ pub(super) fn position_of(column: &ScopeColumn) -> usize {
 impl Binder<'_> {
     pub(super) fn reach(&mut self, relation: &Arc<Relation>) -> Result<Reached> {
         let current = self.context.principal()?;
+        // The cluster's permissions must not lead around a parent's policies.
+        let limited = |role: Arc<Principal>| {
+            let is_limited = role.permissions.reads
+                && !relation.row_security.is_enabled
+                && role.is_restricted_above(relation, &self.context.known_catalog);
+            if is_limited { Arc::new(role.without_permissions()) } else { role }
+        };
+        let current = limited(current);
         let given = match current.permissions {
             permissions if permissions.writes || self.context.roles.only_describes => {
                 relation.securable().kind.all()
@@ -80,7 +88,7 @@ impl Binder<'_> {
             permissions if permissions.reads => Privileges::SELECT,
             _ => Privileges::NONE,
         };
-        let role = self.checks.view_owner.clone().unwrap_or(current);
+        let role = self.checks.view_owner.clone().map_or(current, limited);
         Ok(Reached { relation: relation.clone(), role, given })
     }
 

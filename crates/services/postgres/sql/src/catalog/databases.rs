@@ -86,6 +86,14 @@ impl Databases {
         &self.settings
     }
 
+    /// The size of a role's settings in all databases; without a role, of one database's.
+    pub(crate) fn settings_bytes(&self, database: Option<u32>, role: Option<&str>) -> usize {
+        let own = self.settings.iter().filter(|settings| {
+            settings.role.as_deref() == role && (role.is_some() || settings.database == database)
+        });
+        own.map(|settings| encode(settings).len()).sum()
+    }
+
     /// Gives a role's settings to another name, or removes them. Returns whether it has any.
     pub(crate) fn move_settings(&mut self, old: &str, new: Option<&str>) -> bool {
         let own = self.settings.extract_if(.., |settings| settings.role.as_deref() == Some(old));

@@ -145,6 +145,13 @@ fn set(
     };
     key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
     databases.set(database, role, key.as_deref(), value.as_deref());
+    let (most, permissions) =
+        (crate::limits::INITIAL_SETTINGS_BYTES, context.principal()?.permissions);
+    let is_limited = value.is_some() && !permissions.is_root && !permissions.manages_databases;
+    if is_limited && databases.settings_bytes(database, role) > most {
+        let message = format!("the settings of a role or database may have up to {most} bytes");
+        return refuse(state::PROGRAM_LIMIT, message);
+    }
     Ok(())
 }
 

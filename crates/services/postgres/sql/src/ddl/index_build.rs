@@ -213,7 +213,8 @@ impl IndexBuild {
         };
         let writer = TableWriter::new(context, table)?;
         let mut batch = Batch { writer, table, index: index.oid, size: BatchSize::default() };
-        let end = batch.write(context, &rest, self.batch_rows)?;
+        let end =
+            context.maintain(table, |context| batch.write(context, &rest, self.batch_rows))?;
         self.rows_read = batch.size.rows;
         if !planted(Bug::BuildUnchecked) {
             let transaction = context.transaction()?;

@@ -222,6 +222,12 @@ pub(super) fn follow(
                 inherit(context, catalog, (before, &parent), &mut table, operation)?;
             }
             settle(catalog, &added, &mut table, Checks::AreAdded)?;
+            if !operations.is_empty()
+                && !context.principal()?.may_alter(partition.securable())
+                && crate::catalog::encode(&table.relation) != crate::catalog::encode(&*partition)
+            {
+                return Err(partition.securable().not_owned());
+            }
             table.schedule(fill);
             if table.work.rewrite {
                 rebuild::new_storages(context, catalog, &mut table.relation)?;

@@ -63,11 +63,11 @@ pub(super) fn refresh(context: &mut Context, refresh: &RefreshMaterializedView) 
     if refresh.concurrently {
         refuse_concurrently(context, &view, with_data)?;
     }
-    // A view from before owners were stored runs with the privileges of its caller, as it did.
-    let principal = context.principal()?;
-    let exists = |owner: &&String| context.roles.known.exists(owner);
-    let owner = view.access.owner.as_ref().filter(exists).unwrap_or(&principal.name);
-    context.as_owner(owner, |context| fill_again(context, &view, with_data))
+    // Its functions cannot set the role, also if the caller owns it.
+    let caller = context.principal()?;
+    context.as_owner(&caller.name, |context| {
+        context.maintain(&view, |context| fill_again(context, &view, with_data))
+    })
 }
 
 fn fill_again(context: &mut Context, view: &Relation, with_data: bool) -> Result<()> {

@@ -155,6 +155,14 @@ pub(super) fn finish_witnesses(context: &mut Context, work: &Work) -> Result<()>
 
 /// Does the work for a table that looked like `before`.
 pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> Result<()> {
+    // As in PostgreSQL, new values and checks are the caller's, and indexes the owner's.
+    match work.values.is_empty() && !work.validate {
+        true => context.maintain(before, |context| change_rows(context, before, work)),
+        false => change_rows(context, before, work),
+    }
+}
+
+fn change_rows(context: &mut Context, before: &Relation, work: &Work) -> Result<()> {
     finish_witnesses(context, work)?;
     let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
     let mut work = work.clone();

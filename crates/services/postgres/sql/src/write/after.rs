@@ -86,6 +86,7 @@ impl AfterTriggers {
         for event in self.queue.into_items() {
             let event = event?;
             if context.transaction.deferred.has(event.subject()) {
+                context.refuse_if_restricted("fire deferred trigger")?;
                 context.transaction.deferred.push(event);
                 context.spill_queues()?;
             } else {

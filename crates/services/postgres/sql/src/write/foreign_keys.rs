@@ -455,7 +455,7 @@ fn act_as_owner(
     checks: Queue<DeferredCheck>,
     context: &mut Context,
 ) -> Result<()> {
-    if context.principal()?.permissions.writes {
+    if context.principal()?.permissions.writes && context.other_owner(&first.table).is_none() {
         return act(first, checks, context);
     }
     let deletes = matches!(first.kind, CheckKind::Gone { new: None })

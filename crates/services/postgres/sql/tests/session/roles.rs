@@ -66,9 +66,100 @@ fn what_was_ignored_before_finalizing_stays_without_effect() {
 }
 
 #[test]
-fn a_long_password_is_rejected() {
+fn long_passwords_and_settings_are_rejected() {
     let mut client = MemoryHost::default().connect();
     let create = |bytes| format!("create user ann password '{}'", "x".repeat(bytes));
     fails(&client.query(&create(1025), ""), "54000");
     run(&mut client, &create(1024));
+    let set = |name| format!("alter role ann set app.{name} = '{}'", "x".repeat(20_000));
+    run(&mut client, "set role ann");
+    run(&mut client, &set("a"));
+    fails(&client.query(&set("b"), ""), "54000");
+}
+
+/// A superuser with the table `secrets`, and a user that may create objects.
+fn superuser_and_user() -> (Client, Client) {
+    let mut host = MemoryHost::default();
+    let mut root = host.connect();
+    run(
+        &mut root,
+        "create user ann; grant create on schema public to ann;
+         create table secrets (pin int primary key); insert into secrets values (4711)",
+    );
+    (root, host.connect_as("ann"))
+}
+
+#[test]
+fn an_overload_takes_no_call_from_another_role() {
+    for caller in [
+        "create policy p on secrets using (ok(pin))",
+        "create view v as select ok(1)",
+        "create table t (a bool default ok(1))",
+        "create domain d as int check (ok(value))",
+    ] {
+        let (mut root, mut ann) = superuser_and_user();
+        run(&mut root, "create function ok(bigint) returns bool return false");
+        run(&mut root, caller);
+        fails(&ann.query("create function ok(int) returns bool return true", ""), "42501");
+        run(&mut ann, "create function mine(int) returns bool return true");
+        fails(&ann.query("alter function mine rename to ok", ""), "42501");
+    }
+}
+
+#[test]
+fn index_builds_and_cascades_run_as_the_owner() {
+    let (mut root, mut ann) = superuser_and_user();
+    run(&mut root, "grant references on secrets to ann");
+    run(
+        &mut ann,
+        "create table t (a int references secrets on delete cascade); insert into t values (4711);
+         create function same(a int) returns int immutable language plpgsql as
+           $$ begin raise notice 'as %', current_user; return a; end $$;
+         create function fired() returns trigger language plpgsql as
+           $$ begin perform same(1); return old; end $$;
+         create index on t (same(a));
+         create trigger fired before delete on t for each row execute function fired()",
+    );
+    for statement in ["reindex table t", "reindex table concurrently t", "delete from secrets"] {
+        let answer = root.query(statement, "");
+        assert!(
+            answer.contains("as ann") && !answer.contains("as postgres"),
+            "{statement}: {answer}"
+        );
+    }
+}
+
+#[test]
+fn a_refresh_leaves_nothing_of_the_owner_in_the_session() {
+    let (mut root, mut ann) = superuser_and_user();
+    let define = |body| {
+        format!(
+            "create or replace function f() returns int language plpgsql as
+               $$ begin {body}; return 1; end $$"
+        )
+    };
+    run(&mut ann, &define("set search_path = mine"));
+    run(
+        &mut ann,
+        "create materialized view m as select f() with no data; create table t (a int);
+         create function late() returns trigger language plpgsql as 'begin return null; end';
+         create constraint trigger late after insert on t initially deferred
+           for each row execute function late()",
+    );
+    run(&mut root, "refresh materialized view m");
+    run(&mut root, "table secrets");
+    for body in ["insert into t values (1)", "create temporary table secrets ()"] {
+        run(&mut ann, &define(body));
+        fails(&root.query("refresh materialized view m", ""), "42501");
+    }
+}
+
+#[test]
+fn neither_a_parent_nor_the_shards_show_the_values_of_another_role() {
+    let (mut root, mut ann) = superuser_and_user();
+    run(&mut ann, "create table parent ()");
+    run(&mut root, "alter table secrets inherit parent");
+    fails(&ann.query("alter table parent add pin int", ""), "42501");
+    let shows_pin = |client: &mut Client| client.query("table quorate_shards", "").contains("4711");
+    assert_eq!([shows_pin(&mut root), shows_pin(&mut ann)], [true, false]);
 }

@@ -12,7 +12,10 @@ use crate::execute::stored_row;
 use crate::outcome::Result;
 
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    let principal = context.principal()?;
     for relation in catalog.relations.values().filter(|relation| relation.storage != 0) {
+        let is_readable =
+            principal.reads_whole(relation) && !principal.is_restricted_above(relation, catalog);
         let schema = catalog.schemas.get(&relation.schema);
         let schema = schema.map_or("", |schema| schema.name.as_str());
         let indexes = relation.indexes.iter().filter(|index| !index.primary);
@@ -20,7 +23,7 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
         for (index, storage) in [(Datum::Null, relation.storage)].into_iter().chain(indexes) {
             let span = Span::prefix(&storage_prefix(storage));
             for (piece, group) in context.transaction()?.places(&span)? {
-                let first = match storage == relation.storage {
+                let first = match is_readable && storage == relation.storage {
                     true => first_row(context, relation, &piece)?,
                     false => Datum::Null,
                 };

@@ -45,6 +45,7 @@ pub(crate) fn authorize(context: &mut Context, statement: &Statement) -> Result<
         | Statement::CreateType { .. }
         | Statement::CreateExtension(_)
         | Statement::DropExtension(_)
+        | Statement::Explain { .. }
         | Statement::Truncate(_) => Ok(()),
         Statement::AlterTable(alter) => {
             own(context, Lookup::Relation, &alter.name)?;

@@ -29,6 +29,9 @@ pub(super) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalo
         let old = before.securable(oid);
         if old.is_none_or(|old| (old.schema, old.name) != (new.schema, new.name)) {
             require_create(context, new)?;
+            if let Some(routine) = after.routines.get(&oid) {
+                crate::ddl::overloads::refuse_if_others_call(&principal, after, routine)?;
+            }
         }
         if !stores || oid == temporary::SCHEMA {
             continue;
@@ -72,7 +75,10 @@ fn require_create(context: &mut Context, object: Securable<'_>) -> Result<()> {
     match object.schema {
         None if object.oid == temporary::SCHEMA => Ok(()),
         None => context.require_on_database(Privileges::CREATE),
-        Some(temporary::SCHEMA) => context.require_on_database(Privileges::TEMPORARY),
+        Some(temporary::SCHEMA) => {
+            context.refuse_if_restricted("create temporary table")?;
+            context.require_on_database(Privileges::TEMPORARY)
+        }
         Some(schema) => context.require_on_schema(Privileges::CREATE, schema),
     }
 }

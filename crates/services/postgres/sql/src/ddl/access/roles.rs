@@ -110,6 +110,12 @@ fn refuse_reserved(name: &str) -> Result<()> {
 
 fn require_free(context: &mut Context, name: &str) -> Result<()> {
     refuse_reserved(name)?;
+    if name.contains(char::is_control) {
+        return refuse(
+            state::INVALID_PARAMETER_VALUE,
+            "a role name cannot hold control characters",
+        );
+    }
     if context.roles()?.exists(name) {
         return refuse(state::DUPLICATE_OBJECT, format!("role \"{name}\" already exists"));
     }
@@ -179,6 +185,9 @@ fn alter(context: &mut Context, role: &RoleName, options: &RoleOptions) -> Resul
     let only_password = RoleOptions { password: options.password.clone(), ..Default::default() };
     let is_own_password = |one: &Principal| one.name == name && *options == only_password;
     require_to_alter(context, &name, |one| manages_roles(one) || is_own_password(one))?;
+    if !context.holds_for_all(is_superuser)? {
+        require_account(context, &name)?;
+    }
     apply(context, &name, options)
 }
 
@@ -286,6 +295,9 @@ fn change_membership(context: &mut Context, membership: &Membership) -> Result<(
                 false => "must be superuser to alter superusers".to_owned(),
             };
             return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+        }
+        if !context.holds_for_all(|one| one.is_admin_of(&role, &roles))? {
+            require_account(context, &role)?;
         }
         for member in &members {
             match membership.revokes {

@@ -128,6 +128,7 @@ pub(in crate::ddl) fn follow(
         let oid = waiting.remove(next).oid;
         done.insert(oid);
         let Some(child) = context.catalog()?.relation(oid).cloned() else { continue };
+        context.require_owner(child.securable())?;
         change_table(context, &child, |context, catalog, table| {
             if is_repeated {
                 check_child(catalog, &table.relation, operation, &changing)?;
