@@ -2,6 +2,7 @@
 //!
 //! Not here: the choice of indexes and the order of joins (`planner`).
 
+mod collations;
 mod column_parts;
 mod data_types;
 mod dependence;

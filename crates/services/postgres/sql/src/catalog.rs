@@ -4,6 +4,7 @@
 //! with every DDL, so that a session knows with a single read whether its catalog is current. It
 //! needs no read while its views say that no shared row has changed.
 
+pub(crate) mod collations;
 pub(crate) mod databases;
 pub(crate) mod definition;
 mod descriptor;
@@ -69,6 +70,7 @@ pub(crate) struct Catalog {
     pub(crate) relations: BTreeMap<u32, Arc<Relation>>,
     pub(crate) enums: BTreeMap<u32, Arc<Enum>>,
     pub(crate) domains: BTreeMap<u32, Arc<Domain>>,
+    pub(crate) collations: BTreeMap<u32, Arc<collations::Collation>>,
     pub(crate) routines: BTreeMap<u32, Arc<Routine>>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,

@@ -54,6 +54,7 @@ use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
 use crate::access::SessionRoles;
+use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
@@ -96,6 +97,8 @@ pub(crate) struct Context {
     pub(crate) user: String,
     pub(crate) roles: SessionRoles,
     pub(crate) database: String,
+    /// That of the database, which never changes.
+    pub(crate) locale: Locale,
     pub(crate) process_id: i32,
     pub(crate) settings: Settings,
     /// Microseconds since 2000-01-01 UTC.
@@ -148,6 +151,7 @@ impl Context {
             user: login.user.clone(),
             roles: SessionRoles::new(login),
             database: login.database.clone(),
+            locale: Locale::default(),
             process_id: login.process_id,
             settings: Settings::new(&login.user),
             now: 0,

@@ -50,6 +50,8 @@ pub(crate) use databases::change_databases;
 pub(crate) use drops::drop_temporary;
 pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring};
+pub(crate) use objects::collated::settle_collations;
+pub(crate) use objects::collations::warn_of_ignored_collation;
 pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
 pub(crate) use user_types::follow_type_changes;
@@ -207,6 +209,7 @@ fn change_object(context: &mut Context, change: &ObjectChange) -> Result<String>
         ObjectChange::CreateMaterialized { create, with_data } => {
             return materialized::create(context, create, *with_data);
         }
+        ObjectChange::Collation(statement) => objects::collations::run(context, statement)?,
         ObjectChange::CreateDomain(create) => {
             domains::create(context, create)?;
             "CREATE DOMAIN"
@@ -400,7 +403,8 @@ pub(crate) fn find_table(context: &mut Context, name: &ObjectName) -> Result<Arc
 /// An expression over a table as its descriptor would have it.
 pub(crate) fn stored_expression(context: &Context, table: &Relation, value: &ast::Expr) -> String {
     let columns = crate::write::named_columns(table);
-    expression_text::Writer::new(context, &columns).condition(value)
+    expression_text::Writer::new(context, &columns)
+        .condition(crate::parser::split_collation(value).0)
 }
 
 /// Finds it in a catalog that is being changed.
@@ -474,7 +478,7 @@ pub(crate) fn default_row(context: &mut Context, table: &Relation) -> Result<Row
 }
 
 /// Whether all nodes can read the descriptor fields of feature level 6.
-fn has_level_6(context: &mut Context) -> Result<bool> {
+pub(crate) fn has_level_6(context: &mut Context) -> Result<bool> {
     Ok(context.transaction()?.feature_level() >= rows::limits::STAGES_LEVEL)
 }
 

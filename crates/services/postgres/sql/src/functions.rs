@@ -20,6 +20,7 @@ pub(crate) mod reshape;
 mod search;
 mod sequence;
 mod size;
+mod sort_key;
 mod tools;
 mod trigram;
 mod uuid;
@@ -42,6 +43,7 @@ use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 use sql_types::{geometry, ltree, vector};
 
 pub(crate) use sequence::NEXT_IDENTITY;
+pub(crate) use sort_key::TextOrder;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 pub(crate) use trigram::trigrams as word_trigrams;
 
@@ -348,7 +350,9 @@ fn signature(function: &Function, types: &[DataType]) -> Signature {
         wanted => DataType::plain(wanted),
     };
     for (position, given) in types.iter().enumerate() {
-        arguments.push(open(function.argument(position).unwrap_or(oid::ANY), *given));
+        // An index over the call serves it in any collation.
+        let given = DataType::new(given.oid, given.modifier);
+        arguments.push(open(function.argument(position).unwrap_or(oid::ANY), given));
     }
     let result = open(function.result, DataType::plain(function.result));
     Signature { arguments, result: DataType::plain(result.oid), spreads: false }

@@ -321,6 +321,9 @@ mod tests {
             descending: false,
             nulls_first: false,
             operator_class: class.map(str::to_owned),
+            class_options: None,
+            collation: None,
+            locale: None,
         };
         let json = Json::parse(r#"{"a": [1.0, {"b": "x"}], "c": null}"#).unwrap();
         let json = Datum::Json(json.into());

@@ -33,7 +33,10 @@ use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
-pub(crate) use collations::is_byte_order;
+pub(crate) use collations::{
+    CollationChange, CollationSource, CollationStatement, LocaleOptions, collated_type,
+    split_collation,
+};
 pub(crate) use database::{DatabaseChange, DatabaseOptions, NewValue};
 pub(crate) use escapes::{string_length, with_escapes};
 pub(crate) use lifted::{index_options, is_on_only, sequence_name};
@@ -59,12 +62,6 @@ pub(crate) struct Parsed {
     pub(crate) command: Command,
 }
 
-/// A statement of a client, with warnings about its clauses that have no effect.
-pub(crate) struct Checked {
-    pub(crate) parsed: Parsed,
-    pub(crate) warnings: Vec<Error>,
-}
-
 #[derive(Debug)]
 pub(crate) enum Command {
     Statement(Box<Statement>),
@@ -73,9 +70,9 @@ pub(crate) enum Command {
     Empty,
 }
 
-impl Checked {
+impl Parsed {
     pub(crate) fn empty() -> Self {
-        Self { parsed: Parsed { command: Command::Empty }, warnings: Vec::new() }
+        Self { command: Command::Empty }
     }
 }
 
@@ -99,15 +96,6 @@ pub(crate) fn memory_for(text: &str) -> usize {
 
 /// Reads the statements of a query. Empty ones are left out.
 pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Error> {
-    parse_each(text, |parsed, _| parsed)
-}
-
-/// As [`parse`], for the text of a client.
-pub(crate) fn parse_checked(text: &str) -> Result<Vec<Checked>, Error> {
-    parse_each(text, |parsed, tokens| Checked { parsed, warnings: collations::warnings(tokens) })
-}
-
-fn parse_each<T>(text: &str, finish: fn(Parsed, &[TokenWithSpan]) -> T) -> Result<Vec<T>, Error> {
     if text.len() > limits::QUERY_BYTES {
         let message = format!("a query may have up to {} bytes", limits::QUERY_BYTES);
         return Err(Error::new(state::PROGRAM_LIMIT, message));
@@ -135,7 +123,7 @@ fn parse_each<T>(text: &str, finish: fn(Parsed, &[TokenWithSpan]) -> T) -> Resul
         let command =
             parse_one(tokens, &dialect).map_err(|error| error.located(text, semicolon))?;
         statement_clauses::check(&command)?;
-        statements.push(finish(Parsed { command }, tokens));
+        statements.push(Parsed { command });
     }
     Ok(statements)
 }
@@ -195,6 +183,7 @@ fn parse_one(
         return Ok(Parser::new(dialect).expected("a constraint", word.clone())?);
     }
     indexes::spell(&mut tokens);
+    let collations = collations::NewCollations::take(&mut tokens);
     let lifted = lifted::Lifted::take(&mut tokens);
     let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens);
     if let Some(utility) = utility::parse(&mut parser)? {
@@ -204,6 +193,7 @@ fn parse_one(
     let mut statement = parser.parse_statement()?;
     expect_end(&mut parser)?;
     lifted.put_into(&mut statement);
+    collations.put_into(&mut statement);
     if let Some(ignored) = indexes::readiness_update(&statement) {
         return Ok(Command::Utility(ignored));
     }

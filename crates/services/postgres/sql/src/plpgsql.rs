@@ -27,6 +27,7 @@ use std::sync::{Arc, Weak};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
+use sql_types::value::derivation::Derivation;
 
 use self::code::Program;
 use self::embedded::Planned;
@@ -50,8 +51,8 @@ pub(crate) struct Programs {
     catalog: Weak<Catalog>,
     /// The search paths and roles that functions have run with.
     environments: Vec<(Arc<[String]>, Arc<Principal>)>,
-    /// By the environment, the function, and the type that a call has settled for it.
-    compiled: BTreeMap<(usize, u32, u32), Arc<Program>>,
+    /// By the environment, the function, and the type and collation that a call has settled.
+    compiled: BTreeMap<(usize, u32, u32, Derivation), Arc<Program>>,
     /// By the environment and the statement.
     plans: BTreeMap<(usize, u64), Planned>,
     /// Of what is kept, about.
@@ -213,7 +214,7 @@ impl Context {
 
     /// The compiled body of a function.
     fn program(&mut self, routine: &Routine) -> Result<Arc<Program>> {
-        let key = (self.environment()?, routine.oid, routine.settled_for);
+        let key = (self.environment()?, routine.oid, routine.settled_for, routine.collation);
         if let Some(known) = self.programs.compiled.get(&key) {
             return Ok(known.clone());
         }

@@ -10,7 +10,7 @@ use sql_types::value::data_type::DataType;
 use crate::access::Principal;
 use crate::catalog::Catalog;
 use crate::limits;
-use crate::parser::{Checked, Command, Parsed, string_length};
+use crate::parser::{Command, Parsed, string_length};
 use crate::plan::{OutputColumn, Plan};
 
 #[derive(Debug)]
@@ -18,8 +18,6 @@ pub(crate) struct Prepared {
     /// Tells statements apart in the cache of plans.
     id: u64,
     pub(crate) command: Command,
-    /// Each run raises them.
-    pub(crate) warnings: Vec<Error>,
     /// The query that the statement stands in.
     pub(crate) text: Arc<str>,
     /// As far as the client has declared them; unknown ones are inferred.
@@ -38,12 +36,7 @@ impl Prepared {
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
         let (is_long, shown) = (AtomicBool::new(false), OnceLock::new());
         let (declared, settled) = (parameter_types, OnceLock::new());
-        let (command, warnings) = (parsed.command, Vec::new());
-        Self { id, command, warnings, text, declared, settled, is_long, shown }
-    }
-
-    pub(crate) fn of_client(checked: Checked, types: Vec<DataType>, text: Arc<str>) -> Self {
-        Self { warnings: checked.warnings, ..Self::new(checked.parsed, types, text) }
+        Self { id, command: parsed.command, text, declared, settled, is_long, shown }
     }
 
     pub(crate) fn parameter_types(&self) -> &[DataType] {

@@ -45,7 +45,7 @@ fn of(catalog: &Catalog) -> Vec<Family> {
     let storages = |family: BTreeSet<u32>| {
         let tables = family.iter().filter_map(|oid| catalog.relation(*oid));
         let storages = tables.flat_map(|table| {
-            let indexes = table.indexes.iter().map(|index| index.storage);
+            let indexes = table.stored_indexes().map(|index| index.storage);
             indexes.chain(table.witness).chain([table.storage])
         });
         storages.filter(|storage| *storage != 0).collect()

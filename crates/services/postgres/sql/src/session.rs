@@ -332,19 +332,19 @@ impl Session {
         self.answered.take()
     }
 
-    fn parse_text(&mut self, text: &str) -> Result<Vec<parser::Checked>> {
+    fn parse_text(&mut self, text: &str) -> Result<Vec<parser::Parsed>> {
         if text.len() > limits::SHORT_TEXT_BYTES {
             self.context.work.give_way()?;
             self.context.work.reserve(parser::memory_for(text))?;
         }
         if self.context.settings.get("standard_conforming_strings") == Some("off") {
-            return Ok(parser::parse_checked(&parser::with_escapes(text))?);
+            return Ok(parser::parse(&parser::with_escapes(text))?);
         }
-        Ok(parser::parse_checked(text)?)
+        Ok(parser::parse(text)?)
     }
 
-    fn parsed_query(&mut self, parsed: Vec<parser::Checked>, text: Arc<str>) -> Task {
-        let prepare = |parsed| Arc::new(Prepared::of_client(parsed, Vec::new(), text.clone()));
+    fn parsed_query(&mut self, parsed: Vec<parser::Parsed>, text: Arc<str>) -> Task {
+        let prepare = |parsed| Arc::new(Prepared::new(parsed, Vec::new(), text.clone()));
         let statements: VecDeque<_> = parsed.into_iter().map(prepare).collect();
         self.is_one_of_several = statements.len() > 1;
         if statements.is_empty() {

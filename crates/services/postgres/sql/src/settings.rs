@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use sql_types::collation::is_byte_order;
 use sql_types::error::{Error, state};
 use sql_types::value::date_style::DateStyle;
 use sql_types::value::date_text::DateOrder;
@@ -17,8 +18,8 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+use crate::catalog::collations::Locale;
 use crate::context::Isolation;
-use crate::parser::is_byte_order;
 use crate::planner::PlanChoice;
 
 /// The version whose catalogs and answers clients find here.
@@ -160,6 +161,15 @@ impl Settings {
             }
         }
         self.keep_as_initial();
+    }
+
+    /// Shows the locale of the database, which no client can set.
+    pub(crate) fn show_locale(&mut self, locale: &Locale) {
+        for (name, value) in [("lc_collate", &locale.collate), ("lc_ctype", &locale.ctype)] {
+            if let Some(value) = value {
+                Arc::make_mut(&mut self.changed).insert(name.to_owned(), value.clone());
+            }
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {

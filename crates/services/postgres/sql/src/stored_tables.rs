@@ -182,7 +182,7 @@ impl StoredDatabase {
     pub fn storages(&self) -> Vec<u32> {
         let mut storages = Vec::new();
         for StoredTable { relation, .. } in self.tables() {
-            let indexes = relation.indexes.iter().filter(|index| !index.primary);
+            let indexes = relation.stored_indexes().filter(|index| !index.primary);
             storages.extend(indexes.map(|index| index.storage).chain([relation.storage]));
         }
         storages
@@ -194,7 +194,7 @@ impl StoredDatabase {
         let count = |storage| self.transaction.count(storage).map_err(Fail::from);
         let own = count(table.relation.storage)?;
         let mut size = TableSize { rows: own.rows, bytes: own.bytes };
-        for index in table.relation.indexes.iter().filter(|index| !index.primary) {
+        for index in table.relation.stored_indexes().filter(|index| !index.primary) {
             size.bytes += count(index.storage)?.bytes;
         }
         Ok(size)

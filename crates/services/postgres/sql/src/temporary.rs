@@ -146,7 +146,7 @@ impl TemporaryRows {
     }
 
     fn end_of_transaction(&mut self, catalog: &Catalog, table: &Relation) {
-        let indexes = table.indexes.iter().map(|index| index.storage);
+        let indexes = table.stored_indexes().map(|index| index.storage);
         let storages = std::iter::once(table.storage).chain(table.witness).chain(indexes);
         storages.for_each(|storage| self.clear(storage));
         if table.on_commit != Some(OnCommit::Drop) {

@@ -5,6 +5,7 @@
 
 mod after;
 mod children;
+mod collation_versions;
 mod deferred;
 mod entries;
 mod event;
@@ -448,7 +449,7 @@ impl TableWriter {
 
     /// Says that no other transaction knows the storages of the table.
     pub(crate) fn note_new_storages(&self, context: &mut Context) -> Result<()> {
-        let indexes = self.table.indexes.iter().map(|index| index.storage);
+        let indexes = self.table.stored_indexes().map(|index| index.storage);
         let transaction = context.transaction()?;
         indexes
             .chain([self.table.storage])

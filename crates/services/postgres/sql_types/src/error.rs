@@ -117,6 +117,8 @@ pub mod state {
     pub const DUPLICATE_ALIAS: SqlState = SqlState("42712");
     pub const AMBIGUOUS_FUNCTION: SqlState = SqlState("42725");
     pub const WINDOWING_ERROR: SqlState = SqlState("42P20");
+    pub const COLLATION_MISMATCH: SqlState = SqlState("42P21");
+    pub const INDETERMINATE_COLLATION: SqlState = SqlState("42P22");
     pub const GROUPING_ERROR: SqlState = SqlState("42803");
     pub const DATATYPE_MISMATCH: SqlState = SqlState("42804");
     pub const WRONG_OBJECT_TYPE: SqlState = SqlState("42809");

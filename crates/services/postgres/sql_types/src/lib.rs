@@ -5,6 +5,7 @@
 //! client can make long counts against a [`work::Work`], and may end with a [`work::Stop`].
 #![forbid(unsafe_code)]
 
+pub mod collation;
 pub mod error;
 pub mod functions;
 pub mod geometry;

@@ -34,3 +34,9 @@ pub const LTREE_LABEL_CHARACTERS: usize = 255;
 
 /// Parentheses and negations within each other in an `ltxtquery`.
 pub const LTXTQUERY_DEPTH: usize = 100;
+
+/// Bytes of the name of a locale.
+pub const LOCALE_BYTES: usize = 256;
+
+/// Collators that a thread keeps.
+pub const CACHED_COLLATORS: usize = 32;

@@ -55,13 +55,15 @@ impl Catalog {
             of_type(entry.name.as_str(), entry.schema, &entry.access)
         } else if let Some(domain) = self.domains.get(&oid) {
             of_type(domain.name.as_str(), domain.schema, &domain.access)
+        } else if let Some(one) = self.collations.get(&oid) {
+            other(ObjectKind::Type, "collation", one.name.as_str(), Some(one.schema), &one.access)
         } else {
             self.routines.get(&oid).map(|routine| routine.securable())
         }
     }
 
     pub(crate) fn securable_oids(&self) -> impl Iterator<Item = u32> {
-        let types = self.enums.keys().chain(self.domains.keys());
+        let types = self.collations.keys().chain(self.enums.keys()).chain(self.domains.keys());
         let others = self.relations.keys().chain(self.routines.keys());
         self.schemas.keys().chain(types).chain(others).copied()
     }
@@ -86,6 +88,7 @@ impl Catalog {
         let schemas = self.schemas.values().filter(|one| before.schemas.get(&one.oid) != Some(one));
         [
             schemas.map(|schema| schema.oid).collect(),
+            changed(&before.collations, &self.collations),
             changed(&before.enums, &self.enums),
             changed(&before.domains, &self.domains),
             changed(&before.relations, &self.relations),
@@ -110,6 +113,8 @@ impl Catalog {
             Arc::make_mut(entry).access = access;
         } else if let Some(domain) = self.domains.get_mut(&oid) {
             Arc::make_mut(domain).access = access;
+        } else if let Some(collation) = self.collations.get_mut(&oid) {
+            Arc::make_mut(collation).access = access;
         } else if let Some(routine) = self.routines.get_mut(&oid) {
             Arc::make_mut(routine).access = access;
         }

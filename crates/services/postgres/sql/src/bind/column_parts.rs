@@ -159,7 +159,7 @@ impl Binder<'_> {
         let is_slice = is_slice(subscripts);
         let part = match element_of(kind.oid) {
             Some(_) if is_slice => kind,
-            Some(element) => DataType { oid: element, modifier: kind.modifier },
+            Some(element) => DataType::new(element, kind.modifier),
             None if kind.oid == oid::JSONB && !is_slice => DataType::plain(oid::JSONB),
             None if kind.oid == oid::HSTORE && !is_slice => DataType::TEXT,
             None if kind.oid == oid::POINT && !is_slice => DataType::plain(oid::FLOAT8),

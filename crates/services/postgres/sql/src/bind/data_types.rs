@@ -82,6 +82,12 @@ impl Binder<'_> {
     }
 
     pub(crate) fn data_type(&mut self, name: &ast::DataType) -> Result<DataType> {
+        let ast::DataType::Collate(name, collation) = name else { return self.plain_type(name) };
+        let data_type = self.data_type(name)?;
+        self.declared(data_type, &names::parts(collation))
+    }
+
+    fn plain_type(&mut self, name: &ast::DataType) -> Result<DataType> {
         use ast::DataType as Name;
         let digits = |digits: &Option<u64>| digits.map_or(-1, |digits| digits.min(6) as i32);
         let bits =
@@ -143,7 +149,7 @@ impl Binder<'_> {
             }
             other => (geometric_type(other)?, -1),
         };
-        with_checked_length(DataType { oid, modifier })
+        with_checked_length(DataType::new(oid, modifier))
     }
 
     /// Number and modifier of an array of these elements.
@@ -202,7 +208,7 @@ impl Binder<'_> {
             }
             _ => -1,
         };
-        with_checked_length(DataType { oid, modifier })
+        with_checked_length(DataType::new(oid, modifier))
     }
 
     /// Turns an expression into another type. Literals are read now, and parameters of unknown type
@@ -338,7 +344,7 @@ impl Binder<'_> {
         what: &str,
     ) -> Result<(Vec<Expr>, DataType)> {
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
-        let mut common = Self::common_type(&types, what)?;
+        let mut common = Self::common_type(&types, what)?.collated(self.derived(&values)?);
         // A literal beside a `varchar(3)` may be longer, and one beside a `numeric(5, 2)` is not
         // rounded.
         let is_literal = |value: &Typed| {

@@ -294,23 +294,26 @@ impl Binder<'_> {
         let (data_type, domain) = self.type_with_domain(data_type)?;
         // An empty or untyped ARRAY[…] takes its type from the cast.
         if let (Ast::Array(array), Some(element)) = (ast, element_of(data_type.oid)) {
-            let element = DataType { oid: element, modifier: data_type.modifier };
+            let element = DataType::new(element, data_type.modifier);
             if !array.elem.iter().any(|value| matches!(value, Ast::Array(_))) {
-                let values = array.elem.iter().map(|value| {
-                    let value = self.expression(value)?;
-                    self.coerce(value, element, Strictness::Explicit)
-                });
+                let values = array.elem.iter().map(|value| self.expression(value));
+                let values = values.collect::<Result<Vec<Typed>>>()?;
+                let data_type = self.result_type(data_type, &values)?;
+                let values = values
+                    .into_iter()
+                    .map(|value| self.coerce(value, element, Strictness::Explicit));
                 let values = values.collect::<Result<_>>()?;
                 return Ok(Typed { expr: Expr::Array { element: element.oid, values }, data_type });
             }
         }
         let value = self.expression(ast)?;
+        let result = self.result_type(data_type, std::slice::from_ref(&value))?;
         let expr = self.coerce(value, data_type, Strictness::Explicit)?;
         let expr = match domain {
             Some(domain) => crate::functions::domain::checked(expr, data_type, domain),
             None => expr,
         };
-        Ok(Typed { expr, data_type })
+        Ok(Typed { expr, data_type: result })
     }
 
     fn is_null(&mut self, ast: &Ast) -> Result<Typed> {
@@ -461,17 +464,17 @@ impl Binder<'_> {
         let nested = element_of(element.oid);
         let array = nested.map(|_| element.oid).or_else(|| array_of(element.oid));
         let array = array.ok_or_else(|| Error::unsupported("An array of this type"))?;
+        let data_type = DataType::plain(array).collated(element.collation);
         let element = nested.unwrap_or(element.oid);
-        Ok(Typed::new(Expr::Array { element, values }, array))
+        Ok(Typed { expr: Expr::Array { element, values }, data_type })
     }
 
     pub(super) fn record(&mut self, values: &[&Ast]) -> Result<Typed> {
         let values = self.row_values(values)?;
-        let known = |kind: DataType| if kind.oid == oid::UNKNOWN { DataType::TEXT } else { kind };
         let fields: Arc<[(String, DataType)]> = values
             .iter()
             .enumerate()
-            .map(|(position, value)| (format!("f{}", position + 1), known(value.data_type)))
+            .map(|(position, value)| (format!("f{}", position + 1), value.data_type.settled()))
             .collect();
         let values = values.into_iter().map(|value| value.expr).collect();
         Ok(Typed::new(Expr::Record { fields, values }, oid::RECORD))
@@ -502,18 +505,6 @@ impl Binder<'_> {
             }
         }
         Ok(all)
-    }
-
-    /// All text is compared by its bytes. The parser warns of other collations, and removes those
-    /// of languages; stored expressions may still name English.
-    fn collate(&mut self, ast: &Ast, collation: &ast::ObjectName) -> Result<Typed> {
-        let name = names::parts(collation).pop().unwrap_or_default();
-        let known = ["default", "c", "posix", "ucs_basic", "en_us", "en_us.utf8", "c.utf8"];
-        if !known.contains(&name.to_lowercase().as_str()) {
-            let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
-            return refuse(state::UNDEFINED_OBJECT, message);
-        }
-        self.expression(ast)
     }
 
     /// `array[1]`, `array[1:2]` and `(record).field`.
@@ -646,7 +637,7 @@ impl Binder<'_> {
         let precision = interval.fractional_seconds_precision.or(interval.leading_precision);
         let range = Range::new(first.as_deref(), last.as_deref(), precision);
         let value = interval_text::read(&text, range, self.context.forms().style.interval_style)?;
-        let data_type = DataType { oid: oid::INTERVAL, modifier: range.modifier() };
+        let data_type = DataType::new(oid::INTERVAL, range.modifier());
         Ok(Typed { expr: Expr::Constant(Datum::Interval(value)), data_type })
     }
 

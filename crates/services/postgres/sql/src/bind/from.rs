@@ -350,8 +350,7 @@ impl Binder<'_> {
             let (node, columns) = (Node::Kept(given.id), given.columns.clone());
             derived(Bound { node, columns }, Some(table))
         } else if let Some(query) = crate::catalog::system_views::find(&parts) {
-            let bound = self.view(query)?;
-            derived(bound, Some(table))
+            derived(self.view(query)?.in_byte_order(), Some(table))
         } else if let Some(relation) = system_relation(&parts) {
             let source = self.system_source(relation, &table)?;
             match sample.take_if(|_| system::is_table(relation.oid)) {
@@ -484,7 +483,7 @@ impl Binder<'_> {
         }
         let column = |(position, (name, data_type)): (usize, &(String, DataType))| {
             let origin = (relation.oid, i16::try_from(position + 1).unwrap_or(0));
-            ScopeColumn::new(Some(table), name.clone(), *data_type, origin)
+            ScopeColumn::new(Some(table), name.clone(), data_type.in_byte_order(), origin)
         };
         let columns = relation.columns.iter().enumerate().map(column).collect();
         Ok(Source::new(Node::SystemScan { relation, key: None }, columns))
@@ -692,7 +691,7 @@ fn functions_source(
                 widths.push(fields.len());
             }
             None => {
-                add(name, DataType::plain(call.data_type.oid));
+                add(name, DataType { modifier: -1, ..call.data_type });
                 widths.push(0);
             }
         }

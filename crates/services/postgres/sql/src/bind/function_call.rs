@@ -20,6 +20,7 @@ use sqlparser::ast::{
 use super::place::Place;
 use super::window_frame::take_exclusion;
 use super::{Binder, Typed, hypothetical};
+use crate::functions::TextOrder;
 use crate::functions::{self, Function};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
@@ -233,10 +234,11 @@ impl Binder<'_> {
         }
         if let Some(found) = functions::find_aggregate(name, arguments.values.len()) {
             self.calls.place.check_aggregate()?;
-            let call = self.aggregate(found, &arguments, function.filter.as_deref(), false)?;
+            let (call, order) =
+                self.aggregate(found, &arguments, function.filter.as_deref(), false)?;
             let result = call.result;
             self.calls.aggregates.push(call);
-            let expr = Expr::Aggregate(self.calls.aggregates.len() - 1);
+            let expr = order.unkeyed(Expr::Aggregate(self.calls.aggregates.len() - 1));
             return Ok(Typed { expr, data_type: result });
         }
         let values = arguments.values.iter().map(|value| self.expression(value));
@@ -404,7 +406,7 @@ impl Binder<'_> {
     /// `ARRAY(SELECT …)`.
     fn array_of_query(&mut self, query: &ast::Query) -> Result<Typed> {
         let mut array = DataType::TEXT;
-        let (expr, _) = self.subquery(query, |types| {
+        let (expr, element) = self.subquery(query, |types| {
             let kind = types.first().map_or(oid::TEXT, |kind| kind.oid);
             let nested = element_of(kind).map(|element| (element, kind));
             let found = nested.or_else(|| Some((kind, array_of(kind)?)));
@@ -413,12 +415,12 @@ impl Binder<'_> {
             array = DataType::plain(kind);
             Ok(SubqueryKind::Array(element))
         })?;
-        Ok(Typed { expr, data_type: array })
+        Ok(Typed { expr, data_type: array.collated(element.collation) })
     }
 
     /// A `char(n)` with all its blanks, which are not stored.
     fn padded(&mut self, value: Typed) -> Result<Typed> {
-        let DataType { oid: oid::BPCHAR, modifier: 5.. } = value.data_type else {
+        let DataType { oid: oid::BPCHAR, modifier: 5.., .. } = value.data_type else {
             return Ok(value);
         };
         let length = Datum::Int(i64::from(value.data_type.modifier) - 4);
@@ -433,10 +435,7 @@ impl Binder<'_> {
                 return Ok(Typed { expr: Expr::Coalesce(values), data_type });
             }
             "nullif" if values.len() == 2 => {
-                let data_type = match values[0].data_type {
-                    DataType::UNKNOWN => DataType::TEXT,
-                    known => known,
-                };
+                let data_type = values[0].data_type.settled().collated(self.derived(&values)?);
                 let value = self.coerce(values[0].clone(), data_type, Strictness::Implicit)?;
                 let right = values.remove(1);
                 let equal =
@@ -447,13 +446,18 @@ impl Binder<'_> {
                     data_type,
                 });
             }
+            "pg_collation_for" if values.len() == 1 => {
+                return self.collation_for(values[0].data_type);
+            }
             "greatest" | "least" => {
+                let order = self.order_of(&values)?;
                 let (values, data_type) = self.unify(values, name)?;
                 let types = vec![data_type; values.len()];
                 let (function, _) = functions::resolve(name, &types)?;
                 let signature = Signature { arguments: types, result: data_type, spreads: false };
-                let call = Call { function, arguments: values, signature };
-                return Ok(Typed { expr: Expr::Call(Box::new(call)), data_type });
+                let arguments = values.into_iter().map(|value| order.keyed(value)).collect();
+                let call = Expr::Call(Box::new(Call { function, arguments, signature }));
+                return Ok(Typed { expr: order.unkeyed(call), data_type });
             }
             "octet_length" => {
                 values = values.into_iter().map(|one| self.padded(one)).collect::<Result<_>>()?
@@ -470,7 +474,7 @@ impl Binder<'_> {
             && let [_] = values[..]
             && let Some(kind) = sql_types::value::data_type::builtin_by_name(name)
         {
-            let data_type = DataType::plain(kind);
+            let data_type = self.result_type(DataType::plain(kind), &values)?;
             let expr = self.coerce(values.remove(0), data_type, Strictness::Explicit)?;
             return Ok(Typed { expr, data_type });
         }
@@ -492,6 +496,7 @@ impl Binder<'_> {
             );
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
+        let data_type = self.result_type(signature.result, &values)?;
         let wanted = signature.arguments.clone();
         let coerced = values
             .into_iter()
@@ -503,7 +508,6 @@ impl Binder<'_> {
         if !function.is_immutable() && functions::needs_catalog(function) {
             self.catalog()?;
         }
-        let data_type = signature.result;
         let returns_set = function.returns_set;
         if returns_set && arguments.iter().any(|argument| holds_set(argument.clone())) {
             return Err(Error::unsupported("A set-returning function within another").into());
@@ -517,16 +521,17 @@ impl Binder<'_> {
         Ok(Typed { expr: call, data_type })
     }
 
+    /// The call, and the order that its result is [keyed](TextOrder::keyed) by.
     fn aggregate(
         &mut self,
         aggregate: &'static functions::Aggregate,
         arguments: &Arguments<'_>,
         filter: Option<&Ast>,
         over_window: bool,
-    ) -> Result<AggregateCall> {
+    ) -> Result<(AggregateCall, TextOrder)> {
         // A window function sees the rows after grouping.
         let place = if over_window { Place::Window } else { Place::Aggregate };
-        let (values, filter, order) = self.at(place, |binder| {
+        let (values, filter, mut order) = self.at(place, |binder| {
             let values = arguments.values.iter().map(|value| binder.expression(value));
             let values = values.collect::<Result<Vec<Typed>>>()?;
             let filter = filter.map(|filter| binder.condition(filter, "FILTER")).transpose()?;
@@ -534,37 +539,48 @@ impl Binder<'_> {
         })?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let (wanted, result) = aggregate.signature(&types)?;
-        let in_arguments = |key: &SortKey| values.iter().any(|value| value.expr == key.value);
+        let in_arguments =
+            |key: &SortKey| values.iter().any(|value| value.expr == *key.value.split_key().0);
         if arguments.distinct && !order.iter().all(in_arguments) {
             let message =
                 "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return refuse(state::INVALID_COLUMN_REFERENCE, message);
         }
-        let coerced = values
-            .into_iter()
-            .zip(&wanted)
-            .map(|(value, &wanted)| self.coerce(value, wanted, Strictness::Implicit));
-        Ok(AggregateCall {
-            aggregate,
-            arguments: coerced.collect::<Result<_>>()?,
-            types: wanted,
-            result,
-            distinct: arguments.distinct,
-            filter,
-            order,
-        })
+        let result = self.result_type(result, &values)?;
+        let by = if aggregate.extreme().is_some() {
+            self.order_of(&values)?
+        } else {
+            TextOrder::default()
+        };
+        let mut coerced = Vec::with_capacity(values.len());
+        for (value, &wanted) in values.into_iter().zip(&wanted) {
+            // DISTINCT sorts the values, and a list shows that order.
+            let is_listed = arguments.distinct && aggregate.collects();
+            let listed =
+                is_listed.then(|| self.order_of(std::slice::from_ref(&value))).transpose()?;
+            let value = self.coerce(value, wanted, Strictness::Implicit)?;
+            if let Some(listed) = listed.filter(|order| !order.is_plain()) {
+                order.push(SortKey::ascending(listed.key(value.clone())));
+            }
+            coerced.push(by.keyed(value));
+        }
+        let (arguments, types, distinct) = (coerced, wanted, arguments.distinct);
+        Ok((AggregateCall { aggregate, arguments, types, result, distinct, filter, order }, by))
     }
 
     pub(super) fn sort_keys(&mut self, order: &[ast::OrderByExpr]) -> Result<Vec<SortKey>> {
         let key = |order: &ast::OrderByExpr| {
-            let value = self.expression(&order.expr)?;
-            let value = match value.data_type {
-                DataType::UNKNOWN => self.coerce(value, DataType::TEXT, Strictness::Implicit)?,
-                _ => value.expr,
-            };
-            sort_key(value, order)
+            let (value, by) = self.sorted_value(&order.expr)?;
+            sort_key(by.key(value), order)
         };
         order.iter().map(key).collect()
+    }
+
+    pub(super) fn sorted_value(&mut self, ast: &Ast) -> Result<(Expr, TextOrder)> {
+        let value = self.expression(ast)?;
+        let order = self.order_of(std::slice::from_ref(&value))?;
+        let data_type = value.data_type.settled();
+        Ok((self.coerce(value, data_type, Strictness::Implicit)?, order))
     }
 
     fn window_function(
@@ -593,17 +609,19 @@ impl Binder<'_> {
                 "DISTINCT is not implemented for window functions",
             );
         }
+        let mut keyed_by = TextOrder::default();
         let (function, data_type) = match functions::find_aggregate(name, arguments.values.len()) {
             Some(found) => {
                 let filter = function.filter.as_deref();
-                let call = self.aggregate(found, arguments, filter, true)?;
+                let (call, order) = self.aggregate(found, arguments, filter, true)?;
+                keyed_by = order;
                 let result = call.result;
                 (WindowFunction::Aggregate(call), result)
             }
             None => self.at(Place::Window, |binder| binder.ranking(name, arguments))?,
         };
         self.calls.windows.push(WindowCall { function, partition, order, frame });
-        Ok(Typed { expr: Expr::Window(self.calls.windows.len() - 1), data_type })
+        Ok(Typed { expr: keyed_by.unkeyed(Expr::Window(self.calls.windows.len() - 1)), data_type })
     }
 
     fn ranking(
@@ -617,8 +635,7 @@ impl Binder<'_> {
         };
         let values = arguments.values.iter().map(|value| self.expression(value));
         let mut values = values.collect::<Result<Vec<Typed>>>()?;
-        let first = values.first().map_or(DataType::TEXT, |value| value.data_type);
-        let first = if first.oid == oid::UNKNOWN { DataType::TEXT } else { first };
+        let first = values.first().map_or(DataType::TEXT, |value| value.data_type.settled());
         let data_type = if result == oid::ANY { first } else { DataType::plain(result) };
         // `lag` and `lead` give their value and its default one type.
         let mut data_type = data_type;

@@ -25,7 +25,7 @@ pub(crate) fn typed_over(
 
 /// Binds the expressions and predicates of a table's indexes, once for each version of it.
 pub(crate) fn bind_indexes(context: &mut Context, table: &Relation) -> Result<()> {
-    for index in table.indexes.iter().filter(|index| !index.is_plain() && !index.bound.is_set()) {
+    for index in table.stored_indexes().filter(|index| !index.is_plain() && !index.bound.is_set()) {
         index.bound.set(context.bind_for_all(table, |context| indexed(context, table, index))?);
     }
     Ok(())
@@ -44,7 +44,7 @@ fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Ind
     let columns = named_columns(table);
     let mut keys = Vec::with_capacity(index.keys.len());
     for key in &index.keys {
-        keys.push(match (&key.expression, key.column) {
+        let (value, kind) = match (&key.expression, key.column) {
             (Some(text), _) => {
                 let typed = typed_over(context, &parse_expression(text)?, &columns)?;
                 (typed.expr, typed.data_type.oid)
@@ -53,7 +53,8 @@ fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Ind
                 let column = column.unwrap_or(0);
                 (Expr::Column(column), table.columns[column].data_type.oid)
             }
-        });
+        };
+        keys.push((key.stored(value), kind));
     }
     let mut predicate = Vec::new();
     if let Some(text) = &index.predicate {

@@ -63,10 +63,12 @@ impl Binder<'_> {
         if !rest.iter().all(fits) {
             return None;
         }
+        let collation = self.derived(&rest).ok()?;
         let coerced = rest.into_iter().map(|one| self.coerce(one, element, Strictness::Implicit));
         let all = coerced.collect::<Result<Vec<Expr>>>().ok()?;
         let array = Expr::Array { element: element.oid, values: all };
-        values.push(Typed::new(array, array_of(element.oid)?));
+        let data_type = DataType::plain(array_of(element.oid)?).collated(collation);
+        values.push(Typed { expr: array, data_type });
         Some((values, names))
     }
 

@@ -16,6 +16,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr as Ast};
 use super::expression::negate;
 use super::{Binder, Typed};
 use crate::functions;
+use crate::functions::TextOrder;
 use crate::functions::quantified::{FOR_ALL, FOR_ANY};
 use crate::limits;
 use crate::outcome::{Result, refuse};
@@ -271,14 +272,17 @@ impl Binder<'_> {
         {
             left.data_type = DataType::INT8;
         }
-        let (left, right) = self.comparable([left, right]).map_err(|fail| match fail {
-            crate::outcome::Fail::Error(mut error) if error.code == state::UNDEFINED_FUNCTION => {
-                let symbol = comparison_symbol(comparison);
-                error.message = error.message.replacen(" = ", &format!(" {symbol} "), 1);
-                (*error).into()
-            }
-            other => other,
-        })?;
+        let (left, right) =
+            self.compared(comparison, [left, right]).map_err(|fail| match fail {
+                crate::outcome::Fail::Error(mut error)
+                    if error.code == state::UNDEFINED_FUNCTION =>
+                {
+                    let symbol = comparison_symbol(comparison);
+                    error.message = error.message.replacen(" = ", &format!(" {symbol} "), 1);
+                    (*error).into()
+                }
+                other => other,
+            })?;
         let compare = Expr::Compare { comparison, left: Box::new(left), right: Box::new(right) };
         Ok(Typed::new(compare, oid::BOOL))
     }
@@ -295,7 +299,7 @@ impl Binder<'_> {
         }
         let mut pairs = Vec::new();
         for (left, right) in left.into_iter().zip(right) {
-            pairs.push(self.comparable([left, right])?);
+            pairs.push(self.compared(comparison, [left, right])?);
         }
         let compare = |comparison, (left, right): &(Expr, Expr)| Expr::Compare {
             comparison,
@@ -326,6 +330,23 @@ impl Binder<'_> {
             }
         };
         Ok(Typed::new(expr, oid::BOOL))
+    }
+
+    /// As [`Self::comparable`], in the order of their collation.
+    fn compared(&mut self, comparison: Comparison, sides: [Typed; 2]) -> Result<(Expr, Expr)> {
+        let order = self.order_for(comparison, &sides)?;
+        let (left, right) = self.comparable(sides)?;
+        Ok((order.key(left), order.key(right)))
+    }
+
+    /// Texts are equal if their bytes are, whatever their collation.
+    fn order_for(&mut self, comparison: Comparison, sides: &[Typed]) -> Result<TextOrder> {
+        match comparison {
+            Comparison::Equal | Comparison::NotEqual => {
+                self.derived(sides).map(|_| TextOrder::default())
+            }
+            _ => self.order_of(sides),
+        }
     }
 
     /// Brings both sides into a form in which they compare.
@@ -400,9 +421,11 @@ impl Binder<'_> {
         if let Ast::Subquery(query) = inner {
             return self.compare_with_query(value, query, comparison, quantifier);
         }
-        let (value, array) = (self.expression(value)?, self.expression(inner)?);
+        let sides = [self.expression(value)?, self.expression(inner)?];
+        let order = self.order_for(comparison, &sides)?;
+        let [value, array] = sides;
         let (value, array) = self.with_array(value, array)?;
-        let (value, array) = (Box::new(value), Box::new(array));
+        let (value, array) = (Box::new(order.key(value)), Box::new(order.key(array)));
         Ok(Typed::new(Expr::Quantified { comparison, quantifier, value, array }, oid::BOOL))
     }
 
@@ -531,7 +554,7 @@ impl Binder<'_> {
         let (mut left, mut right) = (Vec::new(), Vec::new());
         for (position, (value, data_type)) in values.into_iter().zip(types).enumerate() {
             let column = Typed { expr: Expr::Column(position), data_type };
-            let (value, column) = self.comparable([value, column])?;
+            let (value, column) = self.compared(comparison, [value, column])?;
             left.push(value);
             right.push(column);
         }

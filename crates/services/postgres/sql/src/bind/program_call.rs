@@ -189,6 +189,7 @@ impl Binder<'_> {
         }
         let given = places.iter().map(|place| place.map(|place| values[place].data_type));
         let routine = self.settled(routine, &given.collect::<Vec<_>>())?;
+        let routine = self.in_collation_of(routine, &values)?;
         self.program_call(&routine, places, values)
     }
 
@@ -198,6 +199,7 @@ impl Binder<'_> {
         places: Places,
         values: Vec<Typed>,
     ) -> Result<Typed> {
+        let data_type = self.result_type(routine.result, &values)?;
         let mut values: Vec<Option<Typed>> = values.into_iter().map(Some).collect();
         let mut arguments = Vec::with_capacity(places.len());
         for (parameter, place) in routine.inputs().zip(places) {
@@ -214,7 +216,6 @@ impl Binder<'_> {
         if returns_set && arguments.iter().any(|argument| holds_set(argument.clone())) {
             return Err(Error::unsupported("A set-returning function within another").into());
         }
-        let data_type = routine.result;
         let call = Expr::Program(Box::new(ProgramCall {
             routine: routine.clone(),
             arguments,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::data_type::DataType;
 use sqlparser::ast::{
     self, Expr as Ast, LimitClause, OrderByKind, Query, SetExpr, SetOperator, SetQuantifier,
     Statement, Value,
@@ -32,10 +32,14 @@ impl Bound {
     /// Literals that nothing has given a type are texts.
     pub(crate) fn settled(mut self) -> Self {
         for column in &mut self.columns {
-            if column.data_type.oid == oid::UNKNOWN {
-                column.data_type = DataType::TEXT;
-            }
+            column.data_type = column.data_type.settled().of_column();
         }
+        self
+    }
+
+    /// The texts of system views have the collation "C".
+    pub(super) fn in_byte_order(mut self) -> Self {
+        self.columns.iter_mut().for_each(|one| one.data_type = one.data_type.in_byte_order());
         self
     }
 }
@@ -225,10 +229,10 @@ impl Binder<'_> {
         for (left, right) in left.columns.iter().zip(&right.columns) {
             let both = [left.data_type, right.data_type];
             let mut common = Self::common_type(&both, name)?;
-            if both.contains(&DataType::UNKNOWN) {
+            if both.iter().any(|kind| kind.oid == DataType::UNKNOWN.oid) {
                 common.modifier = -1;
             }
-            types.push(common);
+            types.push(common.collated(self.common_collation(both)?));
         }
         let names = left.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
         let left = self.with_types(left, &types)?;
@@ -263,9 +267,10 @@ impl Binder<'_> {
         }
         let mut keys = Vec::new();
         for order in order {
-            let position = match ordinal(&order.expr, bound.columns.len())? {
+            let (written, collation) = crate::parser::split_collation(&order.expr);
+            let position = match ordinal(written, bound.columns.len())? {
                 Some(position) => Some(position),
-                None => match &order.expr {
+                None => match written {
                     Ast::Identifier(name) => {
                         let name = folded(name);
                         bound.columns.iter().position(|column| column.name == name)
@@ -279,7 +284,12 @@ impl Binder<'_> {
                     .detail("Only result column names can be used, not expressions or functions.")
                     .into());
             };
-            keys.push(sort_key(Expr::Column(position), order)?);
+            let mut column = bound.columns[position].clone();
+            if let Some(name) = collation {
+                column.data_type = self.explicit(column.data_type, name)?;
+            }
+            let value = self.order_of_column(&column)?.key(Expr::Column(position));
+            keys.push(sort_key(value, order)?);
         }
         Ok(Bound { node: sorted(bound.node, keys), columns: bound.columns })
     }

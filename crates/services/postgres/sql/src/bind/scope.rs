@@ -62,7 +62,7 @@ impl ScopeColumn {
         Self {
             table: table.map(str::to_owned),
             name,
-            data_type,
+            data_type: data_type.of_column(),
             origin,
             hidden: false,
             guard: None,

@@ -24,6 +24,7 @@ use super::row_locks::{Keys, row_lock};
 use super::scope::Scope;
 use super::view_names::Named;
 use super::{Binder, Calls, Typed};
+use crate::functions::TextOrder;
 use crate::limits;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
@@ -155,8 +156,8 @@ impl Binder<'_> {
             }
             (oid::UNKNOWN, Expr::Constant(_)) => typed,
             (oid::UNKNOWN, _) => {
-                let expr = self.coerce(typed, DataType::TEXT, Strictness::Implicit)?;
-                Typed { expr, data_type: DataType::TEXT }
+                let data_type = typed.data_type.settled();
+                Typed { expr: self.coerce(typed, data_type, Strictness::Implicit)?, data_type }
             }
             _ => typed,
         };
@@ -342,11 +343,12 @@ impl Binder<'_> {
         let having = having.transpose()?;
         let mut keys = Vec::new();
         for order in order {
-            keys.push(sort_key(self.output_value(&order.expr, items)?, order)?);
+            let (value, by) = self.output_value(&order.expr, items)?;
+            keys.push(sort_key(by.key(value), order)?);
         }
         let distinct_on = match &select.distinct {
             Some(Distinct::On(values)) => {
-                let values = values.iter().map(|value| self.output_value(value, items));
+                let values = values.iter().map(|value| Ok(self.output_value(value, items)?.0));
                 Some(values.collect::<Result<Vec<Expr>>>()?)
             }
             _ => None,
@@ -355,20 +357,18 @@ impl Binder<'_> {
     }
 
     /// A value of ORDER BY: a name or number of the select list, or any expression.
-    fn output_value(&mut self, ast: &Ast, items: &[Item]) -> Result<Expr> {
+    fn output_value(&mut self, ast: &Ast, items: &[Item]) -> Result<(Expr, TextOrder)> {
         let named = match ast {
             Ast::Identifier(name) => output_named(items, &folded(name)),
             _ => ordinal(ast, items.len())?,
         };
         if let Some(position) = named {
-            return Ok(items[position].value.clone());
+            let Item { value, column } = &items[position];
+            return Ok((value.clone(), self.order_of_column(column)?));
         }
-        let mut value = self.expression(ast)?;
-        self.calls.refer_to_first(&mut value.expr);
-        match value.data_type.oid {
-            oid::UNKNOWN => self.coerce(value, DataType::TEXT, Strictness::Implicit),
-            _ => Ok(value.expr),
-        }
+        let (mut value, order) = self.sorted_value(ast)?;
+        self.calls.refer_to_first(&mut value);
+        Ok((value, order))
     }
 
     /// Computes window functions and sets of rows, whose results follow the columns so far.
@@ -440,7 +440,10 @@ impl Binder<'_> {
         let order: Vec<SortKey> = rest
             .order
             .into_iter()
-            .map(|key| SortKey { value: Expr::Column(place(key.value)), ..key })
+            .map(|key| {
+                let (value, order) = key.value.split_key();
+                SortKey { value: order.key(Expr::Column(place(value.clone()))), ..key }
+            })
             .collect();
         let on: Option<Vec<Expr>> = rest
             .distinct_on
@@ -459,7 +462,7 @@ impl Binder<'_> {
             node = Node::Distinct { input: Arc::new(node), on: None };
         }
         if let Some(on) = &on
-            && !order.iter().take(on.len()).all(|key| on.contains(&key.value))
+            && !order.iter().take(on.len()).all(|key| on.contains(key.value.split_key().0))
         {
             let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
             return refuse(state::INVALID_COLUMN_REFERENCE, message);

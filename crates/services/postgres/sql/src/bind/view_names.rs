@@ -25,6 +25,7 @@ use crate::parser::offset_of;
 pub(super) enum Named {
     Source(NamedSource),
     Type(u32),
+    Collation(u32),
     /// A function of users.
     Call {
         routine: u32,
@@ -175,6 +176,7 @@ impl PolicyNames {
             Named::Source(source) => Some(source.relation),
             Named::Type(oid) => catalog.securable_of_type(*oid).map(|found| found.oid),
             Named::Call { routine, .. } => Some(*routine),
+            Named::Collation(oid) => catalog.securable(*oid).map(|found| found.oid),
             Named::Columns(_) | Named::OfPolicy { .. } => None,
         };
         self.names.places.iter().filter_map(object).collect()
@@ -244,6 +246,9 @@ fn with_names(query: &str, names: ViewNames, catalog: &Catalog, search_path: &[S
                 shown_call(catalog, routine, arguments, search_path)
                     .unwrap_or_else(|| query[start..end].to_owned())
             }
+            Named::Collation(oid) => catalog
+                .shown_collation(oid, search_path)
+                .unwrap_or_else(|| query[start..end].to_owned()),
             Named::Columns(columns) => columns,
             Named::OfPolicy { table, column, is_qualified } => {
                 let table = &catalog.relations[&table];
@@ -300,7 +305,11 @@ fn names_of_view(context: &mut Context, view: &Relation) -> Result<ViewNames> {
 pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Result<Vec<u32>> {
     let relation = |(_, named)| match named {
         Named::Source(source) => Some(source.relation),
-        Named::Type(_) | Named::Call { .. } | Named::Columns(_) | Named::OfPolicy { .. } => None,
+        Named::Type(_)
+        | Named::Collation(_)
+        | Named::Call { .. }
+        | Named::Columns(_)
+        | Named::OfPolicy { .. } => None,
     };
     Ok(names_of_view(context, view)?.places.into_iter().filter_map(relation).collect())
 }

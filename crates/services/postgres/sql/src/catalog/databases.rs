@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::error::state;
 use transactions::{Check, Transaction};
 
+use super::collations::Locale;
 use super::storage::{FIRST_STORAGE, damaged, descriptor_key, encode};
 use crate::outcome::{Result, refuse};
 use crate::temporary;
@@ -29,6 +30,9 @@ pub(crate) struct Databases {
     /// The next number that nothing has.
     next_oid: u32,
     created: BTreeMap<u32, String>,
+    /// Of the databases that were given one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    locales: BTreeMap<u32, Locale>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     settings: Vec<InitialSettings>,
 }
@@ -66,11 +70,18 @@ impl Databases {
     }
 
     /// Adds a database, whose catalog is empty. `next_oid` is that of the catalog that is open.
-    pub(crate) fn add(&mut self, name: &str, next_oid: u32) -> u32 {
+    pub(crate) fn add(&mut self, name: &str, locale: Locale, next_oid: u32) -> u32 {
         let oid = self.next_oid.max(next_oid).max(FIRST_STORAGE);
         self.next_oid = oid + 1;
+        if locale != Locale::default() {
+            self.locales.insert(oid, locale);
+        }
         self.created.insert(oid, name.to_owned());
         oid
+    }
+
+    pub(crate) fn locale(&self, oid: u32) -> Locale {
+        self.locales.get(&oid).cloned().unwrap_or_default()
     }
 
     pub(crate) fn rename(&mut self, oid: u32, name: &str) {
@@ -79,6 +90,7 @@ impl Databases {
 
     pub(crate) fn remove(&mut self, oid: u32) {
         self.created.remove(&oid);
+        self.locales.remove(&oid);
         self.settings.retain(|settings| settings.database != Some(oid));
     }
 

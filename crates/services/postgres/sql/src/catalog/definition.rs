@@ -38,7 +38,7 @@ impl Form {
 }
 
 pub(crate) fn index_key(table: &Relation, key: &IndexKey, with_order: bool, form: Form) -> String {
-    let mut text = match (&key.expression, key.column) {
+    let text = match (&key.expression, key.column) {
         // A call stands alone, anything else needs parentheses.
         (Some(expression), _) if is_call(expression) => form.expression(expression),
         (Some(expression), _) => format!("({})", form.condition(expression)),
@@ -46,23 +46,25 @@ pub(crate) fn index_key(table: &Relation, key: &IndexKey, with_order: bool, form
             column.map_or_else(String::new, |column| quoted(&table.columns[column].name))
         }
     };
-    if with_order {
-        // What is always so is not shown.
-        let class = key.operator_class.as_ref();
-        let is_shown = |class: &&String| {
-            *class != crate::inverted::LEXEME_CLASS || key.class_options.is_some()
-        };
-        for word in class.filter(is_shown).into_iter().chain(&key.class_options) {
-            text.push(' ');
-            text.push_str(word);
-        }
-        text.push_str(match (key.descending, key.nulls_first) {
-            (false, false) => "",
-            (false, true) => " NULLS FIRST",
-            (true, true) => " DESC",
-            (true, false) => " DESC NULLS LAST",
-        });
+    if with_order { text + &class_and_order(key) } else { text }
+}
+
+fn class_and_order(key: &IndexKey) -> String {
+    let mut text = String::new();
+    // What is always so is not shown.
+    let class = key.operator_class.as_ref();
+    let is_shown =
+        |class: &&String| *class != crate::inverted::LEXEME_CLASS || key.class_options.is_some();
+    for word in class.filter(is_shown).into_iter().chain(&key.class_options) {
+        text.push(' ');
+        text.push_str(word);
     }
+    text.push_str(match (key.descending, key.nulls_first) {
+        (false, false) => "",
+        (false, true) => " NULLS FIRST",
+        (true, true) => " DESC",
+        (true, false) => " DESC NULLS LAST",
+    });
     text
 }
 
@@ -86,7 +88,10 @@ pub(crate) fn index(
     let keys = index.keys.iter().map(|key| {
         let class = key.operator_class.as_ref();
         let operator_class = class.map(|class| catalog.shown_class(class, search_path));
-        index_key(table, &IndexKey { operator_class, ..key.clone() }, true, form)
+        let collation = key.collation.and_then(|oid| catalog.shown_collation(oid, search_path));
+        index_key(table, key, false, form)
+            + &collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default()
+            + &class_and_order(&IndexKey { operator_class, ..key.clone() })
     });
     let keys = keys.collect::<Vec<_>>();
     // A dump creates the indexes of the partitions itself, and attaches them.

@@ -59,6 +59,9 @@ pub(crate) struct Relation {
     pub(crate) columns: Vec<Column>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) indexes: Vec<Index>,
+    /// Some of the indexes once more, in the order of a language: see `ddl::objects::collated`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) collated_copies: Vec<Index>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) constraints: Vec<Constraint>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -177,6 +180,12 @@ pub(crate) struct Index {
     /// It is being built concurrently, or that has failed. Writers keep it up; nothing reads it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) building: bool,
+    /// For a collated copy: the storage of its index.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) copy_of: Option<u32>,
+    /// If its entries depend on the order of a language: see `write::collation_versions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) collation_version: Option<u32>,
     /// For indexes over expressions, and partial ones.
     #[serde(skip)]
     pub(crate) bound: Known,
@@ -225,6 +234,12 @@ pub(crate) struct IndexKey {
     /// Parameters of the class, such as `(siglen='32')`. They are shown, and have no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) class_options: Option<String>,
+    /// From COLLATE, unless the column or expression has the same one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) collation: Option<u32>,
+    /// In a collated copy: the entries hold sort keys of this locale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) locale: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -349,7 +364,9 @@ impl Index {
 
     /// Whether queries can find rows by it.
     pub(crate) fn is_searchable(&self) -> bool {
-        !self.building && !matches!(self.structure, Some(Structure::Exclusion | Structure::Nothing))
+        !self.building
+            && !self.has_other_version()
+            && !matches!(self.structure, Some(Structure::Exclusion | Structure::Nothing))
     }
 
     /// Whether it stands for PRIMARY KEY. Rows lie in its order only if it is `primary`.
@@ -405,11 +422,18 @@ pub(crate) struct DomainCheck {
     pub(crate) condition: String,
 }
 
+impl Domain {
+    /// All its SQL.
+    pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.checks.iter_mut().map(|check| &mut check.condition).chain(&mut self.default)
+    }
+}
+
 impl Column {
     pub(crate) fn new(name: String, data_type: DataType) -> Self {
         Self {
             name,
-            data_type,
+            data_type: data_type.of_column(),
             domain: None,
             not_null: false,
             default: None,
@@ -439,6 +463,7 @@ impl Relation {
             lacks_witnesses: false,
             columns: Vec::new(),
             indexes: Vec::new(),
+            collated_copies: Vec::new(),
             constraints: Vec::new(),
             triggers: Vec::new(),
             disabled_references: Vec::new(),
@@ -486,6 +511,35 @@ impl Relation {
 
     pub(crate) fn column_named(&self, name: &str) -> Option<usize> {
         self.live_columns().find(|(_, column)| column.name == name).map(|(position, _)| position)
+    }
+
+    /// Its indexes, and then their collated copies.
+    pub(crate) fn stored_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().chain(&self.collated_copies)
+    }
+
+    /// By its position among [`Self::stored_indexes`].
+    pub(crate) fn stored_index(&self, position: usize) -> &Index {
+        self.indexes
+            .get(position)
+            .unwrap_or_else(|| &self.collated_copies[position - self.indexes.len()])
+    }
+
+    /// All its SQL but that of policies.
+    pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let defaults = self.columns.iter_mut().filter_map(|column| column.default.as_mut());
+        let checks = self.constraints.iter_mut().filter_map(|found| match &mut found.kind {
+            ConstraintKind::Check(check) => Some(&mut check.condition),
+            ConstraintKind::ForeignKey(_) => None,
+        });
+        let indexes = self.indexes.iter_mut().flat_map(|index| {
+            let keys = index.keys.iter_mut().filter_map(|key| key.expression.as_mut());
+            keys.chain(index.predicate.as_mut())
+        });
+        let triggers = self.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
+        let keys = self.partitioning.iter_mut().flat_map(|partitioning| &mut partitioning.keys);
+        let keys = keys.filter_map(|key| key.expression.as_mut());
+        defaults.chain(checks).chain(indexes).chain(triggers).chain(keys).chain(&mut self.query)
     }
 
     pub(crate) fn primary_key(&self) -> Option<&Index> {

@@ -5,6 +5,7 @@
 
 mod access;
 mod activity;
+mod collations;
 mod constraints;
 mod dead_letters;
 mod dependencies;
@@ -162,7 +163,7 @@ pub(crate) fn rows(
         name if name.starts_with("pg_ts_") => search::rows(&mut table),
         "pg_trigger" => functions::triggers(&catalog, &mut table),
         "pg_opclass" => functions::operator_classes(&catalog, &mut table),
-        "pg_collation" => functions::collations(&mut table),
+        "pg_collation" => collations::rows(&catalog, &mut table),
         "pg_tablespace" => {
             for (oid, name) in [(1663, "pg_default"), (1664, "pg_global")] {
                 table.add(&[
@@ -271,7 +272,7 @@ fn domain_types(catalog: &Catalog, table: &mut Table) {
             ("typnotnull", Datum::Bool(domain.not_null)),
             ("typbasetype", number(domain.parent.unwrap_or(domain.base.oid))),
             ("typtypmod", Datum::Int(i64::from(domain.base.modifier))),
-            ("typcollation", number(base.map_or(0, |base| base.collation))),
+            ("typcollation", number(domain.base.collation_oid())),
             ("typdefault", optional(domain.default.as_ref())),
             ("typdefaultbin", optional(domain.default.as_ref())),
         ]);
@@ -391,17 +392,19 @@ fn database_rows(context: &mut Context, table: &mut Table) -> Result<()> {
     let check = context.look();
     let databases = Databases::load(context.transaction()?, check)?;
     for (oid, name) in databases.all() {
+        let locale = databases.locale(oid);
         table.add(&[
             ("oid", number(oid)),
             ("datname", Datum::text(name)),
             ("datdba", number(OWNER)),
             ("encoding", Datum::Int(6)),
-            ("datlocprovider", letter('c')),
+            ("datlocprovider", letter(locale.provider())),
             ("datallowconn", Datum::Bool(true)),
             ("datconnlimit", Datum::Int(-1)),
             ("dattablespace", number(1663)),
-            ("datcollate", Datum::text("C")),
-            ("datctype", Datum::text("C")),
+            ("datcollate", Datum::text(locale.collate.as_deref().unwrap_or("C"))),
+            ("datctype", Datum::text(locale.ctype.as_deref().unwrap_or("C"))),
+            ("daticulocale", optional(locale.icu.as_ref())),
         ]);
     }
     Ok(())

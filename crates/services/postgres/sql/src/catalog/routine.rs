@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::derivation::Derivation;
 
 use crate::access::Access;
 
@@ -51,6 +52,9 @@ pub(crate) struct Routine {
     /// For one that takes any type: which elements a call has settled; 0 otherwise.
     #[serde(skip)]
     pub(crate) settled_for: u32,
+    /// That of a call's arguments, which parameters and variables take.
+    #[serde(skip)]
+    pub(crate) collation: Derivation,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
 }

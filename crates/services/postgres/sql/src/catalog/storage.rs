@@ -14,6 +14,7 @@ use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
 use transactions::{Check, Direction, Row, RowView, Transaction};
 
+use super::collations::{Collation, keep_byte_order};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
@@ -103,6 +104,7 @@ enum Descriptor {
     Routine(Routine),
     Extension(Extension),
     Domain(Domain),
+    Collation(Collation),
     DefaultPrivileges(DefaultPrivileges),
 }
 
@@ -137,6 +139,7 @@ impl Descriptor {
             Self::Routine(_)
             | Self::Extension(_)
             | Self::Domain(_)
+            | Self::Collation(_)
             | Self::DefaultPrivileges(_) => false,
         }
     }
@@ -263,11 +266,18 @@ impl Catalog {
                 self.schemas.insert(schema.oid, schema);
             }
             Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
-            Descriptor::Relation(relation) => self.put_relation(relation),
+            Descriptor::Relation(mut relation) => {
+                relation.texts_mut().for_each(keep_byte_order);
+                self.put_relation(relation);
+            }
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
             Descriptor::Routine(entry) => _ = self.routines.insert(entry.oid, Arc::new(entry)),
             Descriptor::Extension(entry) => _ = self.extensions.insert(entry.oid, entry),
-            Descriptor::Domain(entry) => _ = self.domains.insert(entry.oid, Arc::new(entry)),
+            Descriptor::Domain(mut entry) => {
+                entry.texts_mut().for_each(keep_byte_order);
+                self.domains.insert(entry.oid, Arc::new(entry));
+            }
+            Descriptor::Collation(entry) => _ = self.collations.insert(entry.oid, Arc::new(entry)),
         }
         Ok(())
     }
@@ -287,6 +297,7 @@ impl Catalog {
         add(&mut self.routines, &other.routines, oid);
         add(&mut self.extensions, &other.extensions, oid);
         add(&mut self.domains, &other.domains, oid);
+        add(&mut self.collations, &other.collations, oid);
         add(&mut self.default_privileges, &other.default_privileges, oid);
     }
 
@@ -437,6 +448,9 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
     for (oid, domain) in differing(&before.domains, &after.domains) {
         add(oid, Descriptor::Domain(domain.clone()));
     }
+    for (oid, collation) in differing(&before.collations, &after.collations) {
+        add(oid, Descriptor::Collation(collation.clone()));
+    }
     for (oid, defaults) in &after.default_privileges {
         if before.default_privileges.get(oid) != Some(defaults) {
             add(*oid, Descriptor::DefaultPrivileges(defaults.clone()));
@@ -454,7 +468,7 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
 fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
     let types = catalog.enums.keys().chain(catalog.domains.keys());
     let others = catalog.routines.keys().chain(catalog.extensions.keys());
-    let others = others.chain(catalog.default_privileges.keys());
+    let others = others.chain(catalog.default_privileges.keys()).chain(catalog.collations.keys());
     catalog.schemas.keys().chain(catalog.relations.keys()).chain(types).chain(others)
 }
 

@@ -32,13 +32,16 @@ pub(crate) fn sequences_of(expression: &str, catalog: &Catalog) -> Vec<u32> {
 }
 
 pub(crate) fn shown_from(text: &str, catalog: &Catalog, search_path: &[String]) -> String {
+    let text = &catalog.with_collations(text, &[], |oid| catalog.shown_collation(oid, search_path));
     shown_calls(&written(text, catalog, catalog, search_path), catalog, search_path)
 }
 
 /// The expression with the names that `after` has for what it names; `None` if they are the same.
 pub(crate) fn with_names_of(text: &str, before: &Catalog, after: &Catalog) -> Option<String> {
-    let renamed = with_schemas_of(&written(text, before, after, &home()), before, after);
-    let kept = with_schemas_of(&written(text, before, before, &home()), before, before);
+    let [renamed, kept] = [after, before].map(|names| {
+        let text = before.with_collations(text, &[], |oid| names.shown_collation(oid, &[]));
+        with_schemas_of(&written(&text, before, names, &home()), before, names)
+    });
     (renamed != kept).then_some(renamed)
 }
 

@@ -129,8 +129,8 @@ select current_database() as table_catalog, n.nspname as table_schema, c.relname
     when b.oid in (1083, 1114, 1184, 1186) then case when greatest(a.atttypmod, t.typtypmod) < 0 then 6 else greatest(a.atttypmod, t.typtypmod) end
     end as datetime_precision,
   null::text as interval_type, null::int4 as interval_precision, null::name as character_set_catalog,
-  null::name as character_set_schema, null::name as character_set_name, null::name as collation_catalog,
-  null::name as collation_schema, null::name as collation_name, case when t.typtype = 'd' then current_database() end as domain_catalog,
+  null::name as character_set_schema, null::name as character_set_name, case when co.oid is not null then current_database() end as collation_catalog,
+  nc.nspname as collation_schema, co.collname as collation_name, case when t.typtype = 'd' then current_database() end as domain_catalog,
   case when t.typtype = 'd' then nt.nspname end as domain_schema,
   case when t.typtype = 'd' then t.typname end as domain_name, current_database() as udt_catalog,
   nb.nspname as udt_schema, b.typname as udt_name, null::name as scope_catalog, null::name as scope_schema,
@@ -150,6 +150,8 @@ from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on
   left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
   left join pg_depend p on p.refobjid = c.oid and p.refobjsubid = a.attnum and p.deptype = 'i'
   left join pg_sequence s on s.seqrelid = p.objid
+  left join pg_collation co on co.oid = nullif(nullif(a.attcollation, 0), 100)
+  left join pg_namespace nc on nc.oid = co.collnamespace
 where a.attnum > 0 and not a.attisdropped and c.relkind in ('r', 'v', 'p')
   and has_column_privilege(c.oid, a.attnum, 'select, insert, update, references')
 -- information_schema.table_constraints
@@ -202,10 +204,15 @@ select current_database() as sequence_catalog, schemaname as sequence_schema, se
   start_value::text as start_value, min_value::text as minimum_value, max_value::text as maximum_value,
   increment_by::text as increment, case when cycle then 'YES' else 'NO' end as cycle_option
 from pg_sequences
+-- information_schema.collations
+select current_database() as collation_catalog, n.nspname as collation_schema, c.collname as collation_name,
+  'NO PAD' as pad_attribute
+from pg_collation c join pg_namespace n on n.oid = c.collnamespace
 -- information_schema.domains
 select current_database() as domain_catalog, n.nspname as domain_schema, t.typname as domain_name,
   case when b.typcategory = 'A' then 'ARRAY' when b.typnamespace <> 11 then 'USER-DEFINED'
     else format_type(b.oid, null) end as data_type,
+  (select collname from pg_collation where oid = nullif(t.typcollation, 100)) as collation_name,
   t.typdefault as domain_default, current_database() as udt_catalog, nb.nspname as udt_schema,
   b.typname as udt_name
 from pg_type t join pg_namespace n on n.oid = t.typnamespace join pg_type b on b.oid = t.typbasetype

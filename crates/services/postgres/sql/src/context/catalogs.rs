@@ -76,6 +76,8 @@ impl Context {
         let mut initial = databases.settings_of(found, &self.user);
         let login = self.roles.principal(&self.user);
         initial.retain(|name, role| *name != "role" || login.is_member_of(role));
+        self.locale = databases.locale(found);
+        self.settings.show_locale(&self.locale);
         self.settings.begin_with(initial);
         Ok(())
     }
@@ -96,7 +98,11 @@ impl Context {
             self.known_catalog = before.clone();
         }
         let mut after = (*before).clone();
-        let result = self.with_numbers(&mut after, change)?;
+        let result = self.with_numbers(&mut after, |context, after| {
+            let result = change(context, after)?;
+            crate::ddl::settle_collations(context, &before, after)?;
+            Ok(result)
+        })?;
         crate::ddl::access::settle(self, &before, &mut after)?;
         self.refuse_tables_in_use(&before, &after)?;
         crate::ddl::lock_changed(self, &before, &after)?;

@@ -199,6 +199,9 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
             };
             catalog.securable_of_type(oid).map_or(0, |found| found.oid)
         }
+        ObjectRef::Collation(name) => {
+            crate::bind::Binder::new(context, Vec::new()).collation_named(&names::parts(name))?
+        }
         ObjectRef::Database(_) => return Ok(None),
     };
     let found = catalog.securable(oid).filter(|_| oid >= FIRST_STORAGE || oid == PUBLIC);

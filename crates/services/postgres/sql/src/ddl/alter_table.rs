@@ -663,6 +663,7 @@ fn set_type(
             Binder::new(context, Vec::new()).coerce(typed, to, Strictness::Assignment)?
         }
     };
+    objects::collated::follow_type(&mut table.relation, position, to);
     let column = &mut table.relation.columns[position];
     column.data_type = to;
     if let Some(default) = &column.default

@@ -18,7 +18,7 @@ use super::index_build::Fill;
 use super::inheritance::parents::merge_check;
 use super::rebuild::{self, Work};
 use super::{find_in, has_level_6, immutable, partitions, skipping, using_index};
-use crate::bind::{bind_over, column_of};
+use crate::bind::{Binder, bind_over, column_of, typed_over};
 use crate::catalog::{
     Catalog, Check, Column, Constraint, ConstraintKind, Deferral, ForeignKey, Index, IndexKey,
     ReferentialAction, Relation,
@@ -27,6 +27,7 @@ use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::parser::query_clauses::is_descending;
+use crate::parser::split_collation;
 use crate::parser::{index_options, indexes, is_on_only};
 use crate::partitions::is_complete;
 use crate::write::named_columns;
@@ -151,7 +152,7 @@ fn new_index(
     let Wanted { given, keys, included } = wanted;
     let keys = keys
         .iter()
-        .map(|key| index_key(context, catalog, table, key))
+        .map(|key| index_key(context, catalog, table, key, purpose))
         .collect::<Result<Vec<_>>>()?;
     let included = columns(table, included)?;
     let label = match purpose {
@@ -191,6 +192,8 @@ fn new_index(
         parent: None,
         comment: None,
         building: false,
+        copy_of: None,
+        collation_version: None,
         bound: Default::default(),
     })
 }
@@ -236,6 +239,7 @@ fn index_key(
     catalog: &Catalog,
     table: &Relation,
     key: &IndexColumn,
+    purpose: Use,
 ) -> Result<IndexKey> {
     let options = &key.column.options;
     let descending = is_descending(&key.column)?;
@@ -248,14 +252,43 @@ fn index_key(
         super::require_level_6(context, "a parameter of an operator class")?;
     }
     let (mut column, mut expression) = (None, None);
-    match &key.column.expr {
+    let (value, collation) = match purpose {
+        Use::Exclusion => (&key.column.expr, None),
+        _ => split_collation(&key.column.expr),
+    };
+    match value {
         ast::Expr::Identifier(name) => column = Some(column_of(table, &folded(name))?),
         value => {
             let any = DataType::plain(oid::ANY);
             expression = Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?);
         }
     }
-    Ok(IndexKey { column, expression, descending, nulls_first, operator_class, class_options })
+    let collation = match collation {
+        Some(name) => key_collation(context, table, value, name)?,
+        None => None,
+    };
+    Ok(IndexKey {
+        column,
+        expression,
+        descending,
+        nulls_first,
+        operator_class,
+        class_options,
+        collation,
+        locale: None,
+    })
+}
+
+/// `None` if the value has that collation anyway.
+fn key_collation(
+    context: &mut Context,
+    table: &Relation,
+    value: &ast::Expr,
+    name: &ast::ObjectName,
+) -> Result<Option<u32>> {
+    let own = typed_over(context, value, &named_columns(table))?.data_type;
+    let named = Binder::new(context, Vec::new()).declared(own, &parts(name))?.collation_oid();
+    Ok((named != own.collation_oid()).then_some(named))
 }
 
 fn constraint_name(

@@ -23,6 +23,7 @@ use crate::limits;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::parser::LIKE_COLUMN;
+use crate::parser::collated_type;
 use crate::parser::query_clauses::foreign;
 use crate::plan::Node;
 use crate::write::TableWriter;
@@ -162,7 +163,7 @@ pub(super) fn add_column(
     let serial = serial(&definition.data_type);
     let (data_type, domain) = match serial {
         Some(data_type) => (data_type, None),
-        None => Binder::new(context, Vec::new()).type_with_domain(&definition.data_type)?,
+        None => Binder::new(context, Vec::new()).type_with_domain(&declared_type(definition))?,
     };
     refuse_unstorable(context, &name, data_type)?;
     let position = relation.columns.len();
@@ -188,6 +189,16 @@ pub(super) fn add_column(
         )?;
     }
     Ok(())
+}
+
+fn declared_type(definition: &ColumnDef) -> ast::DataType {
+    let collation = definition.options.iter().find_map(|one| match &one.option {
+        // `sqlparser` takes the clause behind a default for a part of it.
+        ColumnOption::Collation(collation)
+        | ColumnOption::Default(ast::Expr::Collate { collation, .. }) => Some(collation),
+        _ => None,
+    });
+    collated_type(&definition.data_type, collation)
 }
 
 pub(super) fn refuse_unstorable(
@@ -245,6 +256,7 @@ fn column_option(
         ColumnOption::Null => {}
         ColumnOption::NotNull => relation.columns[position].not_null = true,
         ColumnOption::Default(value) => {
+            let value = crate::parser::split_collation(value).0;
             let text = default_text(context, &relation.columns[position], value)?;
             // NULL is what a column has without a default, unless its domain has one.
             let is_null = text.starts_with("NULL::") && relation.columns[position].domain.is_none();
@@ -288,7 +300,7 @@ fn column_option(
                 }
             }
         }
-        // The parser warns of collations.
+        // A collation is a part of the type.
         ColumnOption::Collation(_) | ColumnOption::Comment(_) => {}
         other => return Err(Error::unsupported(format!("The column option {other}")).into()),
     }
@@ -348,6 +360,7 @@ fn create_as(
     let bound = Binder::new(context, Vec::new()).settled_query(query)?;
     for (position, written) in create.columns.iter().enumerate() {
         let found = bound.columns.get(position).map(|column| column.data_type);
+        let found = found.map(|kind| DataType::new(kind.oid, kind.modifier));
         if found != Some(bind::data_type(context, &written.data_type)?) {
             return Err(foreign("a column's type in CREATE TABLE AS").into());
         }

@@ -21,9 +21,9 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
         DatabaseChange::Create { name, options } => {
             require_creator(context, "create")?;
             refuse_if_taken(&databases, name)?;
-            options.warnings.iter().for_each(|warning| context.notice("WARNING", warning.clone()));
+            let locale = super::objects::collations::database_locale(context, &options.locale)?;
             let next_oid = context.catalog()?.next_oid;
-            let oid = databases.add(name, next_oid);
+            let oid = databases.add(name, locale, next_oid);
             catalog::create(context.transaction()?, oid);
             set_first_owner(context, oid, options.owner.clone())?;
             limit_connections(context, oid, options)?;

@@ -68,6 +68,21 @@ pub(super) fn find(catalog: &Catalog, uses: impl Fn(&str) -> bool) -> Vec<Depend
     found.into_iter().map(|(_, dependent)| dependent).collect()
 }
 
+/// What names a collation in its text or behind a key.
+pub(super) fn of_collation(catalog: &Catalog, oid: u32) -> Vec<Dependent> {
+    let mut found =
+        find(catalog, |text| catalog.collations_of(text).iter().any(|it| it.oid == oid));
+    for table in catalog.relations.values() {
+        for index in &table.indexes {
+            if index.keys.iter().any(|key| key.collation == Some(oid)) {
+                let (part, shown) = (Part::Index(index.oid), format!("index {}", index.name));
+                found.push(Dependent { relation: table.oid, part, shown });
+            }
+        }
+    }
+    found
+}
+
 /// What calls a function by its name.
 pub(super) fn of_routine(catalog: &Catalog, routine: &Routine) -> Vec<Dependent> {
     find(catalog, |text| calls(text, routine))

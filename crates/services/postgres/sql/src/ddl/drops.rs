@@ -547,9 +547,10 @@ fn drop_schema(
     let extensions = catalog.extensions.values().filter(|extension| extension.schema == oid);
     let extensions = extensions.map(|extension| format!("extension {}", extension.name));
     let dependents = dependents.chain(types_inside).chain(functions).chain(extensions);
-    let dependents = dependents.collect::<Vec<_>>();
+    let collations = catalog.collations.values().filter(|one| one.schema == oid);
+    let dependents = dependents.chain(collations.map(|it| format!("collation {name}.{}", it.name)));
     let what = format!("schema {name}");
-    let dependents: Vec<_> = dependents.into_iter().map(|object| (object, what.clone())).collect();
+    let dependents: Vec<_> = dependents.map(|object| (object, what.clone())).collect();
     settle_dependents(context, &what, &dependents, cascade)?;
     drop_relations(context, catalog, &inside, true)?;
     super::user_types::drop_users_of_schema(context, catalog, oid)?;
@@ -562,6 +563,7 @@ fn drop_schema(
         catalog.enums.remove(&oid);
     });
     catalog.domains.retain(|_, domain| domain.schema != oid);
+    super::objects::collations::drop_in_schema(context, catalog, oid)?;
     catalog.schemas.remove(&oid);
     Ok(())
 }
@@ -698,7 +700,7 @@ fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
 
 /// Entries and witnesses can outlast their rows.
 fn has_no_keys(context: &mut Context, table: &Relation) -> Result<bool> {
-    let indexes = table.indexes.iter().map(|index| index.storage);
+    let indexes = table.stored_indexes().map(|index| index.storage);
     for storage in std::iter::once(table.storage).chain(table.witness).chain(indexes) {
         let span = Span::prefix(&storage_prefix(storage));
         if !context.scan(&span, Direction::Ascending, 1, Check::Never)?.is_empty() {

@@ -70,7 +70,14 @@ impl<'a> Writer<'a> {
     pub(super) fn default(&self, ast: &Ast, data_type: DataType) -> String {
         let wanted = Some(DataType::plain(data_type.oid));
         let text = Self { style: None, ..self.clone() }.shown(ast, wanted).0;
-        with_schemas(&text, &self.catalog, &self.search_path)
+        self.qualified(&text)
+    }
+
+    /// The text as it means the same from any search path.
+    fn qualified(&self, text: &str) -> String {
+        let (catalog, path) = (&self.catalog, &self.search_path);
+        let text = catalog.with_collations(text, path, |oid| catalog.shown_collation(oid, &[]));
+        with_schemas(&text, catalog, path)
     }
 
     /// A text in quotes. A time gets a form that all sessions read alike.
@@ -91,7 +98,7 @@ impl<'a> Writer<'a> {
 
     /// A condition without its outermost parentheses.
     pub(super) fn condition(&self, ast: &Ast) -> String {
-        let text = with_schemas(&self.shown(ast, None).0, &self.catalog, &self.search_path);
+        let text = self.qualified(&self.shown(ast, None).0);
         let inner = text.strip_prefix('(').and_then(|text| text.strip_suffix(')'));
         match inner {
             Some(inner) if is_balanced(inner) => inner.to_owned(),
@@ -509,13 +516,14 @@ fn is_column(tokens: &[Token], at: usize, column: &str) -> bool {
     }
 }
 
-/// Whether a word behind these tokens is a part of the type of a cast.
+/// Whether a word behind these tokens is a part of the type of a cast, or names a collation.
 fn is_in_type(before: &[Token]) -> bool {
     match before {
-        [.., Token::DoubleColon] | [.., Token::DoubleColon, Token::Word(_), Token::Period] => true,
+        [.., Token::DoubleColon] => true,
+        [rest @ .., Token::Word(_), Token::Period] => is_in_type(rest),
         // `timestamp(3) with time zone`
         [.., Token::Word(word), Token::Whitespace(_)] => match word.keyword {
-            Keyword::WITH | Keyword::WITHOUT => true,
+            Keyword::WITH | Keyword::WITHOUT | Keyword::COLLATE => true,
             Keyword::TIME | Keyword::DOUBLE | Keyword::CHARACTER | Keyword::BIT => {
                 is_in_type(&before[..before.len() - 2])
             }

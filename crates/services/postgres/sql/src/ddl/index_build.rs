@@ -183,7 +183,8 @@ impl IndexBuild {
                 added_targets(&before, &*context.catalog()?)
             }
             (BuildStatement::Reindex(Reindex { concurrently: true, .. }), Some(&[id]))
-                if !crate::temporary::is_number(id.table) =>
+                if !crate::temporary::is_number(id.table)
+                    && id.find(&before).is_none_or(|(_, index)| !index.primary) =>
             {
                 define_again(context, id)?.into_iter().collect()
             }
@@ -267,6 +268,7 @@ impl Target {
                 let old = table.indexes.iter_mut().find(|index| index.oid == old);
                 if let Some(old) = old.filter(|old| !old.primary) {
                     std::mem::swap(&mut old.storage, &mut storage);
+                    old.collation_version = built.collation_version;
                 }
                 rebuild::abandon(context, storage)?;
             }

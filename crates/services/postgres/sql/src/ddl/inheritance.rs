@@ -155,6 +155,7 @@ fn is_equivalent(own: &Index, wanted: &Index) -> bool {
     let same_key = |(own, wanted): (&IndexKey, &IndexKey)| {
         own.column == wanted.column
             && own.expression == wanted.expression
+            && own.collation == wanted.collation
             && own.descending == wanted.descending
             && own.nulls_first == wanted.nulls_first
     };

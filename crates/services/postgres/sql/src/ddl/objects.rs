@@ -1,5 +1,8 @@
 //! Views, schemas, enum types, comments, and names of indexes.
 
+pub(super) mod collated;
+pub(super) mod collations;
+
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
@@ -18,6 +21,7 @@ use crate::catalog::{Catalog, Column, Enum, Label, Relation, RelationKind, Schem
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
+use crate::parser::collated_type;
 use crate::temporary;
 
 /// Distance between the labels of a new enum, so that others fit between them.
@@ -233,7 +237,9 @@ fn create_composite(
     name: &ObjectName,
     attributes: &[UserDefinedTypeCompositeAttributeDef],
 ) -> Result<()> {
-    let columns = attributes.iter().map(|one| attribute(context, &one.name, &one.data_type));
+    let columns = attributes.iter().map(|one| {
+        attribute(context, &one.name, &collated_type(&one.data_type, one.collation.as_ref()))
+    });
     let columns = columns.collect::<Result<Vec<Column>>>()?;
     refuse_equal_names(&columns)?;
     context.change_catalog(|context, catalog| {

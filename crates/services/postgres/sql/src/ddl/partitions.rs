@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
+use sql_types::value::derivation::{C, DEFAULT, POSIX};
 use sqlparser::ast::{self, ForValues, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::constraints::Table;
@@ -356,12 +357,22 @@ pub(super) fn refuse_missing_columns(parent: &Relation, table: &Relation) -> Res
             return refuse(state::DATATYPE_MISMATCH, message);
         };
         let own = &table.columns[own];
-        if own.data_type != column.data_type {
+        let [first, second] = [own, column].map(|one| one.data_type);
+        if (first.oid, first.modifier) != (second.oid, second.modifier) {
             let message = format!(
                 "child table \"{}\" has different type for column \"{}\"",
                 table.name, column.name
             );
             return refuse(state::DATATYPE_MISMATCH, message);
+        }
+        // Tables of earlier releases have lost their COLLATE "C".
+        let is_plain = |kind: DataType| [DEFAULT, C, POSIX].contains(&kind.collation_oid());
+        if first != second && !(is_plain(first) && is_plain(second)) {
+            let message = format!(
+                "child table \"{}\" has different collation for column \"{}\"",
+                table.name, column.name
+            );
+            return refuse(state::COLLATION_MISMATCH, message);
         }
         if column.not_null && !own.not_null {
             let message =

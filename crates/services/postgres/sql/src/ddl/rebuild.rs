@@ -112,7 +112,7 @@ pub(super) fn abandon(context: &mut Context, storage: u32) -> Result<()> {
 
 /// Has the rows of a table and its indexes deleted in time.
 pub(super) fn abandon_all(context: &mut Context, table: &Relation) -> Result<()> {
-    let indexes = table.indexes.iter().filter(|index| !index.primary).map(|index| index.storage);
+    let indexes = table.stored_indexes().filter(|index| !index.primary).map(|index| index.storage);
     let mut storages = std::iter::once(table.storage).chain(table.witness).chain(indexes);
     storages.try_for_each(|storage| abandon(context, storage))
 }

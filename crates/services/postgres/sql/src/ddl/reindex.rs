@@ -1,11 +1,12 @@
 //! REINDEX: which indexes it means, and how one transaction builds them anew.
 //!
-//! A primary key has no entries, so nothing is done for it. Not here: REINDEX in several
+//! A primary key has no entries, so only its collated copy is built. Not here: REINDEX in several
 //! transactions (`index_build`).
 
 use std::sync::Arc;
 
 use rows::limits::STAGES_LEVEL;
+use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
 use sqlparser::ast::ObjectName;
 
@@ -59,7 +60,7 @@ pub(super) fn groups(context: &mut Context, statement: &Reindex) -> Result<Vec<V
     let mut groups = Vec::new();
     for table in &tables {
         let mut group = Vec::new();
-        for index in table.indexes.iter().filter(|index| !index.primary) {
+        for index in table.indexes.iter().filter(|index| has_entries(table, index)) {
             let id = IndexId { table: table.oid, index: index.oid };
             match (statement.concurrently, index.building) {
                 (false, _) => group.push(id),
@@ -72,11 +73,15 @@ pub(super) fn groups(context: &mut Context, statement: &Reindex) -> Result<Vec<V
     Ok(groups)
 }
 
+fn has_entries(table: &Relation, index: &Index) -> bool {
+    table.stored_indexes().any(|one| one.oid == index.oid && !one.primary)
+}
+
 /// Gives indexes new storages, and fills them.
 pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<()> {
     let before = context.catalog()?;
     let mut indexes = indexes.to_vec();
-    indexes.retain(|id| id.find(&before).is_some_and(|(_, index)| !index.primary));
+    indexes.retain(|id| id.find(&before).is_some_and(|(table, index)| has_entries(table, index)));
     if indexes.is_empty() {
         return Ok(());
     }
@@ -90,8 +95,12 @@ pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<
     context.change_catalog(|context, catalog| {
         for (table, work) in &tables {
             let mut table = Relation::clone(table);
-            for index in table.indexes.iter_mut().filter(|one| work.new_indexes.contains(&one.oid))
-            {
+            // Other copies follow their indexes.
+            let of_rows =
+                table.collated_copies.iter_mut().filter(|it| it.copy_of == Some(table.storage));
+            let all = table.indexes.iter_mut().filter(|one| !one.primary).chain(of_rows);
+            for index in all.filter(|one| work.new_indexes.contains(&one.oid)) {
+                index.collation_version = index.collation_version.and(Some(VERSION));
                 rebuild::abandon(context, index.storage)?;
                 (index.storage, index.building) = (catalog.take_oid_in(table.schema), false);
             }

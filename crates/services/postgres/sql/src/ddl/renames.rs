@@ -10,7 +10,7 @@ use sql_types::value::data_type::row_type;
 use super::expression_text::renamed;
 use crate::bind::{may_name, view_text_in};
 use crate::catalog::stored_names::with_names_of;
-use crate::catalog::{Catalog, Column, ConstraintKind, Relation};
+use crate::catalog::{Catalog, Column, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -56,14 +56,15 @@ fn follow_in(
         if let Some(known) = before.relation(relation.oid) {
             changed |= follow_in_triggers(known, &mut after)?;
         }
-        for text in expressions(&mut after) {
+        let query = after.query.take();
+        for text in after.texts_mut() {
             if let Some(renamed) = with_names_of(text, &before, catalog) {
                 *text = renamed;
                 changed = true;
             }
         }
         if changed {
-            catalog.put_relation(after);
+            catalog.put_relation(Relation { query, ..after });
         }
     }
     let after = catalog.clone();
@@ -72,8 +73,7 @@ fn follow_in(
     };
     for known in catalog.domains.values_mut() {
         let mut domain = (**known).clone();
-        let checks = domain.checks.iter_mut().map(|check| &mut check.condition);
-        if checks.chain(&mut domain.default).map(follow).filter(|changed| *changed).count() > 0 {
+        if domain.texts_mut().map(follow).filter(|changed| *changed).count() > 0 {
             *known = Arc::new(domain);
         }
     }
@@ -100,20 +100,4 @@ fn follow_in_triggers(before: &Relation, after: &mut Relation) -> Result<bool> {
         }
     }
     Ok(!names.is_empty())
-}
-
-fn expressions(relation: &mut Relation) -> impl Iterator<Item = &mut String> {
-    let defaults = relation.columns.iter_mut().filter_map(|column| column.default.as_mut());
-    let checks = relation.constraints.iter_mut().filter_map(|found| match &mut found.kind {
-        ConstraintKind::Check(check) => Some(&mut check.condition),
-        ConstraintKind::ForeignKey(_) => None,
-    });
-    let indexes = relation.indexes.iter_mut().flat_map(|index| {
-        let keys = index.keys.iter_mut().filter_map(|key| key.expression.as_mut());
-        keys.chain(index.predicate.as_mut())
-    });
-    let triggers = relation.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
-    let keys = relation.partitioning.iter_mut().flat_map(|partitioning| &mut partitioning.keys);
-    let keys = keys.filter_map(|key| key.expression.as_mut());
-    defaults.chain(checks).chain(indexes).chain(triggers).chain(keys)
 }

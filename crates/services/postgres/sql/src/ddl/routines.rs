@@ -232,6 +232,7 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         settings: Vec::new(),
         owner: context.owner_of_new_code()?,
         settled_for: 0,
+        collation: Default::default(),
         comment: None,
     };
     apply(context, &mut routine, &create.options)?;

@@ -37,7 +37,7 @@ pub(crate) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<S
             vec![Span { end: end.into(), ..rows }]
         }
         Part::Whole => {
-            let indexes = table.indexes.iter().filter(|index| !index.primary);
+            let indexes = table.stored_indexes().filter(|index| !index.primary);
             let others = table.witness.into_iter().chain(indexes.map(|index| index.storage));
             let others = others.map(|storage| Span::prefix(&storage_prefix(storage)));
             std::iter::once(rows).chain(others).collect()

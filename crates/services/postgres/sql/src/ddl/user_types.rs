@@ -17,7 +17,9 @@ pub(super) use self::attributes::alter_composite;
 pub(super) use self::ranges::create_range;
 pub(crate) use self::stored_values::follow_type_changes;
 pub(super) use self::stored_values::stored_columns;
-pub(super) use self::users::{drop_users, drop_users_of_rows, drop_users_of_schema};
+pub(super) use self::users::{
+    drop_users, drop_users_of_collation, drop_users_of_rows, drop_users_of_schema,
+};
 use super::domains::refuse_if_taken;
 use super::{dependents, renames, target};
 use crate::catalog::{Catalog, Domain, Relation, RelationKind};

@@ -98,14 +98,15 @@ fn refuse_unfit(index: &Index) -> Result<()> {
         };
         return refuse(state::NOT_IN_PREREQUISITE_STATE, format!("index \"{name}\" {fault}"));
     }
-    let is_reversed = |key: &IndexKey| key.descending || key.nulls_first;
+    let has_own_order =
+        |key: &IndexKey| key.descending || key.nulls_first || key.collation.is_some();
     let message = if !index.unique {
         format!("\"{name}\" is not a unique index")
     } else if index.keys.iter().any(|key| key.column.is_none()) {
         format!("index \"{name}\" contains expressions")
     } else if index.predicate.is_some() {
         format!("\"{name}\" is a partial index")
-    } else if let Some(position) = index.keys.iter().position(is_reversed) {
+    } else if let Some(position) = index.keys.iter().position(has_own_order) {
         let number = position + 1;
         format!("index \"{name}\" column number {number} does not have default sorting behavior")
     } else {

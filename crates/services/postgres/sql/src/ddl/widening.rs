@@ -31,7 +31,12 @@ pub(super) fn cost(
 ) -> Cost {
     let (name, new) = (&table.columns[column].name, table.columns[column].data_type);
     let is_widened = is_wider(old, new) && is_column(value, column);
-    if is_widened && (old.oid == new.oid || !is_integer(old.oid)) {
+    let is_reordered = old.collation != new.collation;
+    let mut keys = table.indexes.iter().flat_map(|index| &index.keys);
+    if is_reordered && keys.any(|key| key.column == Some(column)) {
+        return Cost::Rewrite;
+    }
+    if is_widened && !is_reordered && (old.oid == new.oid || !is_integer(old.oid)) {
         return Cost::Nothing;
     }
     // Expressions can give other results for the new type: `n << 31` does.
@@ -52,7 +57,7 @@ pub(super) fn is_wider(from: DataType, to: DataType) -> bool {
     // A shorter varchar cuts off blanks.
     let is_longer = to.modifier < 0 || (0..=to.modifier).contains(&from.modifier);
     match (from.oid, to.oid) {
-        _ if from == to => true,
+        _ if (from.oid, from.modifier) == (to.oid, to.modifier) => true,
         (oid::INT2, oid::INT4 | oid::INT8) | (oid::INT4, oid::INT8) => true,
         (oid::TEXT | oid::VARCHAR, oid::TEXT | oid::VARCHAR) | (oid::VARBIT, oid::VARBIT) => {
             is_longer

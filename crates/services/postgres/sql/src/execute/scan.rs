@@ -123,7 +123,7 @@ fn scan_of(node: &Node) -> &Scan {
 /// Whether the scan names its row by a primary key that refers to no other row.
 fn finds_one_row(scan: &Scan) -> bool {
     let Access::Index { index, .. } = &scan.access else { return false };
-    let index = &scan.table.indexes[*index];
+    let index = scan.table.stored_index(*index);
     let refers = |column: usize| {
         let mut kinds = scan.table.constraints.iter().map(|one| &one.kind);
         kinds.any(

@@ -61,11 +61,11 @@ impl Spans {
     pub(crate) fn of(table: &Relation, access: &Access, context: &mut Context) -> Result<Self> {
         match access {
             Access::All => Ok(Self::whole(table)),
-            Access::Index { index, .. } if has_other_language(&table.indexes[*index], context) => {
+            Access::Index { index, .. } if is_unreliable(table.stored_index(*index), context)? => {
                 Ok(Self::whole(table))
             }
             Access::Index { index, ranges } => {
-                let (index, mut all) = (&table.indexes[*index], Self::none());
+                let (index, mut all) = (table.stored_index(*index), Self::none());
                 for range in ranges {
                     all.add_range(table, index, range, context)?;
                 }
@@ -373,6 +373,10 @@ fn beginning_of_like(pattern: &str) -> String {
     std::iter::from_fn(next).collect()
 }
 
+fn is_unreliable(index: &Index, context: &mut Context) -> Result<bool> {
+    Ok(has_other_language(index, context) || index.lacks_entries(context)?)
+}
+
 /// Whether the entries of an index were made with another language than the session's.
 fn has_other_language(index: &Index, context: &Context) -> bool {
     !context.settings.searches_english
@@ -385,9 +389,9 @@ fn clauses_of(
     search: &ElementSearch,
     context: &mut Context,
 ) -> Result<Vec<Clause>> {
-    let key = Key::of(table, &table.indexes[search.index], search.key);
+    let key = Key::of(table, table.stored_index(search.index), search.key);
     let Key { index, position, data_type } = key;
-    if has_other_language(index, context) {
+    if is_unreliable(index, context)? {
         return Ok(Vec::new());
     }
     let mut value = evaluate(&search.value, &[], context)?;

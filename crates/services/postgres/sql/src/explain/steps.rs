@@ -148,8 +148,8 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
             let both = Step::new("BitmapAnd", below.collect());
             return Step::on("Bitmap Heap Scan", table, vec![both]);
         }
-        Access::Inverted(searches) => &scan.table.indexes[searches[0].index].name,
-        Access::Index { index, .. } => &scan.table.indexes[*index].name,
+        Access::Inverted(searches) => &scan.table.stored_index(searches[0].index).name,
+        Access::Index { index, .. } => &scan.table.stored_index(*index).name,
     };
     let (direction, shown) = match scan.direction {
         Direction::Ascending => ("Forward", ""),

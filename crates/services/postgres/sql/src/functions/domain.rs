@@ -96,7 +96,10 @@ impl DomainRules {
         for domain in chain {
             context.note_resolved(domain.oid);
             not_null |= domain.not_null;
-            let columns = [(VALUE.to_owned(), domain.base)];
+            // As in PostgreSQL, the value has the collation of the type that the domain is made of.
+            let parent = domain.parent.and_then(|oid| catalog.domains.get(&oid));
+            let collation = parent.map(|one| one.base.collation).unwrap_or_default();
+            let columns = [(VALUE.to_owned(), domain.base.collated(collation))];
             for check in &domain.checks {
                 let condition = parse_expression(&check.condition)?;
                 let condition = bind_over(context, &condition, &columns, DataType::BOOL)?;

@@ -67,14 +67,19 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
-    function("pg_collation_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_collation_is_visible", &[OID], BOOL, |c, a, _| {
+        let (catalog, path) = (c.catalog()?, &c.settings.search_path);
+        let found = catalog.collation(number(&a[0]));
+        Ok(found.map_or(Datum::Null, |one| Datum::Bool(catalog.is_collation_visible(one, path))))
+    })
+    .stable(),
     function("format_type", &[OID, INT4], TEXT, |c, a, _| {
         if a[0].is_null() {
             return Ok(Datum::Null);
         }
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
         Ok(Datum::text(match a[1].as_int().and_then(|modifier| i32::try_from(modifier).ok()) {
-            Some(modifier) => catalog.shown_type(DataType { oid: number(&a[0]), modifier }, &path),
+            Some(modifier) => catalog.shown_type(DataType::new(number(&a[0]), modifier), &path),
             None => catalog.type_name(number(&a[0]), &path),
         }))
     })
@@ -319,6 +324,7 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
         }
         _ if catalog.enums.contains_key(&oid) => catalog.enums[&oid].comment.clone(),
         _ if catalog.domains.contains_key(&oid) => catalog.domains[&oid].comment.clone(),
+        _ if catalog.collations.contains_key(&oid) => catalog.collations[&oid].comment.clone(),
         _ if catalog.routines.contains_key(&oid) => {
             catalog.routines.get(&oid).and_then(|routine| routine.comment.clone())
         }

@@ -79,7 +79,7 @@ fn table_storages(table: &Relation) -> Vec<u32> {
 
 /// The primary key has no rows of its own.
 fn index_storages(table: &Relation) -> Vec<u32> {
-    let storages = table.indexes.iter().map(|index| index.storage);
+    let storages = table.stored_indexes().map(|index| index.storage);
     storages.filter(|storage| *storage != table.storage).collect()
 }
 

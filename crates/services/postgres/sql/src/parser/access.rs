@@ -48,6 +48,7 @@ pub(crate) enum ObjectRef {
     Routine(RoutineKind, Signature),
     Schema(String),
     Type(ObjectName),
+    Collation(ObjectName),
     Database(String),
 }
 
@@ -87,7 +88,7 @@ fn parse_ownership(parser: &mut Parser<'_>) -> Parsing<Option<Tagged>> {
 
 /// What follows ALTER in `ALTER TABLE t OWNER TO ann`.
 fn parse_owner_change(parser: &mut Parser<'_>) -> Parsing<Tagged> {
-    const TAGS: [&str; 11] = [
+    const TAGS: [&str; 12] = [
         "ALTER TABLE",
         "ALTER VIEW",
         "ALTER MATERIALIZED VIEW",
@@ -98,6 +99,7 @@ fn parse_owner_change(parser: &mut Parser<'_>) -> Parsing<Tagged> {
         "ALTER SCHEMA",
         "ALTER TYPE",
         "ALTER DOMAIN",
+        "ALTER COLLATION",
         "ALTER DATABASE",
     ];
     let words = |tag: &'static str| tag.split(' ').skip(1).collect::<Vec<_>>();
@@ -122,6 +124,7 @@ fn parse_object(parser: &mut Parser<'_>, kind: &str) -> Parsing<ObjectRef> {
         "routine" => ObjectRef::Routine(RoutineKind::Any, parse_signature(parser)?),
         "schema" => ObjectRef::Schema(parse_name(parser)?),
         "database" => ObjectRef::Database(parse_name(parser)?),
+        "collation" => ObjectRef::Collation(parser.parse_object_name(false)?),
         "type" | "domain" => ObjectRef::Type(parser.parse_object_name(false)?),
         _ => ObjectRef::Relation(parser.parse_object_name(false)?),
     })

@@ -1,122 +1,195 @@
-//! Collations: text is always compared by its bytes, so a statement that asks for another order
-//! gets a warning.
-//!
-//! The clause is found among the tokens, since it can stand in columns, expressions, indexes,
-//! domains, types and partition keys. A language's collation is then removed, so that no stored
-//! definition claims an order that it does not have.
+//! Statements about collations, and the COLLATE clauses that `sqlparser` does not read.
 
-use sql_types::error::{Error, state};
-use sqlparser::dialect::PostgreSqlDialect;
+use std::collections::BTreeMap;
+
+use sqlparser::ast::{
+    AlterColumnOperation, AlterTableOperation, DataType, Expr, Ident, ObjectName, Statement,
+};
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
+use super::ObjectChange;
+use super::leftovers::object_name;
 use super::rewrites::is;
+use super::routine::{expect_words, parse_text};
 use super::spelling::{is_label, words_at};
 use super::utility::{Utility, take_words};
-use crate::names;
+use crate::catalog::stored_text::string_in;
+use crate::names::folded;
 
-/// Collations and locales that order by bytes, in lower case.
-const BYTE_ORDERS: [&str; 7] =
-    ["default", "c", "posix", "ucs_basic", "c.utf8", "c.utf-8", "pg_c_utf8"];
+type Parsing<T> = Result<T, ParserError>;
 
-/// One COLLATE clause.
-struct Clause {
-    name: String,
-    /// Where the next token is.
-    end: usize,
+/// By their names in lower case.
+pub(crate) type LocaleOptions = BTreeMap<String, String>;
+
+#[derive(Debug)]
+pub(crate) enum CollationStatement {
+    Create { name: ObjectName, if_not_exists: bool, source: CollationSource },
+    Alter { name: ObjectName, change: CollationChange },
+    Drop { names: Vec<ObjectName>, if_exists: bool, cascade: bool },
 }
 
-pub(crate) fn is_byte_order(name: &str) -> bool {
-    BYTE_ORDERS.iter().any(|known| known.eq_ignore_ascii_case(name))
+#[derive(Debug)]
+pub(crate) enum CollationSource {
+    Options(LocaleOptions),
+    Copy(ObjectName),
 }
 
-/// Whether this is a name that PostgreSQL gives to a language: `de_DE.utf8` or `de-x-icu`.
-fn is_language(name: &str) -> bool {
-    let locale = name.split(['.', '@']).next().and_then(|locale| locale.split_once('_'));
-    let is_locale = locale.is_some_and(|(language, region)| {
-        (2..=3).contains(&language.len())
-            && region.len() == 2
-            && region.bytes().all(|letter| letter.is_ascii_uppercase())
-    });
-    is_locale || name.ends_with("-x-icu") || name == "unicode"
+#[derive(Debug)]
+pub(crate) enum CollationChange {
+    Rename(Ident),
+    SetSchema(Ident),
+    Comment(Option<String>),
+    RefreshVersion,
 }
 
-pub(super) fn no_effect(name: &str) -> Error {
-    let message = format!("collation \"{name}\" has no effect: text is compared by its bytes");
-    Error::new(state::WARNING, message).hint("The order is that of the collation \"C\".")
+/// `None` leaves the statement to others.
+pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
+    let statement = if take_words(parser, &["create", "collation"]) {
+        let if_not_exists = take_words(parser, &["if", "not", "exists"]);
+        let name = parser.parse_object_name(false)?;
+        let source = if take_words(parser, &["from"]) {
+            CollationSource::Copy(parser.parse_object_name(false)?)
+        } else {
+            parser.expect_token(&Token::LParen)?;
+            let options = LocaleOptions::from_iter(parser.parse_comma_separated(parse_option)?);
+            parser.expect_token(&Token::RParen)?;
+            let is_on = |value: &String| ["true", "on", "1"].contains(&&*value.to_lowercase());
+            if !options.get("deterministic").is_none_or(is_on) {
+                // Unique keys would then depend on the version of the library.
+                return Ok(Some(Utility::Unsupported("A nondeterministic collation")));
+            }
+            CollationSource::Options(options)
+        };
+        CollationStatement::Create { name, if_not_exists, source }
+    } else if take_words(parser, &["alter", "collation"]) {
+        let name = parser.parse_object_name(false)?;
+        let change = if take_words(parser, &["rename", "to"]) {
+            CollationChange::Rename(parser.parse_identifier()?)
+        } else if take_words(parser, &["set", "schema"]) {
+            CollationChange::SetSchema(parser.parse_identifier()?)
+        } else {
+            expect_words(parser, &["refresh", "version"])?;
+            CollationChange::RefreshVersion
+        };
+        CollationStatement::Alter { name, change }
+    } else if take_words(parser, &["comment", "on", "collation"]) {
+        let name = parser.parse_object_name(false)?;
+        expect_words(parser, &["is"])?;
+        let comment = if take_words(parser, &["null"]) { None } else { Some(parse_text(parser)?) };
+        CollationStatement::Alter { name, change: CollationChange::Comment(comment) }
+    } else if take_words(parser, &["drop", "collation"]) {
+        let if_exists = take_words(parser, &["if", "exists"]);
+        let names = parser.parse_comma_separated(|parser| parser.parse_object_name(false))?;
+        let cascade = !take_words(parser, &["restrict"]) && take_words(parser, &["cascade"]);
+        CollationStatement::Drop { names, if_exists, cascade }
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(Utility::Object(ObjectChange::Collation(statement))))
 }
 
-/// One warning for each collation that a statement names in vain, also in the body of a function.
-pub(super) fn warnings(tokens: &[TokenWithSpan]) -> Vec<Error> {
-    let mut found = ignored(tokens);
-    let is_code = |token: &&TokenWithSpan| !matches!(token.token, Token::Whitespace(_));
-    let first = tokens.iter().position(|token| is_code(&token)).unwrap_or(0);
-    if words_at(tokens, first, &["do"]) || words_at(tokens, first, &["create"]) {
-        for token in tokens {
-            let Token::DollarQuotedString(body) = &token.token else { continue };
-            let body = Tokenizer::new(&PostgreSqlDialect {}, &body.value).tokenize_with_location();
-            found.extend(ignored(&body.unwrap_or_default()));
-        }
+fn parse_option(parser: &mut Parser<'_>) -> Parsing<(String, String)> {
+    let name = folded(&parser.parse_identifier()?);
+    if !parser.consume_token(&Token::Eq) {
+        return Ok((name, "true".to_owned()));
     }
-    found.sort_unstable();
-    found.dedup();
-    found.iter().map(|name| no_effect(name)).collect()
+    let next = parser.next_token();
+    let value = match &next.token {
+        Token::Word(word) => Some(word.value.clone()),
+        Token::Number(digits, _) => Some(digits.clone()),
+        other => string_in(other).map(str::to_owned),
+    };
+    value.map_or_else(|| parser.expected("a value", next), |value| Ok((name, value)))
 }
 
-/// `tokens` still have their whitespace.
-fn ignored(tokens: &[TokenWithSpan]) -> Vec<String> {
-    if !(0..tokens.len()).any(|at| words_at(tokens, at, &["collate"])) {
-        return Vec::new();
+/// A type, and the COLLATE clause behind it.
+pub(super) fn parse_type(parser: &mut Parser<'_>) -> Parsing<DataType> {
+    let kind = parser.parse_data_type()?;
+    let name = take_words(parser, &["collate"]).then(|| parser.parse_object_name(false));
+    Ok(collated_type(&kind, name.transpose()?.as_ref()))
+}
+
+/// The form in which the binder reads a declaration.
+pub(crate) fn collated_type(kind: &DataType, collation: Option<&ObjectName>) -> DataType {
+    match collation {
+        Some(name) => DataType::Collate(Box::new(kind.clone()), name.clone()),
+        None => kind.clone(),
     }
-    let code = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_)));
-    let code: Vec<TokenWithSpan> = code.cloned().collect();
-    let names = (0..code.len()).filter_map(|at| clause_at(&code, at)).map(|clause| clause.name);
-    names.filter(|name| !is_byte_order(name)).collect()
 }
 
-fn clause_at(tokens: &[TokenWithSpan], at: usize) -> Option<Clause> {
-    if !words_at(tokens, at, &["collate"]) || is_label(tokens, at) {
-        return None;
+/// The key of an index without the COLLATE clause at its end, and the name in that clause.
+pub(crate) fn split_collation(key: &Expr) -> (&Expr, Option<&ObjectName>) {
+    let mut inner = key;
+    while let Expr::Nested(nested) = inner {
+        inner = nested;
     }
-    let last = at + if is(tokens, at + 2, &Token::Period) { 3 } else { 1 };
-    let TokenWithSpan { token: Token::Word(word), span } = tokens.get(last)? else { return None };
-    Some(Clause { name: names::folded(&word.clone().into_ident(*span)), end: last + 1 })
+    match inner {
+        Expr::Collate { expr, collation } => (expr, Some(collation)),
+        _ => (key, None),
+    }
 }
 
-/// Removes the clauses that name a language. In ALTER TABLE it removes all, since `sqlparser` reads
-/// none after a new type.
-pub(super) fn remove(tokens: &mut Vec<TokenWithSpan>) {
-    let removes_all = words_at(tokens, 0, &["alter", "table"]);
+/// `COLLATION FOR (a)` is read as `pg_collation_for(a)`.
+pub(super) fn spell(tokens: &mut Vec<TokenWithSpan>) {
     let mut at = 0;
     while at < tokens.len() {
-        match clause_at(tokens, at).filter(|clause| removes_all || is_language(&clause.name)) {
-            Some(clause) => drop(tokens.drain(at..clause.end)),
-            None => at += 1,
+        if words_at(tokens, at, &["collation", "for"]) && is(tokens, at + 2, &Token::LParen) {
+            tokens[at].token = Token::make_word("pg_collation_for", None);
+            tokens.remove(at + 1);
         }
+        at += 1;
     }
 }
 
-/// CREATE COLLATION and DROP COLLATION, which store nothing. `None` leaves the statement to others.
-pub(super) fn parse(parser: &mut Parser<'_>) -> Result<Option<Utility>, ParserError> {
-    let creates = take_words(parser, &["create", "collation"]);
-    if !creates && !take_words(parser, &["drop", "collation"]) {
-        return Ok(None);
+/// Removes the COLLATE clause at this place, if there is one.
+pub(super) fn take_clause(tokens: &mut Vec<TokenWithSpan>, at: usize) -> Option<ObjectName> {
+    let last = at + if is(tokens, at + 2, &Token::Period) { 3 } else { 1 };
+    let has_name = matches!(tokens.get(last)?.token, Token::Word(_));
+    if !has_name || !words_at(tokens, at, &["collate"]) || is_label(tokens, at) {
+        return None;
     }
-    let _ = take_words(parser, &["if", "not", "exists"]) || take_words(parser, &["if", "exists"]);
-    let name = names::parts(&parser.parse_object_name(false)?).pop().unwrap_or_default();
-    let mut is_deterministic = true;
-    while parser.peek_token_ref().token != Token::EOF {
-        if take_words(parser, &["deterministic"]) && parser.consume_token(&Token::Eq) {
-            let value = parser.next_token().to_string().replace('\'', "").to_lowercase();
-            is_deterministic = ["true", "on", "1"].contains(&value.as_str());
-        } else {
-            parser.next_token();
+    let name = object_name(tokens, at + 1);
+    tokens.drain(at..=last);
+    Some(name)
+}
+
+/// The clauses of `ALTER COLUMN … TYPE … COLLATE`, each with the place of its column's name.
+pub(super) struct NewCollations(Vec<(Span, ObjectName)>);
+
+impl NewCollations {
+    pub(super) fn take(tokens: &mut Vec<TokenWithSpan>) -> Self {
+        let (mut found, mut column, mut at) = (Vec::new(), None, 3);
+        while at < tokens.len() && words_at(tokens, 0, &["alter", "table"]) {
+            let is_type = words_at(tokens, at, &["type"]) || words_at(tokens, at, &["set", "data"]);
+            let is_altered = words_at(tokens, at - 2, &["alter"])
+                || words_at(tokens, at - 3, &["alter", "column"]);
+            if is_type && is_altered {
+                column = Some(tokens[at - 1].span);
+            } else if is(tokens, at, &Token::Comma)
+                || ["using", "default"].iter().any(|word| words_at(tokens, at, &[word]))
+            {
+                column = None;
+            } else if let Some(span) = column
+                && let Some(name) = take_clause(tokens, at)
+            {
+                found.push((span, name));
+                column = None;
+            }
+            at += 1;
+        }
+        Self(found)
+    }
+
+    pub(super) fn put_into(self, statement: &mut Statement) {
+        let Statement::AlterTable(alter) = statement else { return };
+        for operation in &mut alter.operations {
+            if let AlterTableOperation::AlterColumn { column_name, op } = operation
+                && let AlterColumnOperation::SetDataType { data_type, .. } = op
+                && let Some((_, name)) = self.0.iter().find(|(span, _)| *span == column_name.span)
+            {
+                *data_type = collated_type(data_type, Some(name));
+            }
         }
     }
-    Ok(Some(match (creates, is_deterministic) {
-        // It would make different texts equal, which unique constraints then miss.
-        (true, false) => Utility::Unsupported("A nondeterministic collation"),
-        (true, true) => Utility::Ignored { tag: "CREATE COLLATION", warning: no_effect(&name) },
-        (false, _) => Utility::Maintenance { tag: "DROP COLLATION", tables: Vec::new() },
-    }))
 }

@@ -1,11 +1,10 @@
 //! Statements about whole databases.
 
-use sql_types::error::Error;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::LocaleOptions;
 use super::access::{RoleName, parse_role};
-use super::collations;
 use super::utility::{Utility, take_words};
 use crate::names::folded;
 
@@ -43,8 +42,7 @@ pub(crate) struct DatabaseOptions {
     /// Negative for none.
     pub(crate) connection_limit: Option<i32>,
     pub(crate) allows_connections: Option<bool>,
-    /// About options that have no effect, and that a user would rely on.
-    pub(crate) warnings: Vec<Error>,
+    pub(crate) locale: LocaleOptions,
 }
 
 #[derive(Debug)]
@@ -186,9 +184,8 @@ fn parse_options(parser: &mut Parser<'_>) -> Option<DatabaseOptions> {
             "template" => is_supported &= is(&["template0", "template1"]),
             "encoding" => is_supported &= is(&["utf8", "utf-8", "unicode", "6"]),
             "owner" => options.owner = Some(value),
-            "locale" | "lc_collate" | "icu_locale" if !collations::is_byte_order(&value) => {
-                options.warnings = vec![collations::no_effect(&value)];
-            }
+            name @ ("locale" | "lc_collate" | "lc_ctype" | "locale_provider" | "icu_locale"
+            | "icu_rules") => _ = options.locale.insert(name.to_owned(), value),
             "connection" | "connection_limit" => options.connection_limit = value.parse().ok(),
             "allow_connections" => options.allows_connections = Some(is(&["true", "on", "1"])),
             _ => {}

@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::collations::{CollationStatement, collated_type};
 use super::indexes::{self, IndexChange};
 use super::utility::{SequenceChange, Utility, parse_sequence_change, take_words};
 
@@ -16,6 +17,7 @@ type Parsing<T> = Result<T, ParserError>;
 #[derive(Debug)]
 pub(crate) enum ObjectChange {
     CreateMaterialized { create: Box<CreateView>, with_data: bool },
+    Collation(CollationStatement),
     CreateDomain(Box<NewDomain>),
     AlterDomain { name: ObjectName, change: Box<DomainChange> },
     DropDomains { names: Vec<ObjectName>, if_exists: bool, cascade: bool },
@@ -182,13 +184,19 @@ pub(super) fn spell_like(tokens: &mut Vec<TokenWithSpan>) {
 fn parse_domain(parser: &mut Parser<'_>) -> Parsing<NewDomain> {
     let name = parser.parse_object_name(false)?;
     take_words(parser, &["as"]);
-    let base = parser.parse_data_type()?;
+    let mut base = parser.parse_data_type()?;
     let (mut default, mut not_null, mut checks) = (None, false, Vec::new());
     while parser.peek_token_ref().token != Token::EOF {
         if take_words(parser, &["collate"]) {
-            parser.parse_object_name(false)?;
+            base = collated_type(&base, Some(&parser.parse_object_name(false)?));
         } else if take_words(parser, &["default"]) {
-            default = Some(parser.parse_expr()?);
+            default = Some(match parser.parse_expr()? {
+                Expr::Collate { expr, collation } => {
+                    base = collated_type(&base, Some(&collation));
+                    *expr
+                }
+                value => value,
+            });
         } else {
             let name = parse_constraint_name(parser)?;
             if take_words(parser, &["not", "null"]) {

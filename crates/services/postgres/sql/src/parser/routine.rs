@@ -5,6 +5,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::collations::parse_type;
 use super::utility::{Utility, take_words};
 use crate::catalog::Deferral;
 use crate::catalog::routine::{Mode, TriggerEvent, Volatility};
@@ -197,13 +198,13 @@ fn parse_attributes(parser: &mut Parser<'_>) -> Parsing<Option<Program>> {
             let _ = take_words(parser, &["set", "data"]);
             let _ = verb == "alter" && take_words(parser, &["type"]);
             let change = match verb {
-                "add" => AttributeChange::Add(name, parser.parse_data_type()?),
+                "add" => AttributeChange::Add(name, parse_type(parser)?),
                 "drop" => AttributeChange::Drop { name, if_exists },
                 "rename" => {
                     expect_words(parser, &["to"])?;
                     AttributeChange::Rename(name, parser.parse_identifier()?)
                 }
-                _ => AttributeChange::Alter(name, parser.parse_data_type()?),
+                _ => AttributeChange::Alter(name, parse_type(parser)?),
             };
             let _ = take_words(parser, &["cascade"]) || take_words(parser, &["restrict"]);
             Ok(change)

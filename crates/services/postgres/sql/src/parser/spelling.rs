@@ -57,7 +57,7 @@ pub(super) fn adapt(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     name_conflicts(&mut kept);
     spell_out_is_null(&mut kept);
     end_select(&mut kept);
-    super::collations::remove(&mut kept);
+    super::collations::spell(&mut kept);
     super::table_sample::spell(&mut kept);
     super::objects::spell_like(&mut kept);
     super::parts::name_parts(&mut kept);
@@ -126,7 +126,10 @@ fn name_conflicts(tokens: &mut Vec<TokenWithSpan>) {
                 Token::RParen => depth -= 1,
                 _ => {}
             }
-            end += 1;
+            // All collations find the same conflicts.
+            if depth > 0 || super::collations::take_clause(tokens, end).is_none() {
+                end += 1;
+            }
         }
         if end > at + 1 && tokens[at..end].iter().any(|token| token.token == Token::LParen) {
             let text = EXPRESSION.to_owned() + &text_of(&tokens[at..end]);

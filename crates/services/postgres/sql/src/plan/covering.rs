@@ -32,7 +32,7 @@ impl Covering {
         let (table, used) = (&scan.table, scan.columns.as_ref()?);
         let index = match access {
             Access::Index { index, .. } => {
-                Some(&table.indexes[*index]).filter(|one| !one.primary)?
+                Some(table.stored_index(*index)).filter(|one| !one.primary)?
             }
             Access::Guarded { access, .. } => return Self::of(scan, access),
             Access::Counted { access, otherwise, .. } => {
@@ -70,7 +70,7 @@ impl Covering {
 /// The keys that can be decoded, up to the last one that is `open`. They are not open afterwards.
 fn key_columns(table: &Relation, index: &Index, open: &mut [bool]) -> Vec<KeyColumn> {
     let keys = index.keys.iter().map_while(|key| {
-        let column = key.column?;
+        let column = key.column.filter(|_| key.locale.is_none())?;
         Some(KeyColumn { column, form: form_of(table, column)?, descending: key.descending })
     });
     let mut keys: Vec<KeyColumn> = keys.collect();

@@ -113,7 +113,8 @@ pub(crate) struct ProgramCall {
 
 impl PartialEq for ProgramCall {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.routine, &other.routine) && self.arguments == other.arguments
+        let identity = |routine: &Routine| (routine.oid, routine.settled_for, routine.collation);
+        identity(&self.routine) == identity(&other.routine) && self.arguments == other.arguments
     }
 }
 

@@ -11,6 +11,7 @@ use sql_types::value::datum::Datum;
 use super::{Comparison, Expr, Guard, Quantifier};
 use crate::bind::Dependence;
 use crate::catalog::{Index, IndexKey, Relation};
+use crate::functions::TextOrder;
 
 /// What an index is over, with all names bound.
 #[derive(Debug)]
@@ -57,6 +58,13 @@ impl Known {
     }
 }
 
+impl IndexKey {
+    /// What the entries hold of the key's column or expression.
+    pub(crate) fn stored(&self, value: Expr) -> Expr {
+        TextOrder::of_locale(self.locale.as_deref()).key(value)
+    }
+}
+
 impl Index {
     /// Whether it is over columns of all rows, so that nothing has to be bound.
     pub(crate) fn is_plain(&self) -> bool {
@@ -93,8 +101,9 @@ impl Index {
         }
         let data_type =
             |column: usize| table.columns.get(column).map_or(0, |one| one.data_type.oid);
-        let key = |column: usize| (Expr::Column(column), data_type(column));
-        let keys = self.keys.iter().map_while(|one| one.column.map(key)).collect();
+        let key =
+            |key: &IndexKey| key.column.map(|at| (key.stored(Expr::Column(at)), data_type(at)));
+        let keys = self.keys.iter().map_while(key).collect();
         Some(Arc::new(Indexed { keys, predicate: Vec::new(), dependence: Dependence::Nothing }))
     }
 }
@@ -164,7 +173,9 @@ fn proves_value(condition: &Expr, wanted: &Expr) -> bool {
     let Expr::Not(inner) = wanted else { return false };
     let Expr::IsNull(value) = &**inner else { return false };
     match condition {
-        Expr::Compare { left, right, .. } => left == value || right == value,
+        Expr::Compare { left, right, .. } => {
+            [left, right].iter().any(|side| side.split_key().0 == &**value)
+        }
         Expr::Quantified { value: compared, quantifier: Quantifier::Any, .. } => compared == value,
         Expr::Call(call) => call.function.is_strict() && call.arguments.contains(value),
         _ => false,

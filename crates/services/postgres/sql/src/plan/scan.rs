@@ -33,7 +33,7 @@ pub(crate) enum Access {
     All,
     /// Those whose keys lie in any of the ranges, in the order of the index.
     Index {
-        /// Position among the table's indexes.
+        /// See [`Relation::stored_index`].
         index: usize,
         ranges: Vec<KeyRange>,
     },
@@ -66,7 +66,7 @@ pub(crate) enum Access {
 /// A condition that an inverted index serves by the elements of a value.
 #[derive(Clone, Debug)]
 pub(crate) struct ElementSearch {
-    /// Position among the table's indexes.
+    /// See [`Relation::stored_index`].
     pub(crate) index: usize,
     /// Position of the column in the index.
     pub(crate) key: usize,
@@ -197,7 +197,7 @@ impl Access {
         let Self::Index { index, ranges } = self else {
             return matches!(self, Self::Keys(KeyPart::Equal(_)));
         };
-        let (index, [range]) = (&table.indexes[*index], &ranges[..]) else { return false };
+        let (index, [range]) = (table.stored_index(*index), &ranges[..]) else { return false };
         index.unique
             && range.parts.len() == index.keys.len()
             && range.parts.iter().all(|part| matches!(part, KeyPart::Equal(_)))

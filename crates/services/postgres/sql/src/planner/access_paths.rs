@@ -47,7 +47,7 @@ pub(super) fn usable_indexes(table: &Relation) -> Vec<Option<Usable>> {
             predicate: indexed.predicate.clone(),
         })
     };
-    table.indexes.iter().enumerate().map(usable).collect()
+    table.stored_indexes().enumerate().map(usable).collect()
 }
 
 /// Also has a path for each B-tree that no condition restricts, since it may give an order.
@@ -134,7 +134,8 @@ fn split_paths(
     let mut all = Vec::new();
     for (number, index) in indexes.iter().enumerate() {
         let paths: Option<Vec<&Path>> = of_branches.iter().map(|of| of[number].as_ref()).collect();
-        let Some(paths) = paths.filter(|_| !table.indexes[index.position].is_inverted()) else {
+        let Some(paths) = paths.filter(|_| !table.stored_index(index.position).is_inverted())
+        else {
             continue;
         };
         let ranges = paths.iter().flat_map(|path| match &path.access {
@@ -173,7 +174,7 @@ fn combined(access: Access, paths: &[&Path]) -> Path {
 pub(super) fn worth(table: &Relation, access: &Access) -> usize {
     match access {
         Access::Index { index, .. } if access.is_one_row(table) => {
-            1000 + usize::from(table.indexes[*index].primary)
+            1000 + usize::from(table.stored_index(*index).primary)
         }
         Access::Index { ranges, .. } => {
             let of_range =
@@ -209,7 +210,7 @@ impl Usable {
             };
             path.find(conditions, proves)?;
         }
-        let index = &table.indexes[self.position];
+        let index = table.stored_index(self.position);
         path.access = match index.is_inverted() {
             true => self.inverted(table, conditions, &mut path)?,
             false => {
@@ -228,7 +229,7 @@ impl Usable {
         conditions: &Numbered<'_>,
         path: &mut Path,
     ) -> Option<Access> {
-        let keys = table.indexes[self.position].keys.iter().zip(&self.keys);
+        let keys = table.stored_index(self.position).keys.iter().zip(&self.keys);
         let mut searches = Vec::new();
         for (place, (stored, key)) in keys.enumerate() {
             let elements = Elements::of(stored, key.data_type);
@@ -271,10 +272,12 @@ fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, path: &mut Path) -> K
         let part =
             path.find(conditions, |one, guards| single_part(one, key, guards)).or_else(|| {
                 path.find(conditions, |one, guards| {
-                    let array = any_of(one, &key.value, guards).filter(|_| !has_list)?;
+                    let (value, order) = key.value.split_key();
+                    let array = any_of(one, value, guards).filter(|_| !has_list)?;
                     // Rows that are arrays would make one of more dimensions.
-                    let fits = keeps_order(key.data_type) || !matches!(array, Expr::Subquery(_));
-                    fits.then_some(KeyPart::Any(array))
+                    let fits = (keeps_order(key.data_type) && order.is_plain())
+                        || !matches!(array, Expr::Subquery(_));
+                    fits.then(|| KeyPart::Any(order.key(array)))
                 })
             });
         let Some(part) = part else {
@@ -289,22 +292,26 @@ fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, path: &mut Path) -> K
 
 fn single_part(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<KeyPart> {
     let truth = |value: Expr| Some(KeyPart::Equal(value));
+    // Equal texts have equal sort keys.
+    let (own, order) = key.value.split_key();
     match condition {
         // A record of NULLs is NULL too, and has another key.
-        Expr::IsNull(value) if keeps_order(key.data_type) && is_same(value, &key.value, guards) => {
+        Expr::IsNull(value) if keeps_order(key.data_type) && is_same(value, own, guards) => {
             Some(KeyPart::Null)
         }
         Expr::Not(value) if **value == key.value => truth(Expr::FALSE),
         value if *value == key.value => truth(Expr::TRUE),
-        _ => equal_to(condition, &key.value, guards).map(KeyPart::Equal),
+        _ => equal_to(condition, &key.value, guards)
+            .or_else(|| Some(order.key(equal_to(condition, own, guards)?)))
+            .map(KeyPart::Equal),
     }
 }
 
 fn bound(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<KeyBound> {
     match condition {
         Expr::Not(inner) => {
-            let is_null =
-                matches!(&**inner, Expr::IsNull(value) if is_same(value, &key.value, guards));
+            let own = key.value.split_key().0;
+            let is_null = matches!(&**inner, Expr::IsNull(value) if is_same(value, own, guards));
             is_null.then_some(KeyBound::NotNull)
         }
         Expr::Call(call) => {

@@ -38,10 +38,10 @@ impl Planner<'_> {
             own.order = (0..groups.len()).map(Expr::Column).map(SortKey::ascending).collect();
         }
         let mut below = own.translated(|key| {
-            let Expr::Column(place) = *key else { return None };
+            let (&Expr::Column(place), order) = key.split_key() else { return None };
             let group = groups.get(place).filter(|group| may_stream && is_plain(group))?;
             presorted.push(place);
-            Some(group.clone())
+            Some(order.key(group.clone()))
         });
         below.rows = below.rows.filter(|_| !presorted.is_empty()).map(|rows| rows * ROWS_PER_GROUP);
         let mut rows = self.plan(input, conditions, &below)?;
@@ -77,7 +77,7 @@ impl Planner<'_> {
         }
         let mut found: Option<Planned> = None;
         for key in keys {
-            let condition = Expr::is_not_null(key.value.clone());
+            let condition = Expr::is_not_null(key.value.split_key().0.clone());
             let goal = Goal { order: vec![key], rows: Some(1.0) };
             let rows = self.plan(input, vec![condition], &goal)?;
             if rows.sorted == 0 {
@@ -105,11 +105,12 @@ impl Planner<'_> {
 fn order_of(call: &AggregateCall) -> Option<SortKey> {
     let descending = call.aggregate.extreme()?.is_gt();
     let [value] = &call.arguments[..] else { return None };
+    let (value, order) = value.split_keyed();
     let is_plain = call.filter.is_none() && !value.is_volatile() && !value.has_subquery();
     // A record of NULLs would be left out as NULL.
     let has_order = keeps_order(call.result.oid);
     (is_plain && has_order).then(|| SortKey {
-        value: value.clone(),
+        value: order.key(value.clone()),
         descending,
         nulls_first: descending,
     })

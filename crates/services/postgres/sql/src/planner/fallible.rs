@@ -35,6 +35,7 @@ const MATCHING: [&str; 5] = ["~~", "~~*", "~", "~*", "similar_to"];
 /// Whether computing it may fail for one row and succeed for another.
 pub(super) fn may_fail(expr: &Expr) -> bool {
     let is_total = match expr {
+        _ if expr.is_sort_key() => true,
         Expr::Program(_) | Expr::Subquery(_) => false,
         Expr::Cast { how, .. } => *how == Strictness::Implicit || is_same_for_all_rows(expr),
         Expr::Call(call) => match (call.function.name, &call.arguments[..]) {
@@ -50,6 +51,7 @@ pub(super) fn may_fail(expr: &Expr) -> bool {
 /// A value that is the same for all rows counts too, since a row may decide whether it is computed.
 pub(super) fn is_leakproof(expr: &Expr) -> bool {
     !expr.contains(|part, _| match part {
+        _ if part.is_sort_key() => false,
         Expr::Program(_) | Expr::Subquery(_) | Expr::Call(_) => true,
         Expr::Cast { from, to, how, .. } => {
             let widens = is_integer(from.oid) && is_integer(to.oid);

@@ -37,7 +37,10 @@ impl Order {
         };
         // A value that is the same in all rows with the first `depth` keys.
         let is_settled = |value: &Expr, depth: usize| {
-            let mut same = keys.iter().enumerate().filter(|(_, key)| key.value == *value);
+            let mut same = keys
+                .iter()
+                .enumerate()
+                .filter(|(_, key)| key.value.split_key().0 == value.split_key().0);
             same.any(|(position, _)| position < depth || is_fixed(position))
         };
         let is_total = table.indexes.iter().any(|index| index.primary);
@@ -52,7 +55,7 @@ impl Order {
                 Some(next) if next.value == key.value && keeps_order(next.data_type) => {
                     let is_backward = next.descending != key.descending;
                     let nulls_fit = (next.nulls_first != is_backward) == key.nulls_first
-                        || is_never_null(table, &key.value, conditions);
+                        || is_never_null(table, key.value.split_key().0, conditions);
                     if !nulls_fit || *direction.get_or_insert(is_backward) != is_backward {
                         break;
                     }

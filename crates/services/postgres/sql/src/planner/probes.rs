@@ -207,7 +207,7 @@ impl Planner<'_> {
         index: usize,
         depth: usize,
     ) -> Result<Option<f64>> {
-        let storage = table.indexes[index].storage;
+        let storage = table.stored_index(index).storage;
         if let Some(known) = self.statistics.rows_per_key.get(&(storage, depth)) {
             return Ok(*known);
         }
@@ -227,7 +227,7 @@ impl Planner<'_> {
         depth: usize,
         direction: Direction,
     ) -> Result<Option<f64>> {
-        let index = &table.indexes[index];
+        let index = table.stored_index(index);
         let mut prefix = storage_prefix(index.storage);
         let mut values = prefix.clone();
         key_encoding::encode_any_value(&mut values);
@@ -248,8 +248,9 @@ impl Planner<'_> {
             return Ok(None);
         };
         for key in index.entry_keys(table).iter().take(depth) {
-            let Expr::Column(column) = key.value else { return Ok(None) };
-            key_encoding::encode(&row[column], key.descending, key.nulls_first, &mut prefix);
+            let Expr::Column(_) = key.value.split_key().0 else { return Ok(None) };
+            let value = evaluate(&key.value, &row, self.context)?;
+            key_encoding::encode(&value, key.descending, key.nulls_first, &mut prefix);
         }
         self.entries_in(&Span::prefix(&prefix), SAMPLED_ENTRIES).map(Some)
     }

@@ -170,7 +170,8 @@ fn substitute(expr: &mut Expr, values: &[Expr]) {
 /// Whether a condition only compares its columns. Otherwise it might tell 1.0 from 1.00, and keep
 /// a part of a group.
 fn treats_equals_alike(condition: &Expr) -> bool {
-    let is_operand = |expr: &&Expr| matches!(expr, Expr::Column(_)) || expr.columns().is_empty();
+    let is_operand =
+        |expr: &&Expr| matches!(expr.split_key().0, Expr::Column(_)) || expr.columns().is_empty();
     match condition {
         Expr::And(_) | Expr::Or(_) | Expr::Not(_) | Expr::Implied(_) => {
             condition.children().into_iter().all(treats_equals_alike)

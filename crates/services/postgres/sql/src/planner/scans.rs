@@ -124,6 +124,9 @@ impl Planner<'_> {
         let mut candidates = Vec::new();
         for path in paths {
             let order = order_of(table, &indexes, &path.access, conditions, goal);
+            if order.sorted == 0 && is_needless_copy(table, &path.access) {
+                continue;
+            }
             let is_whole_index =
                 matches!(path.access, Access::Index { .. }) && reads_all(table, &path.access);
             if is_whole_index
@@ -153,8 +156,8 @@ impl Planner<'_> {
     fn entry_cost(&mut self, scan: &Scan, access: &Access) -> Result<f64> {
         let table = &scan.table;
         let index = match access {
-            Access::Index { index, .. } => &table.indexes[*index],
-            Access::Inverted(searches) => &table.indexes[searches[0].index],
+            Access::Index { index, .. } => table.stored_index(*index),
+            Access::Inverted(searches) => table.stored_index(searches[0].index),
             _ => return Ok(1.0),
         };
         if index.primary {
@@ -301,7 +304,7 @@ impl Planner<'_> {
 
     /// How many entries of an index have one value in their first `depth` keys.
     fn rows_with_key(&mut self, table: &Relation, position: usize, depth: usize) -> Result<f64> {
-        let (index, rows) = (&table.indexes[position], self.rows_in(table.storage)?);
+        let (index, rows) = (table.stored_index(position), self.rows_in(table.storage)?);
         let is_large = self.is_worth_probing(table)?;
         let entries = match &index.predicate {
             Some(_) if is_large => self.rows_in(index.storage)?,
@@ -372,11 +375,19 @@ fn order_of(
     Order::of(table, &usable.keys, ranges, conditions, &goal.order)
 }
 
+/// Whether an access looks in a collated copy for equal values, which its index finds as well.
+fn is_needless_copy(table: &Relation, access: &Access) -> bool {
+    let Access::Index { index, ranges } = access else { return false };
+    table.stored_index(*index).copy_of.is_some()
+        && ranges.iter().all(|range| range.bounds.is_empty())
+}
+
 /// Whether an access finds all rows of the table.
 fn reads_all(table: &Relation, access: &Access) -> bool {
     match access {
         Access::Index { index, ranges } => {
-            ranges.iter().all(KeyRange::is_everything) && table.indexes[*index].predicate.is_none()
+            ranges.iter().all(KeyRange::is_everything)
+                && table.stored_index(*index).predicate.is_none()
         }
         access => matches!(access, Access::All),
     }

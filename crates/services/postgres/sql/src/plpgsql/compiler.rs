@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::derivation::Derivation;
 use sqlparser::ast;
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
@@ -39,6 +40,8 @@ struct Around {
 }
 
 pub(super) struct Compiler<'a> {
+    /// Of variables that have none of their own.
+    collation: Derivation,
     context: &'a mut Context,
     text: Arc<str>,
     tokens: Vec<TokenWithSpan>,
@@ -160,6 +163,7 @@ fn is_word(token: &Token, word: &str) -> bool {
 impl<'a> Compiler<'a> {
     fn new(context: &'a mut Context, body: &str, returns: Returns) -> Result<Self> {
         let mut compiler = Self {
+            collation: Derivation::Default,
             context,
             text: Arc::from(body),
             tokens: tokens(body)?,
@@ -274,6 +278,7 @@ impl Compiler<'_> {
 
     /// Declares a variable, and returns its slot.
     fn declare(&mut self, block: &str, name: &str, data_type: DataType) -> usize {
+        let data_type = data_type.or_collated(self.collation);
         let name: Arc<str> = Arc::from(name);
         let slot = self.slots.len();
         let (is_constant, not_null) = (false, false);
@@ -292,6 +297,7 @@ impl Compiler<'_> {
     fn parameters(&mut self, routine: Option<&Routine>) -> (Arc<[usize]>, Vec<usize>) {
         let (mut arguments, mut outputs) = (Vec::new(), Vec::new());
         let Some(routine) = routine else { return (arguments.into(), outputs) };
+        self.collation = routine.collation;
         let all: Vec<Parameter> = routine.parameters.clone();
         for parameter in all {
             let slot = self.declare(&routine.name, &parameter.name, parameter.data_type);
@@ -437,9 +443,14 @@ impl Compiler<'_> {
             if self.cursor(label, &name)? {
                 continue;
             }
-            let (data_type, domain) = self.data_type()?;
+            let (mut data_type, domain) = self.data_type()?;
             if self.take_word("collate") {
-                self.name()?;
+                let mut name = vec![self.name()?];
+                while self.take(&Token::Period) {
+                    name.push(self.name()?);
+                }
+                data_type =
+                    crate::bind::Binder::of_kept(self.context).declared(data_type, &name)?;
             }
             let not_null = self.take_words(&["not", "null"]);
             let has_default =

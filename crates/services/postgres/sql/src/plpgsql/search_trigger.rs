@@ -56,6 +56,7 @@ pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
         settings: Vec::new(),
         owner: String::new(),
         settled_for: 0,
+        collation: Default::default(),
         comment: None,
     }))
 }

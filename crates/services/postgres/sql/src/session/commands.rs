@@ -34,9 +34,6 @@ impl Session {
     /// Runs a statement up to its first row, or to its end.
     pub(super) fn execute(&mut self, statement: &Arc<Prepared>) -> Result<Running> {
         self.text = statement.text.clone();
-        if self.index_build.is_none() {
-            statement.warnings.iter().for_each(|one| self.context.notice("WARNING", one.clone()));
-        }
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
             // The simple protocol brings none.

@@ -134,11 +134,11 @@ impl Session {
             let message = "cannot insert multiple commands into a prepared statement";
             return refuse(state::SYNTAX_ERROR, message);
         }
-        let parsed = parsed.pop().unwrap_or_else(parser::Checked::empty);
+        let parsed = parsed.pop().unwrap_or_else(parser::Parsed::empty);
         let known =
             |&declared: &u32| DataType::plain(if declared == 0 { oid::UNKNOWN } else { declared });
         let types = declared.iter().map(known).collect();
-        let prepared = Arc::new(Prepared::of_client(parsed, types, Arc::from(text)));
+        let prepared = Arc::new(Prepared::new(parsed, types, Arc::from(text)));
         // Finds errors and the types of the parameters, as PostgreSQL does now.
         let plan = self.described_plan(&prepared)?;
         self.keep_statement(name, prepared, plan.as_deref(), false)?;

@@ -93,7 +93,7 @@ impl Session {
 
     fn begin_procedure(&mut self, portal: &Portal) -> Result<Option<Procedure>> {
         let statement = &portal.statement;
-        let procedure = match statement.command.is_planned() {
+        Ok(match statement.command.is_planned() {
             true => {
                 let plan = self.plan(statement)?;
                 if portal.parameters.len() < plan.parameters.len() {
@@ -103,11 +103,7 @@ impl Session {
                 Procedure::of_call(&plan, run, &mut self.context)?
             }
             false => Procedure::of_block(&statement.command, &mut self.context)?,
-        };
-        if procedure.is_some() {
-            statement.warnings.iter().for_each(|one| self.context.notice("WARNING", one.clone()));
-        }
-        Ok(procedure)
+        })
     }
 
     /// Ends the transaction at which the procedure has stopped. Returns early until its outcome is

@@ -43,12 +43,11 @@ impl Session {
             Some(known) => known.clone(),
             None => {
                 let text = Arc::from(shape.statement());
-                let parsed = parser::parse_checked(shape.statement()).ok();
+                let parsed = parser::parse(shape.statement()).ok();
                 // Several statements have no shape.
                 let parsed = parsed.filter(|all| all.len() == 1).and_then(|mut all| all.pop());
                 let types = shape.literals.iter().map(declared).collect();
-                let statement =
-                    parsed.map(|parsed| Arc::new(Prepared::of_client(parsed, types, text)));
+                let statement = parsed.map(|parsed| Arc::new(Prepared::new(parsed, types, text)));
                 self.cached_bytes += parser::memory_for(&shape.key);
                 if self.shapes.len() >= limits::CACHED_PLANS
                     || self.cached_bytes > limits::CACHED_BYTES
@@ -90,10 +89,10 @@ impl Session {
         match values {
             Ok(values) => portal.parameters = values,
             Err(_) => {
-                let parsed = parser::parse_checked(&shaped.text)?.pop();
-                let parsed = parsed.unwrap_or_else(parser::Checked::empty);
+                let parsed = parser::parse(&shaped.text)?.pop();
+                let parsed = parsed.unwrap_or_else(parser::Parsed::empty);
                 let text = Arc::from(shaped.text.as_str());
-                portal.statement = Arc::new(Prepared::of_client(parsed, Vec::new(), text));
+                portal.statement = Arc::new(Prepared::new(parsed, Vec::new(), text));
                 portal.shaped = None;
             }
         }

@@ -53,7 +53,8 @@ impl IndexWriter {
         columns: &[(String, DataType)],
     ) -> Result<Vec<Self>> {
         let mut all = Vec::new();
-        for index in table.indexes.iter().filter(|one| one.structure != Some(Structure::Nothing)) {
+        for index in table.stored_indexes().filter(|one| one.structure != Some(Structure::Nothing))
+        {
             let mut bind = |text: &str, data_type| {
                 bind_over(context, &parse_expression(text)?, columns, data_type)
             };
@@ -63,7 +64,7 @@ impl IndexWriter {
                     (Some(text), _) => bind(text, DataType::plain(oid::ANY))?,
                     (None, column) => Expr::Column(column.unwrap_or(0)),
                 };
-                keys.push((expr, key.descending, key.nulls_first));
+                keys.push((key.stored(expr), key.descending, key.nulls_first));
             }
             let predicate = index.predicate.as_ref();
             let predicate = predicate.map(|text| bind(text, DataType::BOOL)).transpose()?;
@@ -81,6 +82,7 @@ impl IndexWriter {
 
     /// Whether a partial index leaves the row out.
     pub(super) fn leaves_out(&self, row: &[Datum], context: &mut Context) -> Result<bool> {
+        self.index.refuse_other_version()?;
         let Some(predicate) = &self.predicate else { return Ok(false) };
         Ok(!evaluate_stored(predicate, row, context)?.is_true())
     }
@@ -91,6 +93,9 @@ impl IndexWriter {
         place: &[u8],
         context: &mut Context,
     ) -> Result<Vec<Entry>> {
+        if self.index.has_other_version() {
+            return self.index.skip_entries(context).map(|()| Vec::new());
+        }
         if !self.index.is_inverted() {
             return Ok(self.entry(row, place, context)?.into_iter().collect());
         }
@@ -346,7 +351,7 @@ impl IndexWriter {
     pub(super) fn is_unchanged(&self, old: &[Datum], new: &[Datum]) -> bool {
         let plain = self.predicate.is_none();
         plain
-            && self.keys.iter().all(|(expr, _, _)| match expr {
+            && self.keys.iter().all(|(expr, _, _)| match expr.split_key().0 {
                 Expr::Column(column) => is_same(&old[*column], &new[*column]),
                 _ => false,
             })

@@ -89,6 +89,7 @@ fn clauses_that_are_not_built_are_rejected() {
         "alter table t add foreign key (b) references u not enforced",
         "create table n (a int references u match partial)",
         "create collation folded (provider = icu, locale = 'und', deterministic = false)",
+        "create collation greek (provider = icu, locale = 'und-u-kr-grek-latn')",
         "set array_nulls = off",
         "select set_config('transform_null_equals', 'on', false)",
         "set timezone_abbreviations = 'Australia'",
@@ -111,18 +112,7 @@ fn what_users_rely_on_and_is_not_built_raises_one_warning() {
         "revoke select on t from ann",
         "alter default privileges grant select on tables to ann",
         "create database shop owner ann",
-        "create database books lc_collate 'en_US.UTF-8' lc_ctype 'en_US.UTF-8'",
-        "create collation german (provider = icu, locale = 'de')",
-        r#"create table n (a text collate "en-US-x-icu", b text collate "en-US-x-icu")"#,
-        "create table m (a text collate german)",
-        r#"alter table t alter c type text collate pg_catalog."de_DE.utf8""#,
-        r#"create index on t (c collate "de_DE")"#,
-        r#"create domain word as text collate "fr-x-icu""#,
-        r#"create view sorted as select c from t order by c collate "sv_SE""#,
-        r#"do $$ begin perform 'a' < 'B' collate "en_US"; end $$"#,
-        // The second one finds the plan of the first.
-        r#"select 'a' < 'B' collate "en_US""#,
-        r#"select 'a' < 'C' collate "en_US""#,
+        "create database books locale 'English_United States.1252'",
         "update pg_index set indisready = false where indrelid = 0",
         "set lc_monetary = 'de_DE.UTF-8'",
         "set transaction_timeout = '1s'",
@@ -131,8 +121,6 @@ fn what_users_rely_on_and_is_not_built_raises_one_warning() {
         assert_eq!(answer.matches("WARNING:  01000:").count(), 1, "{statement}: {answer}");
         assert!(!answer.contains("ERROR"), "{statement}: {answer}");
     }
-    let definition = client.query("select pg_get_viewdef('sorted')", "");
-    assert!(definition.contains("ORDER BY") && !definition.contains("sv_SE"), "{definition}");
 }
 
 #[test]

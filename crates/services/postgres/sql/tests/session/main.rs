@@ -1,6 +1,7 @@
 //! Sessions over rows in memory.
 
 mod advisory_locks;
+mod collations;
 mod concurrency;
 mod cursors;
 mod data_types;

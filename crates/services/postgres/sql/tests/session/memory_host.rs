@@ -368,6 +368,18 @@ impl MemoryHost {
         self.locks.store.lock().unwrap().rows.contains_key(&mark[..])
     }
 
+    /// Makes descriptors that another release would have written. Only new sessions see them.
+    pub(crate) fn edit_descriptors(&self, from: &str, to: &str) {
+        let mut store = self.locks.store.lock().unwrap();
+        store.touch_all();
+        for (_, versions) in store.rows.iter_mut().filter(|(key, _)| key.starts_with(&[0, 0, 0, 1]))
+        {
+            if let Some((_, Some(value))) = versions.last_mut() {
+                *value = String::from_utf8_lossy(value).replace(from, to).into();
+            }
+        }
+    }
+
     /// Sets the feature level of the cluster.
     pub(crate) fn set_feature_level(&self, level: u32) {
         self.locks.store.lock().unwrap().feature_level = Some(level);

@@ -113,7 +113,7 @@ fn field(
         (Json::String(text), _) => input(text, kind, forms),
         (_, array) if element_of(array).is_some() => {
             let element = element_of(array).unwrap_or(TEXT);
-            let kind = DataType { oid: element, modifier: kind.modifier };
+            let kind = DataType::new(element, kind.modifier);
             let mut reader = ArrayReader { kind, forms, lengths: Vec::new(), values: Vec::new() };
             reader.read(source, 0)?;
             Ok(reader.finish())

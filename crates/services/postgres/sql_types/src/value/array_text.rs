@@ -33,7 +33,7 @@ struct Reader<'a, 'b> {
 
 pub(crate) fn read(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum, Error> {
     let element = element_of(data_type.oid).unwrap_or(oid::TEXT);
-    let element = DataType { oid: element, modifier: data_type.modifier };
+    let element = DataType::new(element, data_type.modifier);
     let (lower, at) = read_bounds(text)?;
     let mut reader =
         Reader { text, at, element, forms, dimensions: Vec::new(), values: Vec::new() };
@@ -180,7 +180,7 @@ pub(super) fn write<E>(
     check: &impl Fn(usize) -> Result<(), E>,
     out: &mut Vec<u8>,
 ) -> Result<(), E> {
-    let element = DataType { oid: array.element, modifier: data_type.modifier };
+    let element = DataType::new(array.element, data_type.modifier);
     if matches!(data_type.oid, oid::INT2VECTOR | oid::OIDVECTOR) {
         let words: Vec<String> =
             array.values.iter().map(|value| to_text(value, element, forms)).collect();

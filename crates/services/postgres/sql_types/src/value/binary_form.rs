@@ -257,7 +257,7 @@ fn read_array(
     if let Err(error) = super::array_text::check_bounds(&dimensions) {
         return Some(Err(error));
     }
-    let element = DataType { oid: element, modifier: data_type.modifier };
+    let element = DataType::new(element, data_type.modifier);
     let mut values = Vec::new();
     for _ in 0..total {
         let length = take_int(&mut bytes)?;

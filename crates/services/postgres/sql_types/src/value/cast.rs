@@ -121,7 +121,7 @@ pub fn cast(
         return Ok(value);
     }
     if let (Datum::Array(array), Some(element)) = (&value, element_of(to.oid)) {
-        return cast_array(array, DataType { oid: element, modifier: to.modifier }, how, forms);
+        return cast_array(array, DataType::new(element, to.modifier), how, forms);
     }
     if let (Datum::Record(record), Some(_)) = (&value, relation_of_rows(to.oid)) {
         return to_row(record, to, how, forms);
@@ -171,7 +171,7 @@ pub fn cast(
         }
         (oid::INET, other) if is_textual(other) => super::network::full_text(&value),
         (_, other) if is_textual(other) => {
-            let plain = DataType { oid: from.oid, modifier: from.modifier };
+            let plain = DataType::new(from.oid, from.modifier);
             Datum::text(to_text_within(&value, plain, forms, limits::TEXT_BYTES)?)
         }
         (other, _) if is_textual(other) => return input(value.as_text(), to, forms),

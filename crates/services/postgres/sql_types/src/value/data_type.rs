@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::derivation::Derivation;
+
 use super::interval_text::Range;
 
 /// Numbers that drivers know by heart.
@@ -13,6 +15,7 @@ pub mod oid {
     pub const BYTEA: u32 = 17;
     pub const CHAR: u32 = 18;
     pub const NAME: u32 = 19;
+    pub const NAME_ARRAY: u32 = 1003;
     pub const INT8: u32 = 20;
     pub const INT2: u32 = 21;
     pub(crate) const INT2VECTOR: u32 = 22;
@@ -98,7 +101,7 @@ pub mod oid {
     pub const FIRST_USER: u32 = 16_384;
 }
 
-/// A type with its modifier, such as the length of a varchar.
+/// A type with its modifier, such as the length of a varchar, and its collation.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
@@ -106,6 +109,8 @@ pub struct DataType {
     pub oid: u32,
     /// -1 if there is none.
     pub modifier: i32,
+    #[serde(default, skip_serializing_if = "Derivation::is_default")]
+    pub collation: Derivation,
 }
 
 /// What pg_type says about a built-in type.
@@ -225,7 +230,11 @@ impl DataType {
     pub const UNKNOWN: Self = Self::plain(oid::UNKNOWN);
 
     pub const fn plain(oid: u32) -> Self {
-        Self { oid, modifier: -1 }
+        Self::new(oid, -1)
+    }
+
+    pub const fn new(oid: u32, modifier: i32) -> Self {
+        Self { oid, modifier, collation: Derivation::Default }
     }
 
     /// In bytes; -1 if it varies.
@@ -314,7 +323,7 @@ pub fn display_name(data_type: DataType) -> String {
     if let Some(element) = element_of(data_type.oid)
         && !matches!(data_type.oid, oid::INT2VECTOR | oid::OIDVECTOR)
     {
-        return format!("{}[]", display_name(DataType { oid: element, modifier }));
+        return format!("{}[]", display_name(DataType::new(element, modifier)));
     }
     let length = |name: &str, overhead: i32| match modifier - overhead {
         length if modifier >= 0 => format!("{name}({length})"),
@@ -365,7 +374,7 @@ mod tests {
 
     #[test]
     fn names_are_those_that_psql_shows() {
-        let shown = |oid, modifier| display_name(DataType { oid, modifier });
+        let shown = |oid, modifier| display_name(DataType::new(oid, modifier));
         assert_eq!(shown(oid::VARCHAR, 14), "character varying(10)");
         assert_eq!(shown(oid::BPCHAR, 88), "character(84)");
         assert_eq!(shown(oid::NUMERIC, (10 << 16) + 2 + 4), "numeric(10,2)");

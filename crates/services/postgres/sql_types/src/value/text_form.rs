@@ -421,7 +421,7 @@ pub(crate) fn string_bytes(value: &Datum, data_type: DataType) -> usize {
         Datum::Folded(folded) => folded.text.len(),
         Datum::Bytes(bytes) => bytes.len(),
         Datum::Array(array) => {
-            let element = DataType { oid: array.element, modifier: data_type.modifier };
+            let element = DataType::new(array.element, data_type.modifier);
             let each = array.values.iter().map(|value| string_bytes(value, element));
             each.fold(0, usize::saturating_add)
         }

@@ -32,6 +32,10 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
             let is_own = oid >= FIRST_STORAGE || oid == PUBLIC;
             Some(owners.of(catalog.securable(oid).filter(|_| is_own)?, true))
         }),
+        "pg_collation" => table.fill(["oid"], ["collowner"], |[oid]| {
+            let [owner, _] = owners.of(catalog.securable(oid)?, false);
+            Some([owner])
+        }),
         "pg_proc" => table.fill(["oid"], ["proowner", "proacl"], |[oid]| {
             Some(owners.of(catalog.routines.get(&oid)?.securable(), true))
         }),

@@ -1,6 +1,6 @@
 //! pg_index and pg_constraint.
 
-use sql_types::value::data_type::{category, oid};
+use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
 use super::{Table, access_method, int, letter, list, number, optional, vector};
@@ -40,8 +40,8 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
             let expressions = (!expressions.is_empty()).then(|| expressions.join(", "));
             let classes = index.keys.iter().map(|key| operator_class(relation, index, key));
             let collations = index.keys.iter().map(|key| {
-                let kind = key.column.map(|column| relation.columns[column].data_type.oid);
-                if kind.is_some_and(|kind| category(kind) == 'S') { 100 } else { 0 }
+                let own = key.column.map(|at| relation.columns[at].data_type.collation_oid());
+                i64::from(key.collation.or(own).unwrap_or(0))
             });
             table.add(&[
                 ("indexrelid", number(index.oid)),

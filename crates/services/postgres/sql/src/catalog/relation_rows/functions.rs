@@ -1,4 +1,4 @@
-//! pg_proc, pg_trigger, pg_opclass and pg_collation.
+//! pg_proc, pg_trigger and pg_opclass.
 
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::datum::Datum;
@@ -138,20 +138,6 @@ pub(super) fn procedures(table: &mut Table) {
             ("prorettype", number(procedure.result)),
             ("proargtypes", vector(oid::OID, procedure.arguments.iter().copied().map(i64::from))),
             ("prosrc", Datum::text(procedure.name)),
-        ]);
-    }
-}
-
-pub(super) fn collations(table: &mut Table) {
-    for (oid, name) in [(100, "default"), (950, "C"), (951, "POSIX")] {
-        table.add(&[
-            ("oid", number(oid)),
-            ("collname", Datum::text(name)),
-            ("collnamespace", number(PG_CATALOG)),
-            ("collowner", number(OWNER)),
-            ("collprovider", letter(if oid == 100 { 'd' } else { 'c' })),
-            ("collisdeterministic", Datum::Bool(true)),
-            ("collencoding", Datum::Int(-1)),
         ]);
     }
 }

@@ -1,6 +1,6 @@
 //! pg_inherits and pg_partitioned_table.
 
-use sql_types::value::data_type::{category, oid};
+use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
 
@@ -42,8 +42,7 @@ pub(super) fn partitioned(catalog: &Catalog, table: &mut Table) {
             let method = if partitioning.strategy == Strategy::Hash { 405 } else { 403 };
             i64::from(operator_classes::find(method, None, key.data_type.oid))
         };
-        let collation =
-            |key: &PartitionKey| if category(key.data_type.oid) == 'S' { 100 } else { 0 };
+        let collation = |key: &PartitionKey| i64::from(key.data_type.collation_oid());
         let expressions = keys.iter().filter_map(|key| key.expression.as_deref());
         let expressions: Vec<String> = expressions.map(|one| Form::Full.condition(one)).collect();
         let is_default = |one: &std::sync::Arc<Relation>| {

@@ -200,7 +200,7 @@ impl Attribute<'_> {
                 letter(kind.map_or(if varies { 'x' } else { 'p' }, |kind| kind.storage)),
             ),
             ("attislocal", Datum::Bool(true)),
-            ("attcollation", number(kind.map_or(0, |kind| kind.collation))),
+            ("attcollation", number(self.stored_as.collation_oid())),
         ];
         values.extend(more.iter().cloned());
         table.add(&values);
@@ -344,6 +344,9 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
     }
     for domain in catalog.domains.values() {
         add(domain.oid, 1247, 0, &domain.comment);
+    }
+    for collation in catalog.collations.values() {
+        add(collation.oid, super::collations::PG_COLLATION, 0, &collation.comment);
     }
     for routine in catalog.routines.values() {
         add(routine.oid, PG_PROC, 0, &routine.comment);

@@ -18,7 +18,7 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
             principal.reads_whole(relation) && !principal.is_restricted_above(relation, catalog);
         let schema = catalog.schemas.get(&relation.schema);
         let schema = schema.map_or("", |schema| schema.name.as_str());
-        let indexes = relation.indexes.iter().filter(|index| !index.primary);
+        let indexes = relation.stored_indexes().filter(|index| !index.primary);
         let indexes = indexes.map(|index| (Datum::text(&index.name), index.storage));
         for (index, storage) in [(Datum::Null, relation.storage)].into_iter().chain(indexes) {
             let span = Span::prefix(&storage_prefix(storage));

@@ -1,9 +1,10 @@
 //! Range types in pg_type and pg_range, and what pg_depend says about types.
 
-use sql_types::value::data_type::{ARRAY_FUNCTIONS, builtin, builtins, element_of, oid};
+use sql_types::value::data_type::{ARRAY_FUNCTIONS, DataType, builtin, builtins, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of};
 
+use super::collations::PG_COLLATION;
 use super::relations::PG_CLASS;
 use super::{OWNER, Table, access_method, int, letter, number};
 use crate::catalog::{Catalog, Domain, extensions, operator_classes};
@@ -51,7 +52,7 @@ pub(super) fn ranges(catalog: &Catalog, table: &mut Table) {
             ("rngtypid", number(range)),
             ("rngsubtype", number(bound)),
             ("rngmultitypid", number(multirange)),
-            ("rngcollation", number(builtin(bound).map_or(0, |bound| bound.collation))),
+            ("rngcollation", number(DataType::plain(bound).in_byte_order().collation_oid())),
             ("rngsubopc", number(operator_classes::find(access_method("btree"), None, bound))),
         ]);
     }
@@ -89,6 +90,10 @@ pub(super) fn dependencies(catalog: &Catalog, table: &mut Table) {
     }
     for relation in catalog.relations.values() {
         for (place, column) in relation.live_columns() {
+            let collation = column.data_type.collation_oid();
+            if collation >= oid::FIRST_USER {
+                add([PG_CLASS, relation.oid], place + 1, [PG_COLLATION, collation], 'n');
+            }
             if let Some(on) = needed(column.domain.unwrap_or(column.data_type.oid)) {
                 add([PG_CLASS, relation.oid], place + 1, on, 'n');
             }

@@ -15,7 +15,7 @@ pub(crate) fn key_columns(relation: &SystemRelation) -> &'static [&'static str] 
         "pg_attrdef" => &["adrelid"],
         "pg_index" => &["indexrelid", "indrelid"],
         "pg_constraint" => &["conrelid"],
-        "pg_type" => &["oid"],
+        "pg_type" | "pg_collation" => &["oid"],
         _ => &[],
     }
 }

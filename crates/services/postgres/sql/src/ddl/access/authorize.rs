@@ -19,7 +19,7 @@ use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::parser::access::AccessChange;
 use crate::parser::routine::{Commented, Program};
-use crate::parser::{ObjectChange, Reindexed, Utility};
+use crate::parser::{CollationStatement, ObjectChange, Reindexed, Utility};
 
 /// What a name is looked up as.
 #[derive(Clone, Copy)]
@@ -127,7 +127,9 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
             | Program::AlterComposite { name: table, .. } => (Lookup::Relation, table),
         },
         Utility::Object(change) => match change {
-            ObjectChange::CreateMaterialized { .. } | ObjectChange::CreateDomain(_) => {
+            ObjectChange::CreateMaterialized { .. }
+            | ObjectChange::CreateDomain(_)
+            | ObjectChange::Collation(_) => {
                 return Ok(());
             }
             ObjectChange::AlterDomain { name, .. } => (Lookup::Type, name),
@@ -160,6 +162,7 @@ fn cascades(statement: &Statement) -> bool {
 fn utility_cascades(utility: &Utility) -> bool {
     match utility {
         Utility::Program(Program::Drop { cascade, .. })
+        | Utility::Object(ObjectChange::Collation(CollationStatement::Drop { cascade, .. }))
         | Utility::Object(ObjectChange::DropDomains { cascade, .. }) => *cascade,
         Utility::Access(one) => matches!(one.change, AccessChange::DropOwned { cascade: true, .. }),
         _ => false,

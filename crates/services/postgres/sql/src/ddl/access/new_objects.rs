@@ -93,7 +93,9 @@ fn initial_access(before: &Catalog, after: &Catalog, new: Securable<'_>, by: &Pr
         (None, Some(authorized)) if new.kind == ObjectKind::Schema => authorized,
         (None, _) => &by.name,
     };
-    Access { acl: default_privileges::of_new(after, new, owner), ..Access::owned_by(owner) }
+    let has_privileges = !after.collations.contains_key(&new.oid);
+    let acl = default_privileges::of_new(after, new, owner).filter(|_| has_privileges);
+    Access { acl, ..Access::owned_by(owner) }
 }
 
 /// Whether a function does something else now.

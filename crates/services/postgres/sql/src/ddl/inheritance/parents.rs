@@ -138,6 +138,12 @@ fn refuse_other_type(what: &str, first: &Column, second: &Column) -> Result<()> 
     if (first.data_type, first.domain) == (second.data_type, second.domain) {
         return Ok(());
     }
+    if first.data_type.oid == second.data_type.oid
+        && first.data_type.collation != second.data_type.collation
+    {
+        let message = format!("{what} \"{}\" has a collation conflict", first.name);
+        return refuse(state::COLLATION_MISMATCH, message);
+    }
     let message = format!("{what} \"{}\" has a type conflict", first.name);
     let detail = [first, second].map(|one| display_name(one.data_type)).join(" versus ");
     Err(Error::new(state::DATATYPE_MISMATCH, message).detail(detail).into())

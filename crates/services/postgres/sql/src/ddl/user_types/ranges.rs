@@ -39,6 +39,14 @@ pub(in crate::ddl) fn create_range(
             other => return Err(Error::unsupported(format!("A range with {other}")).into()),
         }
     }
+    let is_ordered = options.iter().any(|option| matches!(option, RangeOption::Collation(_)));
+    if bound.is_some_and(|kind| DataType::plain(kind).is_collatable())
+        && context.locale.language().is_some()
+        && !is_ordered
+    {
+        let error = Error::unsupported("A range in the order of a language");
+        return Err(error.hint("Add collation = \"C\".").into());
+    }
     let Some(bound) = bound else {
         return refuse(state::SYNTAX_ERROR, "type attribute \"subtype\" is required");
     };

@@ -48,6 +48,35 @@ pub(in crate::ddl) fn drop_users_of_rows(
     users.drop(context, catalog, what, cascade)
 }
 
+/// The same for a collation.
+pub(in crate::ddl) fn drop_users_of_collation(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    collation: u32,
+    what: &str,
+    cascade: bool,
+) -> Result<()> {
+    let mut users = Users { is_strict: true, ..Users::default() };
+    for domain in catalog.domains.values() {
+        if domain.base.collation_oid() == collation && !users.types.contains(&domain.oid) {
+            users.types.push(domain.oid);
+            users.shown.push((format!("type {}", domain.name), what.to_owned()));
+            users.collect(context, catalog, &[domain.oid], &|_| false);
+        }
+    }
+    for relation in catalog.relations.values() {
+        for (_, column) in relation.live_columns() {
+            let is_known = column.domain.is_some_and(|oid| users.types.contains(&oid));
+            if column.data_type.collation_oid() == collation && !is_known {
+                users.add_column(relation, &column.name, what.to_owned());
+            }
+        }
+    }
+    let found = dependents::of_collation(catalog, collation).into_iter();
+    users.expressions.extend(found.map(|one| (one, what.to_owned())));
+    users.drop(context, catalog, what, cascade)
+}
+
 /// Drops the columns and types in other schemas that use the types of one that is dropped.
 pub(in crate::ddl) fn drop_users_of_schema(
     context: &mut Context,

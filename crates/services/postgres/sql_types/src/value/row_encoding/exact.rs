@@ -153,7 +153,7 @@ fn value(reader: &mut Reader) -> Option<Datum> {
         _ => {
             let fields = list(reader, |reader| {
                 let name = reader.text()?.to_owned();
-                Some((name, DataType { oid: unsigned(reader)?, modifier: int(reader)? }))
+                Some((name, DataType::new(unsigned(reader)?, int(reader)?)))
             })?;
             Datum::Record(Arc::new(Record { fields: fields.into(), values: list(reader, value)? }))
         }
@@ -206,7 +206,7 @@ mod tests {
         ]);
         let mut nested = Datum::Array(Arc::new(Array::list(23, -4, row.clone())));
         for depth in 0..12 {
-            let fields = [(format!("f{depth}"), DataType { oid: 1700, modifier: -depth })].into();
+            let fields = [(format!("f{depth}"), DataType::new(1700, -depth))].into();
             nested = Datum::Record(Arc::new(Record { fields, values: vec![nested] }));
         }
         row.push(nested);

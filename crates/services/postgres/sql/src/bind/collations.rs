@@ -1,0 +1,192 @@
+//! Collations: which one an expression has, by PostgreSQL's rules, and the order that follows.
+//!
+//! Where PostgreSQL rejects two collations that both order by bytes, they pass here, as they did
+//! in earlier releases.
+
+use std::sync::Arc;
+
+use sql_types::error::{Error, state};
+use sql_types::value::data_type::{DataType, display_name, element_of, oid, relation_of_rows};
+use sql_types::value::datum::Datum;
+use sql_types::value::derivation::{DEFAULT, Derivation};
+use sqlparser::ast::{Expr as Ast, ObjectName, Spanned};
+
+use super::view_names::Named;
+use super::{Binder, Fields, Typed};
+use crate::access::Privileges;
+use crate::catalog::Routine;
+use crate::catalog::collations::builtin_named;
+use crate::functions::TextOrder;
+use crate::outcome::{Result, refuse};
+use crate::plan::{Expr, OutputColumn};
+use crate::{ddl, limits, names};
+
+impl Binder<'_> {
+    /// `value COLLATE name`
+    pub(super) fn collate(&mut self, value: &Ast, name: &ObjectName) -> Result<Typed> {
+        let Typed { expr, data_type } = self.expression(value)?;
+        Ok(Typed { expr, data_type: self.explicit(data_type, name)? })
+    }
+
+    pub(super) fn explicit(&mut self, data_type: DataType, name: &ObjectName) -> Result<DataType> {
+        let collation = self.collation_named(&names::parts(name))?;
+        self.note_name(name.span(), Named::Collation(collation));
+        self.with_collation(data_type, collation)
+    }
+
+    /// The type of a column, domain, index key or variable that is declared with COLLATE.
+    pub(crate) fn declared(&mut self, data_type: DataType, name: &[String]) -> Result<DataType> {
+        if !ddl::has_level_6(self.context)? {
+            ddl::warn_of_ignored_collation(self.context, name.last().map_or("", String::as_str));
+            return Ok(data_type);
+        }
+        let collation = self.collation_named(name)?;
+        Ok(self.with_collation(data_type, collation)?.of_column())
+    }
+
+    fn with_collation(&mut self, data_type: DataType, collation: u32) -> Result<DataType> {
+        if !data_type.is_collatable() && self.language(collation)?.is_some() {
+            return Err(not_collatable(data_type).into());
+        }
+        Ok(data_type.collated(Derivation::Explicit(collation)))
+    }
+
+    pub(crate) fn collation_named(&mut self, parts: &[String]) -> Result<u32> {
+        if let Some(found) = builtin_named(parts) {
+            return Ok(found.oid);
+        }
+        let catalog = self.catalog()?;
+        let Some(found) = catalog.find_collation(parts, &self.context.usable_path()?) else {
+            let name = parts.join(".");
+            let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
+            return refuse(state::UNDEFINED_OBJECT, message);
+        };
+        if found.oid >= oid::FIRST_USER && self.checks_schemas() {
+            self.context.require_on_schema(Privileges::USAGE, found.schema)?;
+        }
+        Ok(found.oid)
+    }
+
+    /// The locale by which a collation orders; `None` for byte order.
+    pub(crate) fn language(&mut self, collation: u32) -> Result<Option<&str>> {
+        if collation >= oid::FIRST_USER {
+            self.catalog()?;
+        }
+        Ok(match collation {
+            DEFAULT => self.context.locale.language(),
+            _ => {
+                self.context.known_catalog.collation(collation).and_then(|it| it.locale.language())
+            }
+        })
+    }
+
+    /// The collation of what is computed from these values.
+    pub(super) fn derived(&mut self, values: &[Typed]) -> Result<Derivation> {
+        self.common_collation(values.iter().map(|value| value.data_type))
+    }
+
+    /// The type of a call or cast of these values. A domain keeps its own collation.
+    pub(super) fn result_type(&mut self, result: DataType, values: &[Typed]) -> Result<DataType> {
+        Ok(result.or_collated(self.derived(values)?))
+    }
+
+    pub(super) fn common_collation(
+        &mut self,
+        types: impl IntoIterator<Item = DataType>,
+    ) -> Result<Derivation> {
+        use Derivation::{Conflict, Explicit, Implicit};
+        let mut common = Derivation::Default;
+        for next in types.into_iter().map(DataType::derivation) {
+            common = match (common, next) {
+                (Implicit(one), Implicit(other)) if self.differ(one, other)? => Conflict,
+                (Explicit(one), Explicit(other)) if self.differ(one, other)? => {
+                    let catalog = &self.context.known_catalog;
+                    let name = |oid| catalog.collation(oid).map_or("", |found| &found.name);
+                    let [one, other] = [one, other].map(name);
+                    let message = format!(
+                        "collation mismatch between explicit collations \"{one}\" and \"{other}\""
+                    );
+                    return refuse(state::COLLATION_MISMATCH, message);
+                }
+                _ => common.max(next),
+            };
+        }
+        Ok(common)
+    }
+
+    /// A function compares in the collation of its arguments.
+    pub(super) fn in_collation_of(
+        &mut self,
+        mut routine: Arc<Routine>,
+        arguments: &[Typed],
+    ) -> Result<Arc<Routine>> {
+        let collation = self.result_type(DataType::TEXT, arguments)?.of_column().collation;
+        if collation.oid().map_or(Ok(true), |oid| self.differ(oid, DEFAULT))? {
+            Arc::make_mut(&mut routine).collation = collation;
+        }
+        Ok(routine)
+    }
+
+    fn differ(&mut self, one: u32, other: u32) -> Result<bool> {
+        Ok(one != other && (self.language(one)?.is_some() || self.language(other)?.is_some()))
+    }
+
+    /// The order in which these values are compared with each other.
+    pub(crate) fn order_of(&mut self, values: &[Typed]) -> Result<TextOrder> {
+        let mut records = Vec::new();
+        for value in values.iter().filter(|value| value.data_type.oid == oid::RECORD) {
+            records.extend(self.fields_of(value)?);
+        }
+        let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
+        self.order_within(&types, records, 0)
+    }
+
+    pub(super) fn order_of_column(&mut self, column: &OutputColumn) -> Result<TextOrder> {
+        self.order_within(&[column.data_type], column.fields.iter().cloned().collect(), 0)
+    }
+
+    /// `records` has the fields of those values whose types tell none.
+    fn order_within(
+        &mut self,
+        types: &[DataType],
+        mut records: Vec<Fields>,
+        depth: usize,
+    ) -> Result<TextOrder> {
+        if types.iter().all(|kind| kind.is_collatable()) {
+            let Some(collation) = self.common_collation(types.iter().copied())?.oid() else {
+                let message = "could not determine which collation to use for string comparison";
+                let error = Error::new(state::INDETERMINATE_COLLATION, message);
+                return Err(error.hint("Choose one with a COLLATE clause.").into());
+            };
+            return Ok(TextOrder::of_locale(self.language(collation)?));
+        }
+        for kind in types.iter().map(|kind| element_of(kind.oid).unwrap_or(kind.oid)) {
+            if relation_of_rows(kind).is_some() && depth < limits::QUERY_DEPTH {
+                records.extend(self.catalog()?.row_fields(kind));
+            }
+        }
+        let mut orders = Vec::new();
+        for place in 0..records.iter().map(|fields| fields.len()).min().unwrap_or(0) {
+            self.context.burn(1)?;
+            let types: Vec<DataType> = records.iter().map(|fields| fields[place].1).collect();
+            orders.push(self.order_within(&types, Vec::new(), depth + 1)?);
+        }
+        Ok(TextOrder::of_fields(orders))
+    }
+
+    /// `COLLATION FOR (value)`
+    pub(super) fn collation_for(&mut self, kind: DataType) -> Result<Typed> {
+        if !kind.is_collatable() {
+            return Err(not_collatable(kind).into());
+        }
+        let (catalog, path) = (self.catalog()?, &self.context.settings.search_path);
+        let collation = kind.derivation().oid().filter(|_| kind != DataType::UNKNOWN);
+        let name = collation.and_then(|oid| catalog.shown_collation(oid, path));
+        Ok(Typed::new(Expr::Constant(name.map_or(Datum::Null, Datum::text)), oid::TEXT))
+    }
+}
+
+fn not_collatable(kind: DataType) -> Error {
+    let name = display_name(DataType::plain(kind.oid));
+    Error::new(state::DATATYPE_MISMATCH, format!("collations are not supported by type {name}"))
+}

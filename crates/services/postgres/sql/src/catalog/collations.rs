@@ -1,0 +1,223 @@
+//! Collations: the built-in ones and those of users, by number and by name, also in stored texts.
+//!
+//! Invariant: `collation_locales.txt` grows only at its end, since a locale's place gives the
+//! numbers that descriptors store.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+use sql_types::collation::is_byte_order;
+use sql_types::identifier::quoted;
+use sql_types::value::derivation::{C, DEFAULT, POSIX};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
+
+use super::stored_calls::folded;
+use super::stored_text::{Edit, edited, tokens_of};
+use super::{Catalog, PG_CATALOG};
+use crate::access::Access;
+
+/// Each locale has three numbers from here on: for `de-DE-x-icu`, `de_DE` and `de_DE.utf8`.
+const FIRST_LANGUAGE: u32 = 13_100;
+
+/// Earlier releases stored these names, in any case, for texts that they ordered by bytes.
+const ONCE_BYTE_ORDERS: [&str; 2] = ["en_us", "en_us.utf8"];
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Collation {
+    pub(crate) oid: u32,
+    pub(crate) schema: u32,
+    pub(crate) name: String,
+    #[serde(default, skip_serializing_if = "Access::is_unset")]
+    pub(crate) access: Access,
+    pub(crate) locale: Locale,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) comment: Option<String>,
+}
+
+/// The locale of a collation or database, as it was given. ICU4X serves both providers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Locale {
+    pub(crate) collate: Option<String>,
+    /// It is shown, and has no effect.
+    pub(crate) ctype: Option<String>,
+    pub(crate) icu: Option<String>,
+}
+
+impl Locale {
+    /// The locale that orders texts; `None` for byte order.
+    pub(crate) fn language(&self) -> Option<&str> {
+        self.icu.as_deref().or(self.collate.as_deref()).filter(|name| !is_byte_order(name))
+    }
+
+    /// As the catalogs name it.
+    pub(crate) fn provider(&self) -> char {
+        if self.icu.is_some() { 'i' } else { 'c' }
+    }
+}
+
+static BUILTINS: LazyLock<BTreeMap<u32, Collation>> = LazyLock::new(|| {
+    let icu = |tag: &str| Locale { icu: Some(tag.into()), ..Locale::default() };
+    let libc =
+        |name: &str| Locale { collate: Some(name.into()), ctype: Some(name.into()), icu: None };
+    let mut all = BTreeMap::new();
+    let mut add = |oid, name: &str, locale| {
+        let (schema, name) = (PG_CATALOG, name.to_owned());
+        all.insert(oid, Collation { oid, schema, name, locale, ..Collation::default() });
+    };
+    add(DEFAULT, "default", Locale::default());
+    add(811, "pg_c_utf8", libc("C.utf8"));
+    add(C, "C", libc("C"));
+    add(POSIX, "POSIX", libc("POSIX"));
+    add(962, "ucs_basic", libc("C"));
+    add(963, "unicode", icu("und"));
+    add(FIRST_LANGUAGE - 1, "C.utf8", libc("C.utf8"));
+    let tags = include_str!("collation_locales.txt").split_whitespace();
+    for (tag, oid) in tags.zip((FIRST_LANGUAGE..).step_by(3)) {
+        add(oid, &format!("{tag}-x-icu"), icu(tag));
+        if let Some(name) = libc_name(tag) {
+            let full = format!("{name}.utf8");
+            add(oid + 1, &name, libc(&full));
+            add(oid + 2, &full, libc(&full));
+        }
+    }
+    all
+});
+
+/// The C library names no scripts.
+fn libc_name(tag: &str) -> Option<String> {
+    const USUAL_SCRIPTS: [&str; 10] = [
+        "az-Latn-AZ",
+        "bs-Latn-BA",
+        "pa-Guru-IN",
+        "sr-Cyrl-ME",
+        "sr-Cyrl-RS",
+        "uz-Latn-UZ",
+        "zh-Hans-CN",
+        "zh-Hans-SG",
+        "zh-Hant-HK",
+        "zh-Hant-TW",
+    ];
+    match tag.split('-').collect::<Vec<_>>()[..] {
+        [language, region] if region.len() == 2 => Some(format!("{language}_{region}")),
+        [language, _, region] if USUAL_SCRIPTS.contains(&tag) => {
+            Some(format!("{language}_{region}"))
+        }
+        _ => None,
+    }
+}
+
+/// Also finds `de_DE.utf8` as `de_DE.UTF-8`.
+pub(crate) fn builtin_named(parts: &[String]) -> Option<&'static Collation> {
+    static BY_NAME: LazyLock<BTreeMap<&str, &Collation>> =
+        LazyLock::new(|| BUILTINS.values().map(|one| (one.name.as_str(), one)).collect());
+    let (name, schemas) = parts.split_last()?;
+    if schemas.last().is_some_and(|schema| schema != "pg_catalog") {
+        return None;
+    }
+    let name = match name.split_once('.') {
+        Some((locale, "UTF-8" | "utf-8" | "UTF8")) => format!("{locale}.utf8"),
+        _ => name.clone(),
+    };
+    BY_NAME.get(name.as_str()).copied()
+}
+
+/// Earlier releases accepted some names in any case.
+fn builtin_in_any_case(name: &str) -> Option<&'static Collation> {
+    let names = ["default", "C", "POSIX", "ucs_basic", "C.utf8", "en_US", "en_US.utf8"];
+    builtin_named(&[names.into_iter().find(|one| one.eq_ignore_ascii_case(name))?.to_owned()])
+}
+
+impl Catalog {
+    pub(crate) fn all_collations(&self) -> impl Iterator<Item = &Collation> {
+        BUILTINS.values().chain(self.collations.values().map(|one| &**one))
+    }
+
+    pub(crate) fn collation(&self, oid: u32) -> Option<&Collation> {
+        self.collations.get(&oid).map(|one| &**one).or_else(|| BUILTINS.get(&oid))
+    }
+
+    pub(crate) fn collation_in(&self, schema: u32, name: &str) -> Option<&Collation> {
+        self.collations.values().map(|one| &**one).find(|it| it.schema == schema && it.name == name)
+    }
+
+    pub(crate) fn find_collation(&self, parts: &[String], path: &[String]) -> Option<&Collation> {
+        let (name, named) = parts.split_last()?;
+        let mut schemas = named.last().map_or(path, std::slice::from_ref).iter();
+        let own = || schemas.find_map(|one| self.collation_in(self.schema_named(one)?, name));
+        builtin_named(parts).or_else(own).or_else(|| builtin_in_any_case(name))
+    }
+
+    pub(crate) fn is_collation_visible(&self, one: &Collation, path: &[String]) -> bool {
+        let found = self.find_collation(std::slice::from_ref(&one.name), path);
+        found.is_some_and(|found| found.oid == one.oid)
+    }
+
+    /// The shortest name that means the collation from this path. Stored texts have an empty path.
+    pub(crate) fn shown_collation(&self, oid: u32, path: &[String]) -> Option<String> {
+        let one = self.collation(oid)?;
+        let is_ambiguous = path.is_empty() && was_byte_order(&one.name);
+        Some(match self.is_collation_visible(one, path) && !is_ambiguous {
+            true => quoted(&one.name),
+            false => format!("{}.{}", quoted(self.schema_name(one.schema)), quoted(&one.name)),
+        })
+    }
+
+    /// Finds the collations of a text from `path`, and writes the names that `shown` gives them.
+    pub(crate) fn with_collations(
+        &self,
+        text: &str,
+        path: &[String],
+        shown: impl Fn(u32) -> Option<String>,
+    ) -> String {
+        renamed(text, |name| shown(self.find_collation(name, path)?.oid))
+    }
+
+    /// The collations that a stored text names.
+    pub(crate) fn collations_of(&self, text: &str) -> Vec<&Collation> {
+        let tokens = if has_clause(text) { tokens_of(text) } else { Vec::new() };
+        let names = (0..tokens.len()).filter_map(|at| clause(&tokens[at..]));
+        names.filter_map(|name| self.find_collation(&name, &[])).collect()
+    }
+}
+
+fn was_byte_order(name: &str) -> bool {
+    ONCE_BYTE_ORDERS.iter().any(|old| old.eq_ignore_ascii_case(name))
+}
+
+/// Has a text of an earlier release keep its order. Later ones store these names with a schema.
+pub(super) fn keep_byte_order(text: &mut String) {
+    if has_clause(text) {
+        let is_old = |parts: &[String]| matches!(parts, [name] if was_byte_order(name));
+        *text = renamed(text, |parts| is_old(parts).then(|| quoted("C")));
+    }
+}
+
+/// Stored texts have their keywords in capitals.
+fn has_clause(text: &str) -> bool {
+    text.contains("COLLATE ")
+}
+
+fn renamed(text: &str, new: impl Fn(&[String]) -> Option<String>) -> String {
+    if !has_clause(text) {
+        return text.to_owned();
+    }
+    edited(text, |tokens, at| {
+        let parts = clause(&tokens[at..])?;
+        Some(Edit { tokens: 1 + 2 * parts.len(), text: format!("COLLATE {}", new(&parts)?) })
+    })
+}
+
+/// The parts of the name, if the tokens begin with a COLLATE clause.
+fn clause(tokens: &[Token]) -> Option<Vec<String>> {
+    let [Token::Word(word), Token::Whitespace(_), Token::Word(first), rest @ ..] = tokens else {
+        return None;
+    };
+    let further = rest.chunks(2).map_while(|pair| match pair {
+        [Token::Period, Token::Word(part)] => Some(part),
+        _ => None,
+    });
+    (word.keyword == Keyword::COLLATE)
+        .then(|| std::iter::once(first).chain(further).map(folded).collect())
+}

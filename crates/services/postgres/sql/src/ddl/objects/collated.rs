@@ -1,0 +1,192 @@
+//! Collated tables: what each schema change has to check and complete for their collations.
+//!
+//! Rows and indexes are keyed by bytes. A B-tree over texts of a language also has a *collated
+//! copy*, which is keyed by sort keys, gives the order and enforces nothing.
+//!
+//! Invariant: a copy gets a new storage whenever its index does. It has that index's number, so
+//! what fills the one fills the other.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use sql_types::collation::VERSION;
+use sql_types::error::{Error, state};
+use sql_types::value::data_type::{DataType, category};
+use sql_types::value::derivation::Derivation;
+
+use super::collations::warn_of_ignored_collation;
+use crate::bind::{Binder, Typed, typed_over};
+use crate::catalog::{Catalog, Index, Relation, Strategy};
+use crate::context::Context;
+use crate::ddl::{has_level_6, rebuild};
+use crate::outcome::{Result, refuse};
+use crate::parser::parse_expression;
+use crate::plan::Expr;
+use crate::write::named_columns;
+
+/// Must run before a changed catalog is saved.
+pub(crate) fn settle_collations(
+    context: &mut Context,
+    before: &Catalog,
+    after: &mut Catalog,
+) -> Result<()> {
+    let stores = has_level_6(context)?;
+    for oid in after.changed_securables(before) {
+        if !stores {
+            remove_collations(context, after, oid);
+        } else if let Some(mut table) = after.relations.remove(&oid) {
+            check_columns(&table)?;
+            check_partition_keys(context, &table)?;
+            let old = before.relation(oid).map_or(&[][..], |old| &old.indexes);
+            settle_indexes(context, after, old, Arc::make_mut(&mut table))?;
+            after.relations.insert(oid, table);
+        }
+    }
+    let storages = |catalog: &Catalog| -> BTreeSet<u32> {
+        let copies = catalog.relations.values().flat_map(|table| &table.collated_copies);
+        copies.map(|copy| copy.storage).collect()
+    };
+    let unused = &storages(before) - &storages(after);
+    unused.into_iter().try_for_each(|storage| rebuild::abandon(context, storage))
+}
+
+/// Removes the collations of index keys that a column's new type has anyway, or cannot have.
+pub(in crate::ddl) fn follow_type(table: &mut Relation, column: usize, new: DataType) {
+    let keys = table.indexes.iter_mut().flat_map(|index| &mut index.keys);
+    for key in keys.filter(|key| key.column == Some(column)) {
+        key.collation.take_if(|own| !new.is_collatable() || *own == new.collation_oid());
+    }
+}
+
+/// Leaves nothing in a descriptor that nodes of the previous release would misread.
+fn remove_collations(context: &mut Context, catalog: &mut Catalog, oid: u32) {
+    let (known, mut removed) = (context.known_catalog.clone(), Vec::new());
+    let mut texts = Vec::new();
+    if let Some(relation) = catalog.relations.get_mut(&oid).map(Arc::make_mut) {
+        for column in &mut relation.columns {
+            let collation = std::mem::take(&mut column.data_type.collation);
+            removed.extend(collation.oid().and_then(|oid| known.collation(oid)));
+        }
+        texts.extend(relation.texts_mut());
+    } else if let Some(domain) = catalog.domains.get_mut(&oid) {
+        texts.extend(Arc::make_mut(domain).texts_mut());
+    }
+    for text in texts {
+        removed.extend(known.collations_of(text));
+        *text = known.with_collations(text, &[], |_| Some("\"C\"".to_owned()));
+    }
+    removed.iter().for_each(|one| warn_of_ignored_collation(context, &one.name));
+}
+
+fn check_columns(relation: &Relation) -> Result<()> {
+    let mut columns = relation.columns.iter();
+    let Some(column) = columns.find(|one| one.data_type.collation == Derivation::Conflict) else {
+        return Ok(());
+    };
+    let message = format!("no collation was derived for column \"{}\"", column.name);
+    refuse(state::INDETERMINATE_COLLATION, message)
+}
+
+/// Another version of the collations would look for a row in another partition.
+fn check_partition_keys(context: &mut Context, table: &Relation) -> Result<()> {
+    let Some(partitioning) = &table.partitioning else { return Ok(()) };
+    for key in &partitioning.keys {
+        let Some(value) = bound(context, table, key.column, key.expression.as_deref())? else {
+            continue;
+        };
+        if value.expr.has_sort_key()
+            || (partitioning.strategy == Strategy::Range
+                && !Binder::of_kept(context).order_of(&[value])?.is_plain())
+        {
+            let error = Error::unsupported("A partition key in the order of a language");
+            return Err(error.hint("Declare its columns with COLLATE \"C\".").into());
+        }
+    }
+    Ok(())
+}
+
+/// A column or stored expression; `None` if there is neither, or the expression is wrong.
+fn bound(
+    context: &mut Context,
+    table: &Relation,
+    column: Option<usize>,
+    text: Option<&str>,
+) -> Result<Option<Typed>> {
+    let typed =
+        |at: usize| Typed { expr: Expr::Column(at), data_type: table.columns[at].data_type };
+    let Some(text) = text else { return Ok(column.map(typed)) };
+    context
+        .bind_for_all(table, |it| typed_over(it, &parse_expression(text)?, &named_columns(table)))
+}
+
+/// Makes the copies of new indexes, and has the others follow the names of theirs.
+fn settle_indexes(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    old: &[Index],
+    table: &mut Relation,
+) -> Result<()> {
+    let copies = std::mem::take(&mut table.collated_copies);
+    for position in 0..table.indexes.len() {
+        let index = &table.indexes[position];
+        if let Some(known) = copies.iter().find(|copy| copy.copy_of == Some(index.storage)) {
+            let locales = known.keys.iter().map(|key| key.locale.clone()).collect();
+            let copy = copy_of(index, known.storage, locales);
+            table
+                .collated_copies
+                .push(Index { collation_version: known.collation_version, ..copy });
+        } else if old.iter().all(|old| old.storage != index.storage) {
+            let (locales, compares) = orders_in(context, table, index)?;
+            if locales.iter().any(Option::is_some) {
+                let storage = catalog.take_oid_in(table.schema);
+                table.collated_copies.push(copy_of(index, storage, locales));
+            }
+            table.indexes[position].collation_version = compares.then_some(VERSION);
+        }
+    }
+    Ok(())
+}
+
+/// The locale that orders each key, and whether the index's own expressions compare by any.
+fn orders_in(
+    context: &mut Context,
+    table: &Relation,
+    index: &Index,
+) -> Result<(Vec<Option<String>>, bool)> {
+    let predicate = bound(context, table, None, index.predicate.as_deref())?;
+    let mut compares = predicate.is_some_and(|condition| may_compare(context, &condition.expr));
+    let is_tree = index.method == "btree" && index.structure.is_none();
+    let mut locales = vec![None; index.keys.len()];
+    for (key, locale) in index.keys.iter().zip(&mut locales) {
+        let Some(value) = bound(context, table, key.column, key.expression.as_deref())? else {
+            continue;
+        };
+        compares |= may_compare(context, &value.expr);
+        let is_for_patterns = key.operator_class.iter().any(|it| it.ends_with("_pattern_ops"));
+        if is_tree && !is_for_patterns && category(value.data_type.oid) == 'S' {
+            let collation = key.collation.unwrap_or(value.data_type.collation_oid());
+            *locale = Binder::of_kept(context).language(collation)?.map(str::to_owned);
+        }
+    }
+    Ok((locales, compares))
+}
+
+/// A function of users counts if a language is within its reach.
+fn may_compare(context: &Context, value: &Expr) -> bool {
+    value.has_sort_key()
+        || value.contains(|part, _| {
+            let Expr::Program(call) = part else { return false };
+            context.locale.language().is_some()
+                || !call.routine.collation.is_default()
+                || call.routine.body.to_lowercase().contains("collate")
+        })
+}
+
+fn copy_of(index: &Index, storage: u32, locales: Vec<Option<String>>) -> Index {
+    let mut copy = Index { storage, copy_of: Some(index.storage), ..index.clone() };
+    (copy.primary, copy.unique, copy.constraint, copy.excludes) = (false, false, false, false);
+    (copy.rule, copy.deferrable, copy.deferred, copy.comment) = (None, false, false, None);
+    copy.collation_version = Some(VERSION);
+    copy.keys.iter_mut().zip(locales).for_each(|(key, locale)| key.locale = locale);
+    copy
+}

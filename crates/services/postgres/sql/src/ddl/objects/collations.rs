@@ -1,0 +1,239 @@
+//! CREATE, ALTER and DROP COLLATION, and the locale of a new database.
+//!
+//! Not here: what a collation means for the tables that use it (`collated`).
+
+use std::sync::Arc;
+
+use sql_types::collation::{check_locale, is_byte_order};
+use sql_types::error::{Error, state};
+use sql_types::value::derivation::DEFAULT;
+use sqlparser::ast::{Ident, ObjectName};
+
+use crate::bind::Binder;
+use crate::catalog::Catalog;
+use crate::catalog::collations::{Collation, Locale, builtin_named};
+use crate::context::Context;
+use crate::ddl::{access, drops, has_level_6, renames, skipping, target, user_types};
+use crate::names::{folded, parts};
+use crate::outcome::{Fail, Result, refuse};
+use crate::parser::{CollationChange, CollationSource, CollationStatement, LocaleOptions};
+
+/// Returns the command tag.
+pub(in crate::ddl) fn run(
+    context: &mut Context,
+    statement: &CollationStatement,
+) -> Result<&'static str> {
+    match statement {
+        CollationStatement::Create { name, if_not_exists, source } => {
+            create(context, name, *if_not_exists, source).map(|()| "CREATE COLLATION")
+        }
+        CollationStatement::Alter { name, change } => {
+            alter(context, name, change)?;
+            let is_comment = matches!(change, CollationChange::Comment(_));
+            Ok(if is_comment { "COMMENT" } else { "ALTER COLLATION" })
+        }
+        CollationStatement::Drop { names, if_exists, cascade } => {
+            if has_level_6(context)? {
+                names.iter().try_for_each(|name| drop(context, name, *if_exists, *cascade))?;
+            }
+            Ok("DROP COLLATION")
+        }
+    }
+}
+
+/// Tells once in a statement that a collation or locale is not stored, unless it orders by bytes.
+pub(crate) fn warn_of_ignored_collation(context: &mut Context, name: &str) {
+    let builtin = builtin_named(&[name.to_owned()]);
+    let is_harmless =
+        is_byte_order(name) || builtin.is_some_and(|it| it.locale.language().is_none());
+    let message = format!("collation \"{name}\" has no effect: text is compared by its bytes");
+    if !is_harmless && context.notices.iter().all(|known| known.content.message != message) {
+        let hint = "Collations need feature level 6, and a locale such as \"en_US.UTF-8\".";
+        context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
+    }
+}
+
+/// Earlier releases accepted any options, so a locale that cannot be obeyed raises a warning.
+pub(in crate::ddl) fn database_locale(
+    context: &mut Context,
+    options: &LocaleOptions,
+) -> Result<Locale> {
+    let or_locale = |name: &str| options.get(name).or(options.get("locale")).cloned();
+    let provider = options.get("locale_provider").map(|name| name.to_lowercase());
+    let mut locale = Locale {
+        collate: or_locale("lc_collate").filter(|_| provider.as_deref() != Some("builtin")),
+        ctype: or_locale("lc_ctype"),
+        icu: options.get("icu_locale").cloned(),
+    };
+    if provider.as_deref() == Some("icu") {
+        locale.icu = or_locale("icu_locale");
+    }
+    if options.contains_key("icu_rules") {
+        context.notice("WARNING", Error::new(state::WARNING, "icu_rules has no effect"));
+    }
+    if has_level_6(context)? && locale.language().is_none_or(|name| check_locale(name).is_ok()) {
+        return Ok(locale);
+    }
+    locale.language().into_iter().for_each(|name| warn_of_ignored_collation(context, name));
+    Ok(Locale::default())
+}
+
+fn create(
+    context: &mut Context,
+    name: &ObjectName,
+    if_not_exists: bool,
+    source: &CollationSource,
+) -> Result<()> {
+    if !has_level_6(context)? {
+        warn_of_ignored_collation(context, &parts(name).pop().unwrap_or_default());
+        return Ok(());
+    }
+    let locale = match source {
+        CollationSource::Options(options) => locale_of(options)?,
+        CollationSource::Copy(other) => match find(context, other)? {
+            Collation { oid: DEFAULT, .. } => {
+                return refuse(state::INVALID_DEFINITION, "collation \"default\" cannot be copied");
+            }
+            other => other.locale,
+        },
+    };
+    context.change_catalog(|context, catalog| {
+        let (schema, name) = target(catalog, context, name)?;
+        if catalog.collation_in(schema, &name).is_some() {
+            let message = format!("collation \"{name}\" already exists");
+            if !if_not_exists {
+                return refuse(state::DUPLICATE_OBJECT, message);
+            }
+            skipping(context, state::DUPLICATE_OBJECT, message + ", skipping");
+            return Ok(());
+        }
+        let oid = catalog.take_oid();
+        let collation = Collation { oid, schema, name, locale, ..Collation::default() };
+        catalog.collations.insert(oid, Arc::new(collation));
+        Ok(())
+    })
+}
+
+fn locale_of(options: &LocaleOptions) -> Result<Locale> {
+    for name in options.keys() {
+        match name.as_str() {
+            "provider" | "locale" | "lc_collate" | "lc_ctype" | "deterministic" | "version" => {}
+            "rules" => return Err(Error::unsupported("A collation with rules").into()),
+            _ => {
+                let message = format!("collation attribute \"{name}\" not recognized");
+                return refuse(state::SYNTAX_ERROR, message);
+            }
+        }
+    }
+    let required = |name: &str| match options.get(name).or(options.get("locale")) {
+        None => {
+            refuse(state::INVALID_DEFINITION, format!("parameter \"{name}\" must be specified"))
+        }
+        found => Ok(found.cloned()),
+    };
+    let locale = match options.get("provider").map(|name| name.to_lowercase()).as_deref() {
+        Some("icu") => Locale { icu: required("locale")?, ..Locale::default() },
+        None | Some("libc" | "builtin") => {
+            Locale { collate: required("lc_collate")?, ctype: required("lc_ctype")?, icu: None }
+        }
+        Some(other) => {
+            let message = format!("unrecognized collation provider: {other}");
+            return refuse(state::INVALID_DEFINITION, message);
+        }
+    };
+    locale.language().map_or(Ok(()), check_locale)?;
+    Ok(locale)
+}
+
+fn find(context: &mut Context, name: &ObjectName) -> Result<Collation> {
+    let oid = Binder::new(context, Vec::new()).collation_named(&parts(name))?;
+    Ok(context.catalog()?.collation(oid).expect("it was found").clone())
+}
+
+fn alter(context: &mut Context, name: &ObjectName, change: &CollationChange) -> Result<()> {
+    let mut collation = find(context, name)?;
+    if matches!(change, CollationChange::RefreshVersion) {
+        // Each index has its own version.
+        context.notice("NOTICE", Error::new(state::SUCCESS, "version has not changed"));
+        return Ok(());
+    }
+    context.change_catalog(|context, catalog| {
+        let Some(object) = catalog.securable(collation.oid) else {
+            return refuse(state::INSUFFICIENT_PRIVILEGE, "system catalogs cannot be changed");
+        };
+        context.require_owner(object)?;
+        match change {
+            CollationChange::Rename(name) => collation.name = folded(name),
+            CollationChange::SetSchema(schema) => {
+                let name = vec![schema.clone(), Ident::with_quote('"', &collation.name)];
+                collation.schema = target(catalog, context, &name.into())?.0;
+            }
+            CollationChange::Comment(comment) => collation.comment.clone_from(comment),
+            CollationChange::RefreshVersion => {}
+        }
+        let Collation { oid, schema, ref name, .. } = collation;
+        if catalog.collation_in(schema, name).is_some_and(|other| other.oid != oid) {
+            let schema = catalog.schema_name(schema);
+            let message = format!("collation \"{name}\" already exists in schema \"{schema}\"");
+            return refuse(state::DUPLICATE_OBJECT, message);
+        }
+        catalog.collations.insert(oid, Arc::new(collation));
+        renames::follow(context, catalog)
+    })
+}
+
+pub(in crate::ddl) fn drop(
+    context: &mut Context,
+    name: &ObjectName,
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    let collation = match find(context, name) {
+        Err(Fail::Error(error)) if if_exists && error.code == state::UNDEFINED_OBJECT => {
+            let name = parts(name).join(".");
+            let message = format!("collation \"{name}\" does not exist, skipping");
+            skipping(context, state::SUCCESS, message);
+            return Ok(());
+        }
+        found => found?,
+    };
+    context.change_catalog(|context, catalog| {
+        let Some(object) = catalog.securable(collation.oid) else {
+            let message = format!(
+                "cannot drop collation {name} because it is required by the database system"
+            );
+            return refuse(state::DEPENDENT_OBJECTS, message);
+        };
+        access::require_drop(context, object)?;
+        drop_one(context, catalog, collation.oid, cascade)
+    })
+}
+
+/// Must follow the drop of everything else in the schema.
+pub(in crate::ddl) fn drop_in_schema(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    schema: u32,
+) -> Result<()> {
+    let inside = catalog.collations.values().filter(|one| one.schema == schema);
+    let inside: Vec<u32> = inside.map(|one| one.oid).collect();
+    inside.into_iter().try_for_each(|oid| drop_one(context, catalog, oid, true))
+}
+
+fn drop_one(context: &mut Context, catalog: &mut Catalog, oid: u32, cascade: bool) -> Result<()> {
+    let shown = catalog.shown_collation(oid, &context.settings.search_path).unwrap_or_default();
+    let what = format!("collation {shown}");
+    user_types::drop_users_of_collation(context, catalog, oid, &what, cascade)?;
+    // CASCADE does not reach the conditions of domains and triggers, nor partition keys.
+    let uses = |text: &mut String| catalog.collations_of(text).iter().any(|one| one.oid == oid);
+    let table = catalog.relations.values().find(|one| (***one).clone().texts_mut().any(uses));
+    let domain = catalog.domains.values().find(|one| (***one).clone().texts_mut().any(uses));
+    if let Some(user) = table.map(|one| &one.name).or(domain.map(|one| &one.name)) {
+        return Err(drops::still_needed(
+            &what,
+            format!("an expression of {user} depends on {what}"),
+        ));
+    }
+    catalog.collations.remove(&oid);
+    Ok(())
+}
