@@ -3,15 +3,17 @@
 //! Invariant: only equal texts have equal keys. So equality never depends on the library.
 //! Not here: the names of collations, and which one a comparison uses (`sql`).
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use icu_collator::CollatorBorrowed;
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVariable, Strength};
 use icu_locale_core::Locale;
+use icu_normalizer::properties::CanonicalCombiningClassMapBorrowed;
 
 use crate::error::{Error, state};
-use crate::limits::{CACHED_COLLATORS, LOCALE_BYTES};
+use crate::limits::{CACHED_COLLATORS, COMBINING_MARKS, LOCALE_BYTES};
 
 /// Stamps the indexes that hold sort keys. It must grow whenever any sort key changes.
 pub const VERSION: u32 = 1;
@@ -65,12 +67,31 @@ pub fn sort_key(text: &str, locale: &str) -> Result<Vec<u8>, Error> {
             known.insert(locale.to_owned(), collator(locale)?);
         }
         let mut key = Vec::with_capacity(2 * text.len() + 16);
-        let Ok(()) = known[locale].write_sort_key_to(text, &mut key);
+        let Ok(()) = known[locale].write_sort_key_to(&with_short_runs(text), &mut key);
         // The library's keys have no zero byte.
         key.push(0);
         key.extend_from_slice(text.as_bytes());
         Ok(key)
     })
+}
+
+/// Ends each long run of combining marks with a grapheme joiner, as in UAX #15, section 13.
+fn with_short_runs(text: &str) -> Cow<'_, str> {
+    if text.len() <= COMBINING_MARKS || text.is_ascii() {
+        return Cow::Borrowed(text);
+    }
+    let classes = CanonicalCombiningClassMapBorrowed::new();
+    let (mut result, mut run) = (String::with_capacity(text.len()), 0);
+    for letter in text.chars() {
+        let decomposes_to_marks = matches!(letter, '\u{f73}' | '\u{f75}' | '\u{f81}');
+        run = if decomposes_to_marks || classes.get_u8(letter) != 0 { run + 1 } else { 0 };
+        if run > COMBINING_MARKS {
+            result.push('\u{34f}');
+            run = 1;
+        }
+        result.push(letter);
+    }
+    Cow::Owned(result)
 }
 
 fn collator(name: &str) -> Result<CollatorBorrowed<'static>, Error> {

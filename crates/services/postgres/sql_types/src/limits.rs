@@ -40,3 +40,6 @@ pub const LOCALE_BYTES: usize = 256;
 
 /// Collators that a thread keeps.
 pub const CACHED_COLLATORS: usize = 32;
+
+/// Combining marks in a row that a collator sees together. Its work grows with their square.
+pub const COMBINING_MARKS: usize = 128;

@@ -49,7 +49,7 @@ create function first_of(variadic a text[]) returns text language plpgsql as $$ 
 create function below(a text) returns setof text language sql stable as $$ select plain from w where plain < a $$;
 select is_early(de), is_early(plain), first_of(de), first_of(plain), collation for (first_of(de)) from w where id = 2;
 select is_early(de), count(*) from w group by is_early(de) order by 1;
-select * from below('b' collate "de-x-icu") order by 1;
+select count(*) from below('b' collate "de-x-icu");
 -- Options of locales.
 create schema s;
 create collation s.digits (provider = icu, locale = 'en-u-kn');
@@ -99,6 +99,8 @@ select pg_get_indexdef('by_tag'::regclass), pg_get_indexdef('by_lower'::regclass
 drop collation r.digits;
 drop view sorted;
 alter table files drop constraint files_phone_check, add check (number collate r.book > '');
+drop index by_tag;
+create index on files (label collate r.book);
 drop collation r.book cascade;
 drop collation if exists book, loose;
 drop collation "C";

@@ -116,6 +116,22 @@ fn indexes_of_another_version_lose_no_row_and_reindex_renews_them() {
     }
 }
 
+/// Trap: the library looks through a whole run for each of its marks.
+#[test]
+fn a_long_run_of_combining_marks_is_collated_in_parts() {
+    let weights = |text: String| {
+        let key = sql_types::collation::sort_key(&text, "und").unwrap();
+        key[..key.len() - text.len()].to_vec()
+    };
+    let most = sql_types::limits::COMBINING_MARKS;
+    for (marks, is_one_run) in [(most, true), (most + 1, false)] {
+        let above = "\u{301}".repeat(marks - 1);
+        let [first, last] = [format!("a\u{316}{above}"), format!("a{above}\u{316}")].map(weights);
+        assert_eq!(first == last, is_one_run);
+    }
+    weights("\u{f71}".repeat(32 * most));
+}
+
 /// If this fails, raise `collation::VERSION` along with the fingerprint.
 #[test]
 fn sort_keys_change_only_with_their_version() {
