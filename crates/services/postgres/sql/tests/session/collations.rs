@@ -45,11 +45,8 @@ fn a_database_orders_by_its_locale_and_its_catalogs_by_bytes() {
         rows_read(&mut client, query, wanted);
     }
     rows_read(&mut host.connect(), "select 'a' < 'B'", "f");
-    fails(&client.query("create table p (a text) partition by range (a)", ""), "0A000");
     fails(&client.query("create table p (a text) partition by list ((a < 'm'))", ""), "0A000");
     fails(&client.query("create type words as range (subtype = text)", ""), "0A000");
-    works(&mut client, r#"create table p (a text collate "C") partition by range (a)"#);
-    fails(&client.query("alter table p alter a type text", ""), "0A000");
     works(&mut client, "create database north locale_provider icu icu_locale 'sv' locale 'C'");
     rows_read(&mut host.connect_to("north").unwrap(), "select 'a' < 'B', 'ä' < 'z'", "t|f");
 }
@@ -212,4 +209,27 @@ fn only_its_owner_changes_a_collation() {
     fails(&client.query("drop role ann", ""), "2BP01");
     works(&mut client, "drop owned by ann");
     rows_read(&mut client, owner, "");
+}
+
+#[test]
+fn range_partitions_hold_rows_by_bytes_and_queries_order_by_language() {
+    let mut client = MemoryHost::default().connect();
+    let create = "create table p (a text collate unicode primary key) partition by range (a)";
+    assert!(client.query(create, "").contains("WARNING"));
+    works(
+        &mut client,
+        "create table low partition of p for values from (minvalue) to ('a');
+         create table high (like p); insert into high values ('b');
+         alter table p attach partition high for values from ('a') to (maxvalue);
+         insert into low values ('Z'); insert into p values ('C')",
+    );
+    for (query, wanted) in [
+        ("select array(select a from p order by a limit 3)", "{b,C,Z}"),
+        ("select array(select a from p where a > 'b' order by a)", "{C,Z}"),
+        ("select a from p where a between 'A' and 'B'", "b"),
+        ("select min(a), max(a) from p", "b|Z"),
+        ("select a from p where a = 'Z'", "Z"),
+    ] {
+        rows_read(&mut client, query, wanted);
+    }
 }

@@ -36,7 +36,7 @@ pub(crate) fn settle_collations(
             remove_collations(context, after, oid);
         } else if let Some(mut table) = after.relations.remove(&oid) {
             check_columns(&table)?;
-            check_partition_keys(context, &table)?;
+            check_partition_keys(context, &table, before.relation(oid).is_none())?;
             let old = before.relation(oid).map_or(&[][..], |old| &old.indexes);
             settle_indexes(context, after, old, Arc::make_mut(&mut table))?;
             after.relations.insert(oid, table);
@@ -87,19 +87,24 @@ fn check_columns(relation: &Relation) -> Result<()> {
     refuse(state::INDETERMINATE_COLLATION, message)
 }
 
-/// Another version of the collations would look for a row in another partition.
-fn check_partition_keys(context: &mut Context, table: &Relation) -> Result<()> {
+/// Rows are placed by bytes: another version of the collations would look in another partition.
+fn check_partition_keys(context: &mut Context, table: &Relation, is_new: bool) -> Result<()> {
     let Some(partitioning) = &table.partitioning else { return Ok(()) };
     for key in &partitioning.keys {
         let Some(value) = bound(context, table, key.column, key.expression.as_deref())? else {
             continue;
         };
-        if value.expr.has_sort_key()
-            || (partitioning.strategy == Strategy::Range
-                && !Binder::of_kept(context).order_of(&[value])?.is_plain())
+        let hint = "Declare its columns with COLLATE \"C\".";
+        if value.expr.has_sort_key() {
+            let error = Error::unsupported("A partition key that compares in a language's order");
+            return Err(error.hint(hint).into());
+        }
+        if is_new
+            && partitioning.strategy == Strategy::Range
+            && !Binder::of_kept(context).order_of(&[value])?.is_plain()
         {
-            let error = Error::unsupported("A partition key in the order of a language");
-            return Err(error.hint("Declare its columns with COLLATE \"C\".").into());
+            let message = format!("the partition bounds of \"{}\" compare by bytes", table.name);
+            context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
         }
     }
     Ok(())
