@@ -388,7 +388,10 @@ fn run_command(statement: &Prepared, context: &mut Context) -> Result<Answer> {
                 context.set_within_statement(name, value, false)?;
                 Ok("RESET".to_owned())
             }
-            statement => ddl::run(context, statement),
+            statement => match context.run_channel_statement(statement)? {
+                Some(tag) => Ok(tag.to_owned()),
+                None => ddl::run(context, statement),
+            },
         },
     })?;
     Ok(Answer { count: counted(&tag), ..Answer::default() })

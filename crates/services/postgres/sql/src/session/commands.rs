@@ -180,20 +180,10 @@ impl Session {
                 "CLOSE CURSOR"
             }
             Statement::Explain { .. } => return explain::run(self, statement).map(Some),
-            Statement::LISTEN { channel } => {
-                self.context.listen(folded(channel));
-                "LISTEN"
-            }
-            Statement::UNLISTEN { channel } => {
-                let is_all = channel.quote_style.is_none() && channel.value == "*";
-                self.context.unlisten((!is_all).then(|| folded(channel)));
-                "UNLISTEN"
-            }
-            Statement::NOTIFY { channel, payload } => {
-                self.context.notify(&folded(channel), payload.as_deref().unwrap_or_default())?;
-                "NOTIFY"
-            }
-            _ => return Ok(None),
+            other => match self.context.run_channel_statement(other)? {
+                Some(tag) => tag,
+                None => return Ok(None),
+            },
         };
         Ok(Some(Running::Complete(tag.to_owned())))
     }

@@ -56,3 +56,15 @@ fn a_session_listens_once_its_transaction_has_committed() {
     run(&mut client, "discard all", "DISCARD ALL");
     run(&mut client, channels, "pg_listening_channels");
 }
+
+#[test]
+fn a_function_notifies_unless_its_block_fails() {
+    let mut client = MemoryHost::default().connect();
+    let block = "do $$ begin
+        notify news, 'kept';
+        begin notify news, 'undone'; raise 'no'; exception when others then null; end;
+    end $$";
+    assert_eq!(client.query(block, ""), "DO\n");
+    let sent = client.notifications();
+    assert!(matches!(&sent[..], [one] if one.contains("kept")), "{sent:?}");
+}
