@@ -76,7 +76,16 @@ fn a_cluster_permission_changes_any_table_but_obeys_policies() {
     run(&mut root, "alter table t enable row level security; create policy p on t using (a = 1)");
     run(&mut root, "create table child () inherits (t); insert into child values (4)");
     assert_eq!(ann.query("table t"), ["1|1", "SELECT 1"]);
+    run(
+        &mut root,
+        "create domain d as int; alter table t add c d; create view v as select 0 as a;
+         create materialized view m as select a from v",
+    );
+    run(&mut ann, "create or replace view v with (security_invoker) as select a from t");
+    run(&mut ann, "refresh materialized view m");
+    assert_eq!(ann.query("table m"), ["1", "SELECT 1"]);
     for statement in [
+        "alter domain d add check (value > 0)",
         "table child",
         "alter table t disable row level security",
         "alter table t owner to ann",

@@ -98,9 +98,14 @@ impl Binder<'_> {
         view: &Relation,
         inside: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let owner = Some(view.access.owner()).filter(|_| !view.has_option("security_invoker"));
-        let owner = owner.map(|name| self.context.roles.principal(name));
-        self.as_role(owner, inside)
+        let (owner, settings) =
+            (self.context.roles.principal(view.access.owner()), &self.context.settings);
+        // A role that may replace any view must not get the privileges of a function's owner by it.
+        let would_borrow = settings.has_definer()
+            && owner.permissions.writes
+            && !owner.is_member_of(settings.current_user());
+        let runs_as_owner = would_borrow || !view.has_option("security_invoker");
+        self.as_role(runs_as_owner.then_some(owner), inside)
     }
 
     pub(super) fn as_role<T>(

@@ -15,6 +15,7 @@ use sql_types::error::{Error, state};
 use sqlparser::ast::{Ident, ObjectName};
 
 pub(crate) use self::authorize::{authorize, authorize_utility, require_drop};
+pub(super) use self::new_objects::is_protected_from;
 pub(super) use self::owners::{schema_access, set_table_owner};
 pub(super) use self::policies::switch_row_security;
 pub(super) use self::roles::require_to_configure;

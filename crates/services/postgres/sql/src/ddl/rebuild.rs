@@ -240,6 +240,9 @@ fn writer_of_older_rows(context: &mut Context, table: &Arc<Relation>) -> Result<
 
 /// Proves the rules of domains for the rows of a table.
 pub(super) fn check_domains(context: &mut Context, table: &Relation) -> Result<()> {
+    if super::access::is_protected_from(&*context.principal()?, table) {
+        return Err(table.securable().not_owned());
+    }
     let work = Work { validate: true, ..Work::default() };
     finish(context, table, &work).map_err(|fail| match fail {
         Fail::Error(error) if error.data_type.is_some() => {

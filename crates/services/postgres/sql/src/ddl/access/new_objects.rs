@@ -176,7 +176,7 @@ fn require_used(
 
 /// Whether the role may alter the table only through the cluster's permission to write, while
 /// row-level security applies to it.
-pub(super) fn is_protected_from(principal: &Principal, table: &Relation) -> bool {
+pub(in crate::ddl) fn is_protected_from(principal: &Principal, table: &Relation) -> bool {
     principal.permissions.writes
         && !principal.owns(&table.access)
         && principal.is_restricted_on(table)
