@@ -366,8 +366,10 @@ impl Principal {
     /// Whether the cluster's permission to read is all that it has in this database. It then cannot
     /// write through what PUBLIC may do, such as calling an owner's function.
     pub(super) fn only_reads(&self, roles: &Roles) -> bool {
+        let has_more =
+            self.administers() || self.creates_databases() || self.attributes.create_role;
         self.permissions.reads
-            && !(self.administers() || self.creates_databases() || self.attributes.create_role)
+            && !has_more
             && !roles.is_created(&self.name)
             && !self.connects_by_name(roles)
     }

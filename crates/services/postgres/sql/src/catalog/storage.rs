@@ -99,7 +99,7 @@ impl KnownRoot {
 #[derive(Serialize, Deserialize)]
 enum Descriptor {
     Schema(Schema),
-    Relation(Relation),
+    Relation(Box<Relation>),
     Enum(Enum),
     Routine(Routine),
     Extension(Extension),
@@ -268,7 +268,7 @@ impl Catalog {
             Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
             Descriptor::Relation(mut relation) => {
                 relation.texts_mut().for_each(keep_byte_order);
-                self.put_relation(relation);
+                self.put_relation(*relation);
             }
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
             Descriptor::Routine(entry) => _ = self.routines.insert(entry.oid, Arc::new(entry)),
@@ -437,7 +437,7 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
     }
     let mut add = |oid, descriptor| changes.push((oid, Some(descriptor)));
     for (oid, relation) in differing(&before.relations, &after.relations) {
-        add(oid, Descriptor::Relation(relation.clone()));
+        add(oid, Descriptor::Relation(Box::new(relation.clone())));
     }
     for (oid, entry) in differing(&before.enums, &after.enums) {
         add(oid, Descriptor::Enum(entry.clone()));
