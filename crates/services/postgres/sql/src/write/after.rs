@@ -8,7 +8,7 @@ use transactions::spill::TempSpace;
 
 use super::Queue;
 use super::event::Event;
-use crate::catalog::TriggerEvent;
+use crate::catalog::{Catalog, ConstraintKind, ReferentialAction, TriggerEvent};
 use crate::context::Context;
 use crate::execute::RowSpool;
 use crate::outcome::Result;
@@ -83,9 +83,14 @@ impl AfterTriggers {
         for (place, [old, new]) in self.changed {
             tables.insert(place, [spooled(old, context)?, spooled(new, context)?]);
         }
+        let mut cascading = BTreeMap::new();
         for event in self.queue.into_items() {
             let event = event?;
-            if context.transaction.deferred.has(event.subject()) {
+            let subject = event.subject();
+            let cascades = || is_cascading_key(&context.known_catalog, subject.constraint);
+            if context.transaction.deferred.has(subject)
+                && !*cascading.entry(subject.constraint).or_insert_with(cascades)
+            {
                 context.refuse_if_restricted("fire deferred trigger")?;
                 context.transaction.deferred.push(event);
                 context.spill_queues()?;
@@ -95,6 +100,21 @@ impl AfterTriggers {
         }
         Ok(())
     }
+}
+
+/// Whether a foreign key changes its rows when this key changes. The key is then never deferred:
+/// a duplicate would take over, or delete, the rows that refer to the original.
+fn is_cascading_key(catalog: &Catalog, index: u32) -> bool {
+    let parent = |&oid: &u32| {
+        catalog.relation_or_indexed(oid)?.indexes.iter().find(|one| one.oid == oid)?.parent
+    };
+    let indexes: Vec<u32> = std::iter::successors(Some(index), parent).collect();
+    let acts =
+        |action| !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
+    catalog.relations.values().flat_map(|table| &table.constraints).any(|one| {
+        matches!(&one.kind, ConstraintKind::ForeignKey(key)
+            if indexes.contains(&key.index) && (acts(key.on_delete) || acts(key.on_update)))
+    })
 }
 
 fn spooled(rows: Queue<Row>, context: &mut Context) -> Result<Arc<RowSpool>> {

@@ -457,3 +457,14 @@ fn a_new_function_takes_no_calls_of_an_index() {
     assert!(client.query(&create("int"), "").contains("0A000"));
     assert_eq!(client.query(&create("text"), ""), "CREATE FUNCTION\n");
 }
+
+#[test]
+fn a_key_with_a_cascading_reference_is_not_deferred() {
+    let mut client = MemoryHost::default().connect();
+    works(
+        &mut client,
+        "create table p (k int primary key deferrable initially deferred); insert into p values (1);
+         create table c (k int references p on delete cascade); insert into c values (1)",
+    );
+    fails(&client.query("begin; insert into p values (1)", ""), "23505");
+}
