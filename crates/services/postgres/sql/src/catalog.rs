@@ -19,6 +19,7 @@ pub(crate) mod procedures;
 pub(crate) mod relation_rows;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
+mod stale_rows;
 mod storage;
 pub(crate) mod stored_calls;
 pub(crate) mod stored_names;
@@ -66,6 +67,8 @@ pub(crate) struct Catalog {
     /// As these two, for what only the session has.
     pub(crate) temporary_version: u64,
     pub(crate) next_temporary: u32,
+    /// See `stale_rows`.
+    stale_storages: Vec<u32>,
     pub(crate) schemas: BTreeMap<u32, Schema>,
     pub(crate) relations: BTreeMap<u32, Arc<Relation>>,
     pub(crate) enums: BTreeMap<u32, Arc<Enum>>,

@@ -200,6 +200,14 @@ impl TableWriter {
             rules.check(&row[*position], context)?;
         }
         for (position, column) in self.table.live_columns() {
+            // A variable can hold a value from before ALTER TYPE.
+            if let Datum::Record(record) = &row[position]
+                && let Some(fields) = context.known_catalog.row_fields(column.data_type.oid)
+                && fields.len() != record.values.len()
+            {
+                let message = format!("the type of the value for \"{}\" was altered", column.name);
+                return Err(Error::new(state::DATATYPE_MISMATCH, message).into());
+            }
             if column.not_null && row[position].is_null() {
                 let message = format!(
                     "null value in column \"{}\" of relation \"{}\" violates not-null constraint",

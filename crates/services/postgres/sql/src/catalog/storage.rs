@@ -226,6 +226,7 @@ pub(crate) fn reload(
     let mut catalog = cache.read(transaction, known.database, root)?.unshared();
     (catalog.temporary_version, catalog.next_temporary) = (own.version, own.next_oid);
     temporary.iter().try_for_each(|(_, value)| catalog.add_stored(value))?;
+    catalog.note_stale_rows(known);
     cache.is_shared = false;
     Ok(Arc::new(catalog))
 }

@@ -640,12 +640,7 @@ fn set_type(
     if !(is_integer(old.oid) && is_integer(to.oid)) && old.oid != to.oid {
         partition_rules::refuse_if_key(&table.relation, position, "alter")?;
     }
-    if context.transaction.deferred.has_checks_of(&table.relation, position) {
-        let name = &table.relation.name;
-        let message =
-            format!("cannot ALTER TABLE \"{name}\" because it has pending trigger events");
-        return refuse(state::OBJECT_IN_USE, message);
-    }
+    context.transaction.deferred.refuse_if_pending(&table.relation, position)?;
     let columns = named_columns(&table.relation);
     let (name, from) = (table.relation.columns[position].name.clone(), columns[position].1);
     let value = match using {

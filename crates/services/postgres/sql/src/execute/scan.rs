@@ -370,6 +370,7 @@ fn stored_columns(
     }
     for (value, column) in row.iter_mut().zip(&table.columns) {
         if matches!(value, Datum::Record(_) | Datum::Array(_)) {
+            context.known_catalog.refuse_stale_rows(table)?;
             name_fields(value, column.data_type.oid, &*context.known_catalog);
         }
     }

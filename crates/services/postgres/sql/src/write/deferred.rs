@@ -80,10 +80,16 @@ impl Deferred {
         self.open.as_ref().is_none_or(|open| open.is_empty())
     }
 
-    /// Whether open checks hold values of this column, or are compared with them.
-    pub(crate) fn has_checks_of(&self, table: &Relation, column: usize) -> bool {
+    /// A column keeps its type while open checks hold its values, or are compared with them.
+    pub(crate) fn refuse_if_pending(&self, table: &Relation, column: usize) -> Result<()> {
         let mut open = self.open.iter().flat_map(|open| open.values());
-        open.any(|(_, one)| matches!(one, Event::Reference(check) if check.concerns(table, column)))
+        if open.any(|(_, one)| matches!(one, Event::Reference(it) if it.concerns(table, column))) {
+            let name = &table.name;
+            let message =
+                format!("cannot ALTER TABLE \"{name}\" because it has pending trigger events");
+            return refuse(state::OBJECT_IN_USE, message);
+        }
+        Ok(())
     }
 
     pub(super) fn push(&mut self, check: Event) {

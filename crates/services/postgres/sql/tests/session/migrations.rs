@@ -468,3 +468,28 @@ fn a_key_with_a_cascading_reference_is_not_deferred() {
     );
     fails(&client.query("begin; insert into p values (1)", ""), "23505");
 }
+
+#[test]
+fn values_from_before_a_change_of_their_type_are_not_misread() {
+    let mut host = MemoryHost::default();
+    let (mut client, mut other) = (host.connect(), host.connect());
+    works(
+        &mut client,
+        "create type v as (a int, b text, c int); create table p (v v primary key);
+         create table c (v v references p deferrable initially deferred)",
+    );
+    let change = "alter type v drop attribute a";
+    fails(&client.query(&format!("insert into c values ('(1,x,3)'); {change}"), ""), "55006");
+    let block = format!(
+        "do $$ declare x v := '(1,x,3)'; begin
+           {change}; insert into p values (x); end $$"
+    );
+    fails(&client.query(&block, ""), "42804");
+
+    works(&mut other, "create temporary table t as select '(1,x,3)'::v");
+    works(&mut other, &format!("begin; {change}; table t; rollback"));
+    works(&mut other, "table t");
+    works(&mut client, change);
+    fails(&other.query("select (v).c from t", ""), "55000");
+    works(&mut other, "truncate t; insert into t values ('(x,3)'); table t");
+}

@@ -34,6 +34,7 @@ pub(crate) fn follow_type_changes(context: &mut Context, before: &Catalog) -> Re
             if relation_within(column.data_type.oid).is_some()
                 && is_outdated(before, &after, table, place)?
             {
+                context.transaction.deferred.refuse_if_pending(table, place)?;
                 work.values.push((place, reshaped(context, before, place, column.data_type)?));
             }
         }

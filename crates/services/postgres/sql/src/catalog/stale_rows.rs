@@ -1,0 +1,47 @@
+//! Stale rows: a temporary table cannot be rewritten when another session alters a composite type
+//! that it stores. Its values then have the wrong fields, and are not read.
+
+use sql_types::error::state;
+use sql_types::value::composite::relation_within;
+
+use super::{Catalog, Relation};
+use crate::outcome::{Result, refuse};
+
+impl Catalog {
+    /// `known` is the catalog that the session had before.
+    pub(super) fn note_stale_rows(&mut self, known: &Self) {
+        let is_stale = |table: &Relation| {
+            let mut kinds = table.live_columns().map(|(_, column)| column.data_type.oid);
+            known.stale_storages.contains(&table.storage)
+                || (known.relation(table.oid).is_some_and(|old| old.storage == table.storage)
+                    && kinds.any(|kind| self.has_other_fields(known, kind)))
+        };
+        let tables = self.relations.values().filter(|one| one.is_temporary() && is_stale(one));
+        self.stale_storages = tables.map(|table| table.storage).collect();
+    }
+
+    fn has_other_fields(&self, known: &Self, kind: u32) -> bool {
+        let fields = |catalog: &Self, oid| -> Vec<(usize, u32)> {
+            let columns = catalog.relation(oid).into_iter().flat_map(|one| one.live_columns());
+            columns.map(|(at, column)| (at, column.data_type.oid)).collect()
+        };
+        let (mut open, mut seen) = (vec![kind], std::collections::BTreeSet::new());
+        while let Some(kind) = open.pop() {
+            let Some(oid) = relation_within(kind).filter(|oid| seen.insert(*oid)) else { continue };
+            let old = fields(known, oid);
+            if known.relation(oid).is_some() && old != fields(self, oid) {
+                return true;
+            }
+            open.extend(old.iter().map(|(_, kind)| kind));
+        }
+        false
+    }
+
+    pub(crate) fn refuse_stale_rows(&self, table: &Relation) -> Result<()> {
+        if !self.stale_storages.contains(&table.storage) {
+            return Ok(());
+        }
+        let message = format!("another session has altered a type that \"{}\" stores", table.name);
+        refuse(state::NOT_IN_PREREQUISITE_STATE, message)
+    }
+}
