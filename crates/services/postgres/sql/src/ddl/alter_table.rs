@@ -75,7 +75,20 @@ fn run_with_children(
     table: &Relation,
     alter: &ast::AlterTable,
 ) -> Result<()> {
+    let mut retyped: Vec<String> = Vec::new();
     for operation in in_order(table, &alter.operations) {
+        if let AlterTableOperation::AlterColumn {
+            column_name,
+            op: ast::AlterColumnOperation::SetDataType { using, .. },
+        } = operation
+        {
+            let using = using.as_ref().map(ToString::to_string).unwrap_or_default();
+            if retyped.iter().any(|column| super::expression_text::mentions(&using, column)) {
+                let what = "USING with a column that the same statement retypes in a parent table";
+                return Err(Error::unsupported(what).into());
+            }
+            retyped.push(folded(column_name));
+        }
         let alone = std::slice::from_ref(operation);
         let Some(before) = change(context, &alter.name, false, alone)? else { continue };
         match alter.only {

@@ -493,3 +493,11 @@ fn values_from_before_a_change_of_their_type_are_not_misread() {
     fails(&other.query("select (v).c from t", ""), "55000");
     works(&mut other, "truncate t; insert into t values ('(x,3)'); table t");
 }
+
+#[test]
+fn using_does_not_read_what_the_statement_has_changed_in_a_parent() {
+    let mut client = MemoryHost::default().connect();
+    works(&mut client, "create table p (a int, b int); create table c () inherits (p)");
+    let swap = "alter table p alter a type int using b, alter b type int using a";
+    fails(&client.query(swap, ""), "0A000");
+}
