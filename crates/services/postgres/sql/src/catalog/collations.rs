@@ -15,7 +15,7 @@ use sqlparser::tokenizer::Token;
 
 use super::stored_calls::folded;
 use super::stored_text::{Edit, edited, tokens_of};
-use super::{Catalog, PG_CATALOG};
+use super::{Catalog, PG_CATALOG, Routine, Volatility};
 use crate::access::Access;
 
 /// Each locale has three numbers from here on: for `de-DE-x-icu`, `de_DE` and `de_DE.utf8`.
@@ -191,6 +191,21 @@ pub(super) fn keep_byte_order(text: &mut String) {
     if has_clause(text) {
         let is_old = |parts: &[String]| matches!(parts, [name] if was_byte_order(name));
         *text = renamed(text, |parts| is_old(parts).then(|| quoted("C")));
+    }
+}
+
+/// The same for a function that an index may hold results of. From feature level 6 on, functions
+/// have an owner.
+pub(crate) fn keep_byte_order_in(routine: &mut Routine) {
+    if routine.access.owner.is_none()
+        && routine.volatility == Volatility::Immutable
+        && routine.body.to_ascii_lowercase().contains("collate")
+    {
+        routine.body = edited(&routine.body, |tokens, at| {
+            let parts = clause(&tokens[at..])?;
+            builtin_in_any_case(parts.last()?).or(builtin_named(&parts))?.locale.language()?;
+            Some(Edit { tokens: 1 + 2 * parts.len(), text: "COLLATE \"C\"".to_owned() })
+        });
     }
 }
 

@@ -14,7 +14,7 @@ use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
 use transactions::{Check, Direction, Row, RowView, Transaction};
 
-use super::collations::{Collation, keep_byte_order};
+use super::collations::{Collation, keep_byte_order, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
@@ -272,7 +272,10 @@ impl Catalog {
                 self.put_relation(*relation);
             }
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
-            Descriptor::Routine(entry) => _ = self.routines.insert(entry.oid, Arc::new(entry)),
+            Descriptor::Routine(mut entry) => {
+                keep_byte_order_in(&mut entry);
+                self.routines.insert(entry.oid, Arc::new(entry));
+            }
             Descriptor::Extension(entry) => _ = self.extensions.insert(entry.oid, entry),
             Descriptor::Domain(mut entry) => {
                 entry.texts_mut().for_each(keep_byte_order);

@@ -233,3 +233,16 @@ fn range_partitions_hold_rows_by_bytes_and_queries_order_by_language() {
         rows_read(&mut client, query, wanted);
     }
 }
+
+#[test]
+fn an_indexable_function_from_before_finalizing_keeps_byte_order() {
+    let mut host = MemoryHost::default();
+    let create = r#"create or replace function late(a text) returns bool immutable language sql
+                    as $$ select a collate "en_US" > 'm' $$"#;
+    host.set_feature_level(5);
+    works(&mut host.connect(), create);
+    host.set_feature_level(6);
+    rows_read(&mut host.another_node().connect(), "select late('Z')", "f");
+    works(&mut host.connect(), create);
+    rows_read(&mut host.another_node().connect(), "select late('Z')", "t");
+}

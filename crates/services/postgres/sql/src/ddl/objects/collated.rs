@@ -70,6 +70,8 @@ fn remove_collations(context: &mut Context, catalog: &mut Catalog, oid: u32) {
         texts.extend(relation.texts_mut());
     } else if let Some(domain) = catalog.domains.get_mut(&oid) {
         texts.extend(Arc::make_mut(domain).texts_mut());
+    } else if let Some(routine) = catalog.routines.get_mut(&oid) {
+        crate::catalog::collations::keep_byte_order_in(Arc::make_mut(routine));
     }
     for text in texts {
         removed.extend(known.collations_of(text));
