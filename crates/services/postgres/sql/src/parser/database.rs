@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 use super::LocaleOptions;
 use super::access::{RoleName, parse_role};
 use super::utility::{Utility, take_words};
-use crate::names::folded;
+use crate::names::{folded, parts};
 
 #[derive(Debug)]
 pub(crate) enum DatabaseChange {
@@ -130,14 +130,17 @@ fn parse_setting(
         return Ok(Some((None, NewValue::Default)));
     }
     if take_words(parser, &["reset"]) {
-        return Ok(Some((Some(parser.parse_object_name(false)?.to_string()), NewValue::Default)));
+        return Ok(Some((
+            Some(parts(&parser.parse_object_name(false)?).join(".")),
+            NewValue::Default,
+        )));
     }
     if !take_words(parser, &["set"]) {
         return Ok(None);
     }
     let name = match take_words(parser, &["time", "zone"]) {
         true => "TimeZone".to_owned(),
-        false => parser.parse_object_name(false)?.to_string(),
+        false => parts(&parser.parse_object_name(false)?).join("."),
     };
     if take_words(parser, &["from", "current"]) {
         return Ok(Some((Some(name), NewValue::Current)));

@@ -79,3 +79,11 @@ fn installers_create_roles_and_databases_from_template1() {
     run(&mut client, "drop database shop", "DROP DATABASE");
     run(&mut client, "drop user ann", "DROP ROLE");
 }
+
+#[test]
+fn a_dump_may_quote_the_name_of_a_setting() {
+    let mut host = MemoryHost::default();
+    let statement = r#"alter database postgres set "TimeZone" to 'Europe/Berlin'"#;
+    run(&mut host.connect(), statement, "ALTER DATABASE");
+    assert!(host.connect().query("show timezone", "").contains("Europe/Berlin"));
+}
