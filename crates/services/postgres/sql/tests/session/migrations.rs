@@ -466,7 +466,8 @@ fn a_key_with_a_cascading_reference_is_not_deferred() {
         "create table p (k int primary key deferrable initially deferred); insert into p values (1);
          create table c (k int references p on delete cascade); insert into c values (1)",
     );
-    fails(&client.query("begin; insert into p values (1)", ""), "23505");
+    works(&mut client, "begin");
+    fails(&client.query("insert into p values (1)", ""), "23505");
 }
 
 #[test]
@@ -479,7 +480,9 @@ fn values_from_before_a_change_of_their_type_are_not_misread() {
          create table c (v v references p deferrable initially deferred)",
     );
     let change = "alter type v drop attribute a";
-    fails(&client.query(&format!("insert into c values ('(1,x,3)'); {change}"), ""), "55006");
+    works(&mut client, "begin; insert into c values ('(1,x,3)')");
+    fails(&client.query(change, ""), "55006");
+    works(&mut client, "rollback");
     let block = format!(
         "do $$ declare x v := '(1,x,3)'; begin
            {change}; insert into p values (x); end $$"
