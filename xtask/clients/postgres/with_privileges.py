@@ -166,7 +166,8 @@ def a_dump_has_all_owners_grants_and_policies():
         return {one for one in found if any(word in one for word in words) and "restrict" not in one}
 
     load = ["-qX", "-v", "ON_ERROR_STOP=1"]
-    tool("psql", HERE, "moved", *load, given=tool("pg_dump", STOCK, "matrix"))
+    # PostgreSQL, too, cannot restore a materialized view over a table with forced row-level security.
+    tool("psql", HERE, "moved", *load, given=tool("pg_dump", STOCK, "matrix", "--exclude-table-data=counted"))
     tool("psql", STOCK, "moved", *load, given=tool("pg_dump", HERE, "moved"))
     equal(dump("moved") ^ dump("matrix"), set())
 

@@ -109,8 +109,12 @@ impl Binder<'_> {
             let policies = table.row_security.policies.iter().filter(applies);
             let (permissive, restrictive): (Vec<_>, Vec<_>) =
                 policies.partition(|one| one.is_permissive);
-            let any = permissive.into_iter().filter_map(|policy| clause.of(policy)).collect();
-            let each = restrictive.into_iter();
+            let mut any: Vec<_> = permissive.into_iter().filter_map(|one| clause.of(one)).collect();
+            // Policies that cannot matter need no privileges on the tables that they read.
+            if any.iter().any(|text| text.trim_matches(['(', ')']).eq_ignore_ascii_case("true")) {
+                any = vec!["true"];
+            }
+            let each = if any.is_empty() { Vec::new() } else { restrictive }.into_iter();
             let each = each.filter_map(|one| Some((Some(one.name.clone()), vec![clause.of(one)?])));
             for one in std::iter::once((None, any)).chain(each) {
                 if !wanted.contains(&one) {

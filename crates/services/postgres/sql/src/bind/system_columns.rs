@@ -98,6 +98,10 @@ impl Binder<'_> {
                 .filter(is_of_table)
                 .find(|column| column.origin.0 != 0 && column.table.is_some());
             if let Some(found) = stored.and_then(|column| self.same_for_all(column, number)) {
+                // No grant on single columns covers it.
+                let guards: Vec<_> =
+                    columns.iter().filter(is_of_table).map(|it| it.guard).collect();
+                guards.into_iter().for_each(|guard| self.use_guard(guard));
                 return Some(found);
             }
             if number == XMIN

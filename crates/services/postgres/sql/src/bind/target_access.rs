@@ -154,29 +154,23 @@ impl Binder<'_> {
         clauses: &[MergeWhen],
     ) -> Result<RowChecks> {
         use PolicyCommand::{Delete, Insert, Update};
-        let (table, old_row, mut checks) =
-            (&access.table, ["target row", USING], RowChecks::default());
         for clause in clauses {
             match &clause.step {
-                MergeStep::Insert(_) => {
-                    checks.inserted = self.row_checks(table, &[Clause::Check(Insert)], NEW_ROW)?;
-                }
-                MergeStep::Update(assignments) => {
-                    access.require_update(assignments)?;
-                    checks.before_update =
-                        self.row_checks(table, &[Clause::Using(Update)], old_row)?;
-                    let clauses = self.new_row_clauses(access, Update);
-                    checks.updated = self.row_checks(table, &clauses, NEW_ROW)?;
-                }
-                MergeStep::Delete => {
-                    access.require(Privileges::DELETE, [])?;
-                    checks.before_delete =
-                        self.row_checks(table, &[Clause::Using(Delete)], old_row)?;
-                }
+                MergeStep::Insert(_) => {}
+                MergeStep::Update(assignments) => access.require_update(assignments)?,
+                MergeStep::Delete => access.require(Privileges::DELETE, [])?,
                 MergeStep::Nothing => access.require(Privileges::SELECT, [])?,
             }
         }
-        Ok(checks)
+        // As in PostgreSQL, the policies of all commands are bound, whichever it has.
+        let (table, old_row) = (&access.table, ["target row", USING]);
+        let of_update = self.new_row_clauses(access, Update);
+        Ok(RowChecks {
+            inserted: self.row_checks(table, &[Clause::Check(Insert)], NEW_ROW)?,
+            before_update: self.row_checks(table, &[Clause::Using(Update)], old_row)?,
+            updated: self.row_checks(table, &of_update, NEW_ROW)?,
+            before_delete: self.row_checks(table, &[Clause::Using(Delete)], old_row)?,
+        })
     }
 
     /// The rows of a table that COPY may send.

@@ -27,7 +27,8 @@ pub(super) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalo
     for &oid in &changed {
         let Some(new) = after.securable(oid) else { continue };
         let old = before.securable(oid);
-        if old.is_none_or(|old| (old.schema, old.name) != (new.schema, new.name)) {
+        let is_renamed = |old: Securable<'_>| old.name != new.name && new.kind != ObjectKind::Type;
+        if old.is_none_or(|old| old.schema != new.schema || is_renamed(old)) {
             require_create(context, new)?;
             if let Some(routine) = after.routines.get(&oid) {
                 crate::ddl::overloads::refuse_if_others_call(&principal, after, routine)?;
@@ -131,6 +132,7 @@ fn require_parents(
             let message = "sequence must have same owner as table it is linked to";
             return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
         }
+        context.require_on_schema(Privileges::USAGE, parent.schema)?;
         context.require_owner(parent.securable())?;
         context.require_owner(new.securable())?;
         if new.is_table() && is_protected_from(&*context.principal()?, parent) {
@@ -156,7 +158,8 @@ fn require_used(
             context.require(Privileges::USAGE, kind)?;
         }
     }
-    if old.is_some_and(|old| new.indexes.len() > old.indexes.len()) {
+    let has_index = |table: &Relation, name| table.indexes.iter().any(|one| one.name == name);
+    if old.is_some_and(|old| new.indexes.iter().any(|one| !has_index(old, one.name.as_str()))) {
         require_create(context, new.securable())?;
     }
     let principal = context.principal()?;
