@@ -19,6 +19,7 @@ pub(super) const CORE: &[Step] = &[
     ("raft-peer", raft_peer),
     ("quiet-worlds", simulation_steps::quiet_worlds),
     ("build", build),
+    ("restored-quorum", simulation_steps::restored_quorum),
     ("same-courses", simulation_steps::same_courses),
     ("failover", failover_steps::run),
     ("chaos", chaos_steps::run),

@@ -77,6 +77,13 @@ pub(super) fn documents(context: &Context, tally: &mut Tally) {
     many_with(context, tally, &worlds);
 }
 
+/// In this seed, the first node of a restored cluster has the chance to form a quorum alone.
+pub(super) fn restored_quorum(context: &Context, tally: &mut Tally) {
+    let mut run = Command::new(context.binary());
+    run.args(["sim", "--profile", "archive", "--seed", "144"]);
+    tally.check("a restored cluster counts all founders in a quorum", || run_to_end(&mut run));
+}
+
 /// So many seeds with each list of features.
 fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     let Some(mut base) = base_seed(context, tally) else { return };
