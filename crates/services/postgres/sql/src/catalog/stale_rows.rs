@@ -20,19 +20,21 @@ impl Catalog {
         self.stale_storages = tables.map(|table| table.storage).collect();
     }
 
+    /// Undoing the session's own change does not count: that only removes new fields and brings
+    /// dropped ones back.
     fn has_other_fields(&self, known: &Self, kind: u32) -> bool {
-        let fields = |catalog: &Self, oid| -> Vec<(usize, u32)> {
-            let columns = catalog.relation(oid).into_iter().flat_map(|one| one.live_columns());
-            columns.map(|(at, column)| (at, column.data_type.oid)).collect()
-        };
         let (mut open, mut seen) = (vec![kind], std::collections::BTreeSet::new());
         while let Some(kind) = open.pop() {
-            let Some(oid) = relation_within(kind).filter(|oid| seen.insert(*oid)) else { continue };
-            let old = fields(known, oid);
-            if known.relation(oid).is_some() && old != fields(self, oid) {
+            let oid = relation_within(kind).filter(|oid| seen.insert(*oid));
+            let Some(old) = oid.and_then(|oid| known.relation(oid)) else { continue };
+            let Some(new) = self.relation(old.oid) else { return true };
+            let mut pairs = old.columns.iter().zip(&new.columns).filter(|(old, _)| !old.dropped);
+            if new.columns.len() > old.columns.len()
+                || pairs.any(|(old, new)| new.dropped || old.data_type.oid != new.data_type.oid)
+            {
                 return true;
             }
-            open.extend(old.iter().map(|(_, kind)| kind));
+            open.extend(old.live_columns().map(|(_, column)| column.data_type.oid));
         }
         false
     }
