@@ -161,9 +161,10 @@ impl Roles {
                 continue;
             }
             let role = self.role(&name);
-            if passes(&role) {
-                open.extend(role.member_of.into_keys());
+            if !passes(&role) {
+                continue;
             }
+            open.extend(role.member_of.into_keys());
             if self.database().access.owner.as_deref().unwrap_or(self.bootstrap()) == name {
                 reached.insert(DATABASE_OWNER.to_owned());
             }

@@ -153,6 +153,12 @@ fn owned<'a>(catalog: &'a Catalog, roles: &[String]) -> Vec<Securable<'a>> {
 pub(super) fn reassign(context: &mut Context, roles: &[RoleName], to: &RoleName) -> Result<()> {
     let roles = own_roles(context, roles, "reassign")?;
     own_roles(context, std::slice::from_ref(to), "reassign")?;
+    // PostgreSQL makes the checks of OWNER TO for functions and schemas.
+    for object in owned(&*context.catalog()?, &roles) {
+        if matches!(object.kind, ObjectKind::Function | ObjectKind::Schema) {
+            checked_owner(context, object, to)?;
+        }
+    }
     let to = existing_role(context, to)?;
     enroll(context, std::slice::from_ref(&to))?;
     context.change_directory(|directory| {
