@@ -246,3 +246,14 @@ fn an_indexable_function_from_before_finalizing_keeps_byte_order() {
     works(&mut host.connect(), create);
     rows_read(&mut host.another_node().connect(), "select late('Z')", "t");
 }
+
+#[test]
+fn a_long_locale_is_rejected() {
+    let mut client = MemoryHost::default().connect();
+    let create = |subtags| {
+        let private = "-abcdefgh".repeat(subtags);
+        format!("create collation c (provider = icu, locale = 'de-x{private}')")
+    };
+    fails(&client.query(&create(29), ""), "22023");
+    works(&mut client, &create(28));
+}

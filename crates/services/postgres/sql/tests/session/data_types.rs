@@ -157,3 +157,10 @@ fn the_vector_of_a_search_is_converted_once() {
 fn a_query_cannot_call_internal_functions() {
     fails(&client().query("select \"with field\"(1, 2, 0)", ""), "42883");
 }
+
+#[test]
+fn armor_breaks_lines_after_76_characters() {
+    let mut client = MemoryHost::default().connect();
+    let answer = client.query("create extension pgcrypto; select armor(rpad('', 58)::bytea)", "");
+    assert!(answer.contains(&format!("\n{}\nIA==\n", "ICAg".repeat(19))), "{answer}");
+}

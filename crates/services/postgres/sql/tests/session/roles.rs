@@ -163,3 +163,14 @@ fn neither_a_parent_nor_the_shards_show_the_values_of_another_role() {
     let shows_pin = |client: &mut Client| client.query("table quorate_shards", "").contains("4711");
     assert_eq!([shows_pin(&mut root), shows_pin(&mut ann)], [true, false]);
 }
+
+#[test]
+fn a_full_directory_rejects_growth_and_can_shrink() {
+    let mut client = MemoryHost::default().connect();
+    let comment = |role| format!("comment on role {role} is '{}'", "x".repeat(600_000));
+    run(&mut client, "create role ann; create role bob");
+    run(&mut client, &comment("ann"));
+    fails(&client.query(&comment("bob"), ""), "54000");
+    run(&mut client, "drop role ann");
+    run(&mut client, &comment("bob"));
+}
