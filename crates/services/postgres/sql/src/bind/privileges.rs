@@ -25,8 +25,8 @@ pub(super) struct Checks {
     denial: Option<Error>,
     /// The next name in FROM is this target of a write, whose rows have to pass these clauses.
     pub(super) target: Option<(Reached, Vec<Clause>)>,
-    /// The write is bound a second time, since it reads no column of its target.
-    pub(super) is_blind: bool,
+    /// The UPDATE or DELETE is bound a second time, since it reads a column of its target.
+    pub(super) reads_target: bool,
     /// FOR UPDATE names the view or subquery that is bound next.
     pub(super) is_locked: bool,
     /// The tables whose policies are being bound.

@@ -293,6 +293,8 @@ fn columns(view: &Relation, items: &[SelectItem], known: &Columns) -> Columns {
 impl Binder<'_> {
     pub(super) fn target(&mut self, name: &ObjectName, action: &'static str) -> Result<Target> {
         let mut target = self.target_behind(name, action)?;
+        let reads = std::mem::take(&mut self.checks.reads_target);
+        target.access.is_blind = matches!(action, "update" | "delete from") && !reads;
         self.prepare_guards(&mut target.access)?;
         Ok(target)
     }

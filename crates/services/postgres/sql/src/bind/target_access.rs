@@ -2,7 +2,8 @@
 //!
 //! A write through views needs its privilege on each of them: the current role on the outermost,
 //! and each view's owner on the next. A write that reads a column of its target needs SELECT too,
-//! and then sees only the rows that a query would.
+//! and then sees only the rows that a query would. One that reads none must not fail on a policy
+//! for SELECT, so UPDATE and DELETE are first bound without these.
 
 use std::sync::Arc;
 
@@ -26,8 +27,8 @@ pub(super) struct TargetAccess {
     pub(super) views: Vec<(Reached, Vec<Option<usize>>)>,
     /// One for each column, and a last one for system columns. Empty if reading needs no check.
     guards: Vec<usize>,
-    /// The statement is known to read no column.
-    is_blind: bool,
+    /// The statement is bound as if it read no column.
+    pub(super) is_blind: bool,
 }
 
 impl TargetAccess {
@@ -76,7 +77,6 @@ impl TargetAccess {
 impl Binder<'_> {
     /// Must come before the target's columns are named.
     pub(super) fn prepare_guards(&mut self, access: &mut TargetAccess) -> Result<()> {
-        access.is_blind = std::mem::take(&mut self.checks.is_blind);
         if access.check(Privileges::SELECT, Some(usize::MAX)).is_err()
             || self.is_restricted(&access.table)?
         {
@@ -99,10 +99,10 @@ impl Binder<'_> {
             .collect()
     }
 
-    /// Has the statement bound again without the policies for SELECT, if it reads no column.
-    fn note_if_blind(&mut self, access: &TargetAccess) -> Result<()> {
-        self.checks.is_blind =
-            !access.is_blind && !self.reads(access) && self.is_restricted(&access.table)?;
+    /// Has the statement bound again with the policies for SELECT, if it reads a column.
+    fn note_if_reading(&mut self, access: &TargetAccess) -> Result<()> {
+        self.checks.reads_target =
+            access.is_blind && self.reads(access) && self.is_restricted(&access.table)?;
         Ok(())
     }
 
@@ -139,13 +139,13 @@ impl Binder<'_> {
         access.require_update(assignments)?;
         let clauses = self.new_row_clauses(access, PolicyCommand::Update);
         let updated = self.row_checks(&access.table, &clauses, NEW_ROW)?;
-        self.note_if_blind(access)?;
+        self.note_if_reading(access)?;
         Ok(RowChecks { updated, ..RowChecks::default() })
     }
 
     pub(super) fn check_delete(&mut self, access: &TargetAccess) -> Result<()> {
         access.require(Privileges::DELETE, [])?;
-        self.note_if_blind(access)
+        self.note_if_reading(access)
     }
 
     pub(super) fn check_merge(

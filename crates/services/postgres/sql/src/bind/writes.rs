@@ -38,9 +38,12 @@ type Columns = Option<Arc<[OutputColumn]>>;
 
 impl Binder<'_> {
     pub(super) fn statement(&mut self, statement: &Statement) -> Result<(PlanKind, Columns)> {
+        let kept = self.kept.clone();
         let mut bound = self.statement_once(statement)?;
-        if self.checks.is_blind {
+        if self.checks.reads_target {
+            self.kept = kept;
             bound = self.statement_once(statement)?;
+            assert!(!self.checks.reads_target, "the second binding has the policies for SELECT");
         }
         self.check_used_columns().map(|()| bound)
     }

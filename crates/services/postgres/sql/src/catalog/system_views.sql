@@ -91,7 +91,7 @@ select current_database() as catalog_name, n.nspname as schema_name, pg_get_user
   null::name as default_character_set_catalog, null::name as default_character_set_schema,
   null::name as default_character_set_name, null::text as sql_path
 from pg_namespace n
-where has_schema_privilege(n.oid, 'usage, create')
+where has_schema_privilege(n.oid, 'usage, create') or pg_has_role(n.nspowner, 'usage')
 -- information_schema.tables
 select current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name,
   case when c.relpersistence = 't' then 'LOCAL TEMPORARY' when c.relkind = 'v' then 'VIEW' else 'BASE TABLE' end
@@ -102,7 +102,7 @@ select current_database() as table_catalog, n.nspname as table_schema, c.relname
   'NO' as is_typed, case when c.relpersistence = 't' then 'PRESERVE' end as commit_action
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
 where c.relkind in ('r', 'v', 'p') and (has_any_column_privilege(c.oid, 'select, insert, update, references')
-  or has_table_privilege(c.oid, 'delete, truncate, trigger'))
+  or has_table_privilege(c.oid, 'delete, truncate, trigger') or pg_has_role(c.relowner, 'usage'))
 -- information_schema.views
 select current_database() as table_catalog, schemaname as table_schema, viewname as table_name,
   definition as view_definition, 'NONE' as check_option, 'NO' as is_updatable, 'NO' as is_insertable_into,
@@ -153,7 +153,7 @@ from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on
   left join pg_collation co on co.oid = nullif(nullif(a.attcollation, 0), 100)
   left join pg_namespace nc on nc.oid = co.collnamespace
 where a.attnum > 0 and not a.attisdropped and c.relkind in ('r', 'v', 'p')
-  and has_column_privilege(c.oid, a.attnum, 'select, insert, update, references')
+  and (has_column_privilege(c.oid, a.attnum, 'select, insert, update, references') or pg_has_role(c.relowner, 'usage'))
 -- information_schema.table_constraints
 select current_database() as constraint_catalog, n.nspname as constraint_schema, k.conname as constraint_name,
   current_database() as table_catalog, n.nspname as table_schema, c.relname as table_name,

@@ -174,3 +174,46 @@ fn a_full_directory_rejects_growth_and_can_shrink() {
     run(&mut client, "drop role ann");
     run(&mut client, &comment("bob"));
 }
+
+#[test]
+fn a_write_that_reads_no_column_needs_nothing_for_the_policies_of_select() {
+    let mut client = MemoryHost::default().connect();
+    run(
+        &mut client,
+        "create role ann; create table t (a int, b int); insert into t values (1, 0), (2, 0);
+         create table shown as select 1 as a; alter table t enable row level security;
+         create policy reading on t for select using (a in (select a from shown));
+         create policy changing on t for update using (true);
+         create policy deleting on t for delete using (true);
+         create view v with (security_invoker) as select * from t;
+         grant all on t, v to ann; set role ann",
+    );
+    let reading = ["update t set b = b", "delete from t where a > 0", "delete from v returning a"];
+    reading.iter().for_each(|write| fails(&client.query(write, ""), "42501"));
+    for blind in ["update t set b = 1", "update v set b = 2", "with c as (select) delete from t"] {
+        assert!(
+            client.query(&format!("begin; {blind}; rollback"), "").contains("TE 2\n"),
+            "{blind}"
+        );
+    }
+    run(&mut client, "reset role; grant select on shown to ann; set role ann");
+    assert_eq!(client.query("update v set b = b + 1", ""), "UPDATE 1\n");
+    let both = "with u as (update t set b = 5 returning a) select count(*) from u";
+    assert_eq!(client.query(both, ""), "count\n1\n");
+}
+
+#[test]
+fn information_schema_lists_what_a_role_owns_without_any_privilege() {
+    let mut client = MemoryHost::default().connect();
+    run(
+        &mut client,
+        "create role ann; create schema s authorization ann; set role ann;
+         create view s.v as select 1 as a; revoke all on s.v from ann; revoke all on schema s from ann",
+    );
+    for listed in
+        ["tables where table_schema", "columns where table_schema", "schemata where schema_name"]
+    {
+        let query = format!("select count(*) from information_schema.{listed} = 's'");
+        assert_eq!(client.query(&query, ""), "count\n1\n", "{listed}");
+    }
+}
