@@ -74,7 +74,7 @@ use crate::temporary::{self, TemporaryRows};
 pub(crate) enum Isolation {
     #[default]
     ReadCommitted,
-    /// Runs as the next one.
+    /// Runs as the next one, unless `quorate.repeatable_read` asks for snapshot isolation.
     RepeatableRead,
     Serializable,
 }
@@ -298,7 +298,10 @@ impl Context {
         let view = self.temporary_rows.seen_with(view);
         match &mut self.transaction.rows {
             Some(transaction) => transaction.set_view(view),
-            none => none.insert(Transaction::new(view)).keep_local(temporary::NUMBERS),
+            none => {
+                none.insert(Transaction::new(view)).keep_local(temporary::NUMBERS);
+                self.transaction.has_snapshot_isolation = self.settings.has_snapshot_isolation;
+            }
         }
         self.transaction.view_is_current = true;
         self.transaction.catalog_is_current = false;
@@ -357,6 +360,7 @@ impl Context {
     pub(crate) fn look(&self) -> Check {
         match self.transaction.isolation {
             Isolation::ReadCommitted => Check::Never,
+            Isolation::RepeatableRead if self.transaction.has_snapshot_isolation => Check::Never,
             Isolation::RepeatableRead | Isolation::Serializable => Check::AtCommit,
         }
     }

@@ -36,6 +36,7 @@ pub(crate) const WORD_SIMILARITY: &str = "pg_trgm.word_similarity_threshold";
 pub(crate) const STRICT_WORD_SIMILARITY: &str = "pg_trgm.strict_word_similarity_threshold";
 
 const PLAN_CHOICE: &str = "quorate.plan";
+const REPEATABLE_READ: &str = "quorate.repeatable_read";
 
 /// Settings that hosts ask for several times a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +108,8 @@ pub(crate) struct Settings {
     /// What transactions begin with.
     pub(crate) default_isolation: Isolation,
     pub(crate) default_read_only: bool,
+    /// REPEATABLE READ means snapshot isolation, and not SERIALIZABLE.
+    pub(crate) has_snapshot_isolation: bool,
     /// From which similarity on two texts are alike for `%`.
     pub(crate) similarity_threshold: f64,
     /// `work_mem`, in bytes.
@@ -138,6 +141,7 @@ impl Settings {
             plan_choice: PlanChoice::Cheapest,
             default_isolation: Isolation::default(),
             default_read_only: false,
+            has_snapshot_isolation: false,
             similarity_threshold: 0.0,
             work_memory: 0,
             temp_file_limit: None,
@@ -353,7 +357,9 @@ impl Settings {
         let [work_memory, temp_file_limit] =
             ["work_mem", "temp_file_limit"].map(|name| kilobytes::bytes(value(name)));
         let similarity_threshold = value(SIMILARITY).trim().parse().unwrap_or(0.0);
+        let has_snapshot_isolation = value(REPEATABLE_READ) == "snapshot";
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
+        self.has_snapshot_isolation = has_snapshot_isolation;
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
         self.is_replica = is_replica;
         self.similarity_threshold = similarity_threshold;
@@ -458,6 +464,10 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
             lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share))
         }
         PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
+        REPEATABLE_READ if !["serializable", "snapshot"].contains(&lower.as_str()) => {
+            return Err(invalid(name, value).hint("Available values: serializable, snapshot."));
+        }
+        REPEATABLE_READ => true,
         "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
         "default_transaction_isolation" | "transaction_isolation" => {
             ["read committed", "read uncommitted", "repeatable read", "serializable"]

@@ -17,6 +17,9 @@ use crate::write::Deferred;
 #[derive(Default)]
 pub(crate) struct TransactionState {
     pub(crate) isolation: Isolation,
+    /// At REPEATABLE READ, the commit checks only what writes and constraints have read. The
+    /// setting counts as it was at the first view, so that all reads are treated alike.
+    pub(super) has_snapshot_isolation: bool,
     pub(crate) read_only: bool,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) start: i64,

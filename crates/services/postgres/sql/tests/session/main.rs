@@ -27,6 +27,7 @@ mod rows_read;
 mod scripts;
 mod shared_locks;
 mod sizes;
+mod snapshot_isolation;
 mod spilling;
 mod storages;
 mod stored_expressions;
