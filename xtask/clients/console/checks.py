@@ -103,6 +103,10 @@ class Checks:
             return re.search(r"pg_sleep.*n3", first.inner_text(), re.DOTALL)
 
         tab.until(leads, "its lead")
+        first.get_by_role("button", name="Show").click()
+        plan = tab.page.locator("section.card", has_text="of a recent call")
+        tab.until(lambda: re.search(r"Result.*at n3", plan.inner_text(), re.DOTALL), "its plan")
+        equal(tab.violations(self.axe), [])
         tab.close()
 
     def with_a_node_dead_cluster_and_status_give_the_same_sentence(self) -> None:

@@ -291,6 +291,7 @@ fn a_user_sees_only_what_the_rights_cover() {
     denied.split(' ').for_each(|question| assert_eq!(ann.status(question), 403, "{question}"));
     // As in `pg_stat_activity`, the right to read all databases does not show what others do.
     assert!(!eve.answer("sql").to_string().contains("theirs"));
+    assert_eq!(eve.answer("sql.plans")["plans"], Value::Null);
     assert!(!site.viewer.logged_in("joe").answer("sql").to_string().contains("theirs"));
     for question in ["topics.space", "tables.space"] {
         assert_eq!(ann.answer(question)["more"], false, "a number would count hidden ones");
@@ -311,4 +312,19 @@ fn a_statement_sent_to_one_member_is_shown_by_another() {
         let top = of_third.next().map(|answer| &answer["answer"]["statements"]["top"][0]);
         top.is_some_and(|top| top["total_ms"].as_f64() >= Some(200.0) && top["calls"] == 1)
     });
+    statistics_add_up_over_members(&site);
+}
+
+fn statistics_add_up_over_members(site: &Site) {
+    site.sql("create extension pg_stat_statements; create table t (a int primary key)");
+    for (number, member) in site.members.iter().enumerate() {
+        ask_postgres(&member.postgres, &format!("insert into t values ({number})"));
+        ask_postgres(&member.postgres, &format!("select * from t where a = {number}"));
+    }
+    let counts = "select concat_ws(' ', n_tup_ins, idx_scan,
+        (select calls from pg_stat_statements where query ~ '^insert')) from pg_stat_user_tables";
+    assert_eq!(site.sql(counts), ["3 3 3"]);
+    site.viewer.await_text("sql.plans", "Scan using t_pkey on t");
+    ask_postgres(&site.members[1].postgres, "select pg_stat_reset(), pg_stat_statements_reset()");
+    assert_eq!(site.sql(counts), ["0 0"]);
 }

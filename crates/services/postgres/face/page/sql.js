@@ -3,6 +3,7 @@
 import { Table, card, el, figures, fill, meter, state, verdict } from "./components.js";
 import { Costs } from "./costs.js";
 import { count, duration, percent, plural, quoted } from "./format.js";
+import { Plans } from "./plans.js";
 
 /**
  * @typedef {import("./frame.js").Page} Page
@@ -44,11 +45,12 @@ export function psql(address, database, statement) {
 
 /** @param {Page} page */
 export function open(page) {
+  const plans = new Plans(page);
   const [top, costs, sessions, statements] = [
     el("div.stack"),
     new Costs(),
     sessionTable(),
-    statementTable(),
+    statementTable(plans),
   ];
   /** @type {"start" | "page"} */
   let since = "start";
@@ -87,6 +89,7 @@ export function open(page) {
   page.root.append(
     top,
     card("Busy sessions", "oldest transaction first", sessions.element),
+    plans.element,
     costly,
   );
   page.poll("sql", {}, (reply) => ((answers = reply.answers), show()));
@@ -184,8 +187,8 @@ function sessionTable() {
   });
 }
 
-/** @returns {Table<any>} */
-function statementTable() {
+/** @type {(plans: Plans) => Table<any>} */
+function statementTable(plans) {
   /** @type {(it: any) => "warn" | "well"} */
   const tone = (it) => (it.total_ms / it.calls >= SLOW_MS ? "warn" : "well");
   return new Table({
@@ -201,6 +204,7 @@ function statementTable() {
       { title: "Max since start", kind: "number", cell: (it) => duration(it.max_ms) },
       { title: "Errors", kind: "number", cell: (it) => (it.errors > 0 ? count(it.errors) : "–") },
       { title: "Nodes", kind: "short", cell: (it) => [...it.members].sort().join(", ") },
+      { title: "Plan", kind: "short", cell: (it) => plans.button(it.text) },
     ],
   });
 }

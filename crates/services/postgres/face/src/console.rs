@@ -1,5 +1,6 @@
 //! The tables' part of the console: the page SQL, a tab of Data, and lines of Cluster and Space.
 
+mod plans;
 mod table_pages;
 mod workload;
 
@@ -19,10 +20,12 @@ pub(crate) const CONSOLE: ConsolePart = ConsolePart {
     files: &[
         PageFile { name: "sql.js", text: include_str!("../page/sql.js") },
         PageFile { name: "costs.js", text: include_str!("../page/costs.js") },
+        PageFile { name: "plans.js", text: include_str!("../page/plans.js") },
         PageFile { name: "tables.js", text: include_str!("../page/tables.js") },
     ],
     questions: &[
         QuestionRule { name: "sql", answered: Answered::Everywhere(Duration::from_secs(2)) },
+        QuestionRule { name: "sql.plans", answered: Answered::Everywhere(Duration::from_secs(2)) },
         QuestionRule { name: "tables.findings", answered: Answered::Here(Duration::from_secs(2)) },
         QuestionRule { name: "tables.space", answered: Answered::Here(Duration::from_secs(30)) },
         QuestionRule { name: "tables.databases", answered: Answered::ForCaller },
@@ -41,13 +44,14 @@ pub(crate) fn report(
     let tables = Arc::clone(&shared.tables);
     let pages = TablePages { node: node.clone(), tables, caller: caller.cloned() };
     let reporting: Reporting = match &*question.name {
-        "sql" | "tables.findings" | "tables.space"
+        "sql" | "sql.plans" | "tables.findings" | "tables.space"
             if let Err(unknown) = question.takes_only(&[]) =>
         {
             Box::pin(std::future::ready(Err(unknown)))
         }
         "sql" => Box::pin(read_apart(move || workload::of_member(&node, &shared))),
         "tables.findings" => Box::pin(read_apart(move || workload::deliveries(&node, &shared))),
+        "sql.plans" => Box::pin(read_apart(move || Ok(plans::of_member(&shared.costs)))),
         "tables.space" => Box::pin(pages.space()),
         "tables.databases" => Box::pin(pages.databases()),
         "tables.names" => Box::pin(pages.names(question)),

@@ -9,15 +9,15 @@ use crate::limits::{LOGIN_TIMEOUT, WRITTEN_BYTES_MAX, WRITTEN_PART};
 use crate::message_budget::MessageBudget;
 use crate::notifications::{self, Notifications};
 use crate::startup::{self, Arrival, Dismissal};
-use crate::statement_costs::StatementCosts;
 use crate::statement_pool::{StatementPool, THREADS};
+use crate::statistics_call;
 use crate::table_metrics::OutboxWatch;
 use memory::Pool;
 use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, SecureStream, Serving,
 };
-use sql::{SharedCatalogs, state};
+use sql::{SharedCatalogs, StatementCosts, Statistics, state};
 use sql_tasks::SharedLocks;
 use std::collections::BTreeSet;
 use std::io;
@@ -48,7 +48,9 @@ pub(crate) struct Shared {
     pub(crate) notifications: Arc<Notifications>,
     pub(crate) budget: Arc<MessageBudget>,
     pub(crate) pool: StatementPool,
-    pub(crate) costs: StatementCosts,
+    pub(crate) statistics: Arc<Statistics>,
+    /// A part of `statistics`.
+    pub(crate) costs: Arc<StatementCosts>,
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) outbox: OutboxWatch,
     pub(crate) accounts: AccountWriter,
@@ -98,6 +100,7 @@ impl PostgresFace {
         threads: usize,
     ) -> PostgresFace {
         let sessions = Arc::<Sessions>::default();
+        let statistics = Arc::new(Statistics::starting_at(now_micros()));
         let shared = Shared {
             tables: Arc::new(Tables::default().with_holds(holds)),
             unused_indexes: Mutex::default(),
@@ -108,7 +111,8 @@ impl PostgresFace {
             notifications: Arc::default(),
             budget: Arc::default(),
             pool: StatementPool::new(threads),
-            costs: StatementCosts::default(),
+            costs: Arc::clone(&statistics.statements),
+            statistics,
             calls: Arc::new(CallMeters::new(FACE, VERBS)),
             outbox: OutboxWatch::default(),
             accounts: AccountWriter::new(),
@@ -134,7 +138,11 @@ impl Face for PostgresFace {
         let interrupts = InterruptsAll(Arc::clone(&self.shared.sessions), node.clone());
         tables.set_lock_owners(self.shared.locks.clone());
         let called = Arc::clone(&tables);
-        node.answer_calls(move |host, content| called.on_call(host, content));
+        let statistics = Arc::clone(&self.shared.statistics);
+        node.answer_calls(move |host, content| match content.first() {
+            Some(&statistics_call::KIND) => statistics_call::answer(&statistics, content),
+            _ => called.on_call(host, content),
+        });
         let host: SharedHost = Arc::new(node);
         let mut tasks = leader_tasks(&host, &tables, sql::families, spread);
         let sessions = Arc::clone(&self.shared.sessions);

@@ -25,6 +25,7 @@ mod row_locks;
 mod scope;
 mod select;
 mod system_columns;
+mod system_relations;
 mod table_sample;
 mod target;
 mod target_access;

@@ -67,6 +67,7 @@ use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
 use crate::session::CatalogCache;
 use crate::settings::Settings;
+use crate::statistics::Tally;
 use crate::step::{Need, Notice};
 use crate::temporary::{self, TemporaryRows};
 
@@ -132,6 +133,7 @@ pub(crate) struct Context {
     pub(crate) secrets: SecretNumbers,
     pub(crate) outside: Arc<dyn Outside>,
     pub(crate) notifications: Notifications,
+    pub(crate) tally: Tally,
     /// Effects of all the session's transactions.
     pub(crate) effects_made: u64,
     /// Why the cluster's permissions do not let the session write, if they do not.
@@ -178,6 +180,7 @@ impl Context {
             secrets: SecretNumbers::new(login.random_key),
             outside: Arc::new(Nothing),
             notifications: Notifications::default(),
+            tally: Tally::default(),
             effects_made: 0,
             write_refusal: None,
         }
@@ -220,6 +223,7 @@ impl Context {
     pub(crate) fn begin_attempt(&mut self, run: Run) {
         self.statement.begin_attempt(run);
         self.work.begin_attempt();
+        self.tally.begin_attempt();
         self.transaction.cursors = self.statement.cursors_before.clone();
         if let Some(transaction) = &mut self.transaction.rows {
             transaction.begin_statement();

@@ -54,6 +54,12 @@ pub(crate) fn run(session: &mut Session, statement: &Statement) -> Result<Runnin
     Ok(answer(&["QUERY PLAN"], rows, "EXPLAIN"))
 }
 
+/// The steps of a plan as text, without numbers.
+pub(crate) fn outline(kind: &PlanKind) -> String {
+    let step = steps::of_plan(kind, &BTreeMap::new());
+    Shown { costs: false, actual: false }.text(&step).join("\n")
+}
+
 fn option(options: &[UtilityOption], wanted: &str) -> Option<String> {
     let found = options.iter().find(|option| option.name.value.eq_ignore_ascii_case(wanted))?;
     let value = found.arg.as_ref().map_or_else(|| "true".to_owned(), ToString::to_string);

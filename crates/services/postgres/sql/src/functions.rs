@@ -21,6 +21,7 @@ mod search;
 mod sequence;
 mod size;
 mod sort_key;
+mod statistics;
 mod tools;
 mod trigram;
 mod uuid;
@@ -111,6 +112,7 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
         sequence::FUNCTIONS,
         privileges::FUNCTIONS,
         privileges::INQUIRIES.as_flattened(),
+        statistics::FUNCTIONS,
     ];
     is_among(function, &lists)
 }
@@ -178,6 +180,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(geometry::functions::FUNCTIONS),
         of_values(geometry::functions::OF_SHAPES.as_flattened()),
         of_values(geometry::functions::OF_AREAS.as_flattened()),
+        statistics::FUNCTIONS,
     ]
 }
 

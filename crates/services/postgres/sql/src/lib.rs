@@ -78,6 +78,7 @@ mod related_tables;
 mod sequences;
 mod session;
 mod settings;
+mod statistics;
 mod step;
 pub mod stored_tables;
 mod temporary;
@@ -94,6 +95,9 @@ pub use session::{Login, Session, SharedCatalogs};
 pub use settings::{SERVER_VERSION, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter};
+pub use statistics::{
+    OtherNodes, Report, SampledPlan, StatementCosts, Statistics, StatisticsRequest,
+};
 pub use step::{
     ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request, ShardMove,
     Step, TransactionStatus,

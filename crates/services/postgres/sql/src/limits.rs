@@ -165,3 +165,9 @@ pub const PASSWORD_BYTES: usize = 1024;
 pub const INITIAL_SETTINGS_BYTES: usize = 32 << 10;
 /// Roles whose privileges a session keeps computed.
 pub(crate) const CACHED_PRINCIPALS: usize = 64;
+
+/// Statements that a node tells apart in its statistics.
+pub const COUNTED_STATEMENTS: usize = 2_000;
+
+/// How much it keeps of the text of each, and of its plan.
+pub const COUNTED_TEXT_BYTES: usize = 4 << 10;

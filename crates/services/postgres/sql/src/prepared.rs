@@ -10,8 +10,9 @@ use sql_types::value::data_type::DataType;
 use crate::access::Principal;
 use crate::catalog::Catalog;
 use crate::limits;
-use crate::parser::{Command, Parsed, string_length};
+use crate::parser::{Command, Parsed};
 use crate::plan::{OutputColumn, Plan};
+use crate::statistics::{query_id, without_literals};
 
 #[derive(Debug)]
 pub(crate) struct Prepared {
@@ -28,15 +29,16 @@ pub(crate) struct Prepared {
     is_long: AtomicBool,
     /// The beginning of the text, with a `?` for each literal.
     shown: OnceLock<Arc<str>>,
+    query_id: OnceLock<i64>,
 }
 
 impl Prepared {
     pub(crate) fn new(parsed: Parsed, parameter_types: Vec<DataType>, text: Arc<str>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
-        let (is_long, shown) = (AtomicBool::new(false), OnceLock::new());
+        let (is_long, shown, query_id) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
         let (declared, settled) = (parameter_types, OnceLock::new());
-        Self { id, command: parsed.command, text, declared, settled, is_long, shown }
+        Self { id, command: parsed.command, text, declared, settled, is_long, shown, query_id }
     }
 
     pub(crate) fn parameter_types(&self) -> &[DataType] {
@@ -53,7 +55,11 @@ impl Prepared {
     }
 
     pub(crate) fn shown(&self) -> Arc<str> {
-        self.shown.get_or_init(|| without_literals(&self.text)).clone()
+        self.shown.get_or_init(|| without_literals(&self.text).into()).clone()
+    }
+
+    pub(crate) fn query_id(&self) -> i64 {
+        *self.query_id.get_or_init(|| query_id(&self.text))
     }
 
     pub(crate) fn is_long(&self) -> bool {
@@ -62,59 +68,6 @@ impl Prepared {
 
     pub(crate) fn set_long(&self, is_long: bool) {
         self.is_long.store(is_long, Ordering::Relaxed);
-    }
-}
-
-/// The text as logs and statistics show it: without what it says about data, and without comments.
-fn without_literals(text: &str) -> Arc<str> {
-    let (mut shown, mut is_word, mut left) = (String::new(), false, text);
-    while let Some(letter) = left.chars().next() {
-        if shown.len() >= limits::SHOWN_TEXT_BYTES {
-            break;
-        }
-        let hidden = match letter {
-            // In `E'it\'s'` a quote may stand behind a backslash.
-            '\'' if is_word && shown.ends_with(['e', 'E']) => string_length(left),
-            _ => hidden_bytes(left, letter, is_word),
-        };
-        if hidden > 0 {
-            let is_comment = left.starts_with("--") || left.starts_with("/*");
-            if !is_comment && !shown.ends_with('?') {
-                shown.push('?');
-            }
-            left = &left[hidden..];
-            is_word = false;
-            continue;
-        }
-        // `$1` is no literal.
-        is_word = letter.is_alphanumeric() || letter == '_' || letter == '$';
-        shown.push(letter);
-        left = &left[letter.len_utf8()..];
-    }
-    shown.into()
-}
-
-/// The length of the literal or comment that begins here; 0 if there is none.
-fn hidden_bytes(text: &str, first: char, is_word: bool) -> usize {
-    let until = |end: &str, from: usize| {
-        text[from..].find(end).map_or(text.len(), |place| from + place + end.len())
-    };
-    match first {
-        '\'' => until("'", 1),
-        '-' if text.starts_with("--") => text.find('\n').unwrap_or(text.len()),
-        '/' if text.starts_with("/*") => until("*/", 2),
-        '$' if !is_word => {
-            let is_name = |letter: char| letter.is_alphanumeric() || letter == '_';
-            let name_bytes = text[1..].find(|letter| !is_name(letter)).unwrap_or(0);
-            let tag = &text[..name_bytes + 1];
-            let is_parameter = tag[1..].starts_with(|letter: char| letter.is_ascii_digit());
-            match text[tag.len()..].starts_with('$') && !is_parameter {
-                true => until(&text[..=tag.len()], tag.len() + 1),
-                false => 0,
-            }
-        }
-        _ if first.is_ascii_digit() && !is_word => 1,
-        _ => 0,
     }
 }
 
@@ -230,29 +183,5 @@ impl PlanCache {
             self.plans.pop_first();
         }
         self.plans.insert(statement.id, (Arc::downgrade(catalog), plan));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn logs_show_no_values_and_no_comments() {
-        let shown = |text| without_literals(text).to_string();
-        let query = "select a1, $1 from t where b = 'se''cret' and c in (12, 3.5)";
-        assert_eq!(shown(query), "select a1, $1 from t where b = ? and c in (?, ?.?)");
-        assert_eq!(shown("select $$secret$$, $x$se$$cret$x$ -- secret"), "select ?, ? ");
-        assert_eq!(shown("/* secret */select 'open"), "select ?");
-        assert_eq!(shown(r"select E'it\'s secret', e'\\', 'a\', 1"), "select E?, e?, ?, ?");
-    }
-
-    #[test]
-    fn others_are_shown_no_literals() {
-        let shown = |text| without_literals(text).to_string();
-        let text = "select a1, 12.5 from t2 where b = 'it''s' and c = $1 and d in (1, 22)";
-        let wanted = "select a1, ?.? from t2 where b = ? and c = $1 and d in (?, ?)";
-        assert_eq!(shown(text), wanted);
-        assert_eq!(shown(&"é ".repeat(2000)).chars().count(), 683);
     }
 }

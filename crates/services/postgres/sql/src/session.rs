@@ -13,6 +13,7 @@ mod formats;
 mod portal;
 mod procedure_run;
 mod shapes;
+mod statistics;
 mod transaction_block;
 
 pub(crate) use catalog_cache::CatalogCache;
@@ -34,6 +35,7 @@ use transactions::{Progress, RowView};
 use self::errand::Errand;
 use self::exported_snapshot::ImportedView;
 use self::portal::Portal;
+use self::statistics::RequestCounts;
 use self::transaction_block::Block;
 use crate::context::Context;
 use crate::effects::Outside;
@@ -82,6 +84,7 @@ pub struct Session {
     /// Of the statement that runs.
     text: Arc<str>,
     shown: Arc<str>,
+    request_counts: RequestCounts,
     /// The open transaction, whether BEGIN or a statement has opened it.
     block: Option<Block>,
     portals: BTreeMap<String, Box<Portal>>,
@@ -130,6 +133,7 @@ impl Session {
             context,
             text: Arc::from(""),
             shown: Arc::from(""),
+            request_counts: RequestCounts::default(),
             block: None,
             portals: BTreeMap::new(),
             plans: PlanCache::default(),
@@ -313,6 +317,7 @@ impl Session {
         assert!(self.task.is_none(), "the request before this one has not ended");
         self.context.work.begin_request();
         (self.attempts, self.answered) = (0, None);
+        self.request_counts = RequestCounts::default();
         self.copy_input.clear();
         self.is_one_of_several = false;
         self.task = Some(match request {
@@ -416,6 +421,7 @@ impl Session {
         self.context.programs.note_stack();
         loop {
             if let Some(step) = self.steps.pop_front() {
+                self.request_counts.note(&step);
                 return step;
             }
             if let Some(step) = self.run_errand() {
@@ -580,5 +586,7 @@ impl Drop for Session {
         self.context.end_transaction();
         self.context.end_repetition(false);
         self.context.free_session_locks();
+        self.context.tally.counts.rollbacks += u64::from(self.block.is_some());
+        self.context.tally.close(&self.context.known_catalog);
     }
 }

@@ -6,6 +6,7 @@ use transactions::Bulk;
 
 use crate::Error;
 use crate::locks::LockRequest;
+use crate::statistics::StatisticsRequest;
 
 /// What a session commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,6 +160,9 @@ pub enum Need {
     Settle,
     /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).
     Move(Box<ShardMove>),
+    /// Pass this to the other nodes, and call
+    /// [`provide_statistics`](crate::Session::provide_statistics).
+    Statistics(Box<StatisticsRequest>),
     /// Wait for so long.
     Sleep { micros: u64 },
     /// Go on with a turn on a thread that serves no other client: this takes long.

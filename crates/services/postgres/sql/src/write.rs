@@ -347,6 +347,7 @@ impl TableWriter {
         self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
         context.put_row(key.clone(), &row)?;
+        context.tally.of(self.table.oid).inserted += 1;
         context.note_written(&key)?;
         self.queue_references(&row, None, context)?;
         if let Some(triggers) = &self.triggers {
@@ -447,6 +448,7 @@ impl TableWriter {
         self.take_row("deleted", key, row, context)?;
         self.remove_entries(key, row, None, true, context)?;
         context.transaction()?.delete(key.clone());
+        context.tally.of(self.table.oid).deleted += 1;
         self.remove_witness(key, context)?;
         self.queue_referring(row, moved, context)?;
         if let Some(triggers) = &self.triggers {

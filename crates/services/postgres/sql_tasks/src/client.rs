@@ -1,7 +1,10 @@
 //! Client: the side of a session that takes its answers, has rights, and can cancel or leave.
 
 use clocks::{Monotonic, WallTime};
-use sql::{AccountChange, Error, Interrupter, Need, Session, TransactionStatus};
+use sql::{
+    AccountChange, Error, Interrupter, Need, OtherNodes, Session, StatisticsRequest,
+    TransactionStatus,
+};
 
 /// Why a session has stopped working.
 #[derive(Debug)]
@@ -89,6 +92,14 @@ pub trait Client: Send {
         _changes: Vec<AccountChange>,
     ) -> impl Future<Output = Result<(), Error>> + Send {
         std::future::ready(Ok(()))
+    }
+
+    /// Has the other nodes answer a request about their statistics.
+    fn ask_other_nodes(
+        &mut self,
+        _request: &StatisticsRequest,
+    ) -> impl Future<Output = OtherNodes> + Send {
+        std::future::ready(OtherNodes::default())
     }
 
     /// The bytes that a transaction may add to the session's database. `None`: no budget applies.

@@ -336,6 +336,10 @@ impl SessionRunner {
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
             Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,
+            Need::Statistics(request) => {
+                let others = Box::pin(client.ask_other_nodes(&request)).await;
+                session.provide_statistics(*request, others);
+            }
             Need::Settle => {
                 if let Err(why) = Box::pin(self.settle()).await {
                     session.provide_view(Arc::new(NoView(why)));

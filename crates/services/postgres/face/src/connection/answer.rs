@@ -44,9 +44,9 @@ impl Connection {
         };
         let begun = self.begin_statement(text, &session, now);
         let trace = self.node.begin_trace(|| self.trace_parent.take());
-        let (session, failure) =
+        let (mut session, failure) =
             trace.follow(pin!(self.answer_request(runner, session, request, now))).await?;
-        self.end_statement(begun, trace, &session, failure);
+        self.end_statement(begun, trace, &mut session, failure);
         Ok((session, failure.is_none()))
     }
 
@@ -183,6 +183,10 @@ impl Client for Connection {
             }
         }
         Ok(())
+    }
+
+    async fn ask_other_nodes(&mut self, request: &sql::StatisticsRequest) -> sql::OtherNodes {
+        crate::statistics_call::ask_others(&self.node, request).await
     }
 
     fn budget_room(&self) -> Option<u64> {

@@ -94,6 +94,7 @@ impl Connection {
         let written = Share::new(self.shared.written(&memory));
         session.set_memory(Account::new(memory, most), written);
         session.set_catalogs(Arc::clone(&self.shared.catalogs));
+        session.set_statistics(Arc::clone(&self.shared.statistics));
         session.set_scratch(Arc::new(NodeScratch(self.node.clone())));
         let shared = Arc::clone(&self.shared);
         self.user.clone_from(&user);

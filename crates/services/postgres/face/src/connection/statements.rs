@@ -59,12 +59,12 @@ impl Connection {
         &self,
         begun: Instant,
         trace: CallTrace,
-        session: &Session,
+        session: &mut Session,
         failure: Option<SqlState>,
     ) {
         let (took, text) = (begun.elapsed(), session.last_statement());
         let has_failed = failure.is_some();
-        self.shared.costs.add(&text, took, has_failed);
+        session.count_request(took, failure);
         let mut letters = [0; VERB_BYTES];
         let verb = verb_of(&text, &mut letters);
         self.shared.calls.add(verb, took, has_failed);

@@ -11,6 +11,7 @@ mod outbox;
 mod roles;
 mod sessions;
 mod shards;
+mod statistics;
 mod stops;
 
 use memory::CountingAllocator;

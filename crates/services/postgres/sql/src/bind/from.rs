@@ -20,7 +20,7 @@ use super::system_columns::{ROW_KEY, system_column};
 use super::target::plain_alias;
 use super::variables::Fields;
 use super::{Binder, Typed, table_sample};
-use crate::catalog::system::{self, SystemRelation};
+use crate::catalog::system;
 use crate::catalog::{Relation, RelationKind, Routine};
 use crate::names;
 use crate::outcome::{Result, refuse};
@@ -351,7 +351,7 @@ impl Binder<'_> {
             derived(Bound { node, columns }, Some(table))
         } else if let Some(query) = crate::catalog::system_views::find(&parts) {
             derived(self.view(query)?.in_byte_order(), Some(table))
-        } else if let Some(relation) = system_relation(&parts) {
+        } else if let Some(relation) = self.system_relation(&parts)? {
             let source = self.system_source(relation, &table)?;
             match sample.take_if(|_| system::is_table(relation.oid)) {
                 Some(sample) => self.sampled(source, sample)?,
@@ -471,24 +471,6 @@ impl Binder<'_> {
         Source::new(Node::Scan(Scan::of(relation, with_key)), columns)
     }
 
-    fn system_source(&mut self, relation: &'static SystemRelation, table: &str) -> Result<Source> {
-        self.catalog()?;
-        if relation.name == system::DEAD_LETTERS && (self.is_kept || self.views > 0) {
-            let message = format!(
-                "a view cannot read {}: it would do so with the permissions of the user who reads \
-                 or refreshes it",
-                relation.name
-            );
-            return refuse(state::INVALID_TABLE_DEFINITION, message);
-        }
-        let column = |(position, (name, data_type)): (usize, &(String, DataType))| {
-            let origin = (relation.oid, i16::try_from(position + 1).unwrap_or(0));
-            ScopeColumn::new(Some(table), name.clone(), data_type.in_byte_order(), origin)
-        };
-        let columns = relation.columns.iter().enumerate().map(column).collect();
-        Ok(Source::new(Node::SystemScan { relation, key: None }, columns))
-    }
-
     /// `SELECT last_value FROM a_sequence`.
     fn sequence_source(&mut self, relation: &Relation, table: &str) -> Result<Source> {
         let name = crate::plan::Expr::Constant(sql_types::value::datum::Datum::Int(i64::from(
@@ -532,10 +514,9 @@ impl Binder<'_> {
             other => Err(Error::unsupported(format!("The argument {other}"))),
         };
         let values = arguments.iter().map(value).collect::<Result<Vec<Ast>, Error>>()?;
-        if let Some(relation) = system::behind(&name).filter(|_| values.is_empty() && !ordinality) {
-            let relation = ["pg_catalog", relation].map(ast::Ident::new).to_vec();
+        if let Some(relation) = self.view_behind(&name, &values)?.filter(|_| !ordinality) {
             let own = plain_alias(&name);
-            return self.named(&relation.into(), Some(alias.unwrap_or(&own)), None, None);
+            return self.named(&relation, Some(alias.unwrap_or(&own)), None, None);
         }
         // `unnest(a, b)` puts the elements of both side by side.
         let calls = match name.as_str() {
@@ -719,13 +700,6 @@ pub(super) fn table_columns(relation: &Relation, table: &str, with_key: bool) ->
     let columns = relation.columns.iter().enumerate().map(column);
     let key = || system_column(table, relation.oid, ROW_KEY, oid::TID);
     columns.chain(with_key.then(key)).collect()
-}
-
-fn system_relation(parts: &[&str]) -> Option<&'static SystemRelation> {
-    match parts {
-        [name] | ["pg_catalog", name] | [_, "pg_catalog", name] => system::named(name),
-        _ => None,
-    }
 }
 
 fn derived(bound: Bound, table: Option<String>) -> Source {

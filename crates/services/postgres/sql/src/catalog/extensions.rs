@@ -16,12 +16,17 @@ const fn known(name: &'static str, version: &'static str, comment: &'static str)
     Known { name, version, comment }
 }
 
-pub(crate) static KNOWN: [Known; 11] = [
+pub(crate) static KNOWN: [Known; 12] = [
     known("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     known("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     known("citext", "1.6", "data type for case-insensitive character strings"),
     known("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
     known("ltree", "1.2", "data type for hierarchical tree-like structures"),
+    known(
+        STATEMENTS,
+        "1.10",
+        "track planning and execution statistics of all SQL statements executed",
+    ),
     known("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     known("pgcrypto", "1.3", "cryptographic functions"),
     known(PLPGSQL, "1.0", "PL/pgSQL procedural language"),
@@ -32,6 +37,8 @@ pub(crate) static KNOWN: [Known; 11] = [
 
 /// Every database has it.
 pub(crate) const PLPGSQL: &str = "plpgsql";
+
+pub(crate) const STATEMENTS: &str = "pg_stat_statements";
 
 /// The extension that brings a type, or arrays of it.
 pub(crate) fn of_type(data_type: u32) -> Option<&'static str> {

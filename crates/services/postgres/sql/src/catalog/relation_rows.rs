@@ -16,6 +16,7 @@ pub(crate) mod search;
 mod server;
 mod session;
 mod shards;
+mod statistics;
 mod user_types;
 mod wanted;
 
@@ -128,7 +129,13 @@ pub(crate) fn rows(
     let mut table = Table::new(relation, wanted);
     match relation.name.as_str() {
         "pg_class" => relations::classes(context, &catalog, &mut table)?,
-        "pg_stat_user_tables" => relations::statistics(context, &catalog, &mut table)?,
+        "pg_stat_user_tables" => statistics::tables(context, &catalog, &mut table)?,
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" => {
+            statistics::indexes(context, &catalog, &mut table)?;
+        }
+        "pg_stat_database" => statistics::databases(context, &mut table)?,
+        "pg_stat_statements" => statistics::statements(context, &mut table)?,
+        "pg_stat_statements_info" => statistics::statements_info(context, &mut table)?,
         "pg_inherits" => partitions::inheritance(&catalog, &mut table),
         "pg_partitioned_table" => partitions::partitioned(&catalog, &mut table),
         "pg_attribute" => relations::attributes(&catalog, &mut table),

@@ -10,6 +10,7 @@ use sql_types::value::data_type::{
     self, DataType, builtin_by_name, display_name, element_of, oid, relation_of_rows, row_type,
 };
 
+use super::extensions::STATEMENTS;
 use super::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation, RelationKind, Schema};
 use crate::temporary::SCHEMA;
 
@@ -25,7 +26,14 @@ pub(crate) struct SystemRelation {
     pub(crate) columns: Vec<(String, DataType)>,
 }
 
-static RELATIONS: LazyLock<Vec<SystemRelation>> = LazyLock::new(|| {
+static RELATIONS: LazyLock<Vec<SystemRelation>> =
+    LazyLock::new(|| read_relations(include_str!("relations.txt")));
+
+/// The views of the extension `pg_stat_statements`. They are not in `pg_class`.
+static OF_EXTENSION: LazyLock<Vec<SystemRelation>> =
+    LazyLock::new(|| read_relations(include_str!("extension_relations.txt")));
+
+fn read_relations(lines: &str) -> Vec<SystemRelation> {
     let read = |line: &str| {
         let mut words = line.split(' ');
         let name = words.next()?.to_owned();
@@ -38,8 +46,8 @@ static RELATIONS: LazyLock<Vec<SystemRelation>> = LazyLock::new(|| {
         };
         Some(SystemRelation { oid, name, kind, columns: words.filter_map(column).collect() })
     };
-    include_str!("relations.txt").lines().filter_map(read).collect()
-});
+    lines.lines().filter_map(read).collect()
+}
 
 pub(crate) fn relations() -> &'static [SystemRelation] {
     &RELATIONS
@@ -48,6 +56,11 @@ pub(crate) fn relations() -> &'static [SystemRelation] {
 pub(crate) fn named(name: &str) -> Option<&'static SystemRelation> {
     let found = RELATIONS.binary_search_by(|relation| relation.name.as_str().cmp(name)).ok()?;
     Some(&RELATIONS[found])
+}
+
+/// The view of an extension with this name, whether the extension is there or not.
+pub(crate) fn of_extension(name: &str) -> Option<&'static SystemRelation> {
+    OF_EXTENSION.iter().find(|relation| relation.name == name)
 }
 
 /// Whether this is a table of the catalog, and no view.
@@ -99,12 +112,19 @@ impl Catalog {
             }
             [] => return None,
         };
-        schemas.into_iter().find_map(|schema| {
+        let found = schemas.into_iter().find_map(|schema| {
             if schema == PG_CATALOG {
                 return named(name).map(|relation| relation.oid);
             }
             let relation = self.relation_in(schema, name).map(|relation| relation.oid);
             relation.or_else(|| self.index_in(schema, name).map(|(_, index)| index.oid))
+        });
+        found.or_else(|| {
+            // Like the types of extensions, it is found whatever the search path.
+            let (view, extension) = (of_extension(name)?, self.extension_named(STATEMENTS)?);
+            let is_named =
+                parts.len() == 1 || parts[parts.len() - 2] == self.schema_name(extension.schema);
+            is_named.then_some(view.oid)
         })
     }
 
@@ -151,6 +171,9 @@ impl Catalog {
         }
         if let Some(relation) = RELATIONS.iter().find(|relation| relation.oid == oid) {
             return Some((PG_CATALOG, &relation.name));
+        }
+        if let Some(view) = OF_EXTENSION.iter().find(|view| view.oid == oid) {
+            return Some((self.extension_named(STATEMENTS)?.schema, &view.name));
         }
         self.relations.values().find_map(|relation| {
             let index = relation.indexes.iter().find(|index| index.oid == oid)?;

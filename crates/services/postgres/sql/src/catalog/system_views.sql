@@ -16,14 +16,7 @@ select n.nspname as schemaname, c.relname as matviewname, pg_get_userbyid(c.relo
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
 where c.relkind = 'm'
 -- pg_catalog.pg_stat_all_tables
-select c.oid as relid, n.nspname as schemaname, c.relname as relname, 0::int8 as seq_scan, 0::int8 as seq_tup_read,
-  0::int8 as idx_scan, 0::int8 as idx_tup_fetch, 0::int8 as n_tup_ins, 0::int8 as n_tup_upd, 0::int8 as n_tup_del,
-  0::int8 as n_tup_hot_upd, greatest(c.reltuples, 0)::int8 as n_live_tup, 0::int8 as n_dead_tup,
-  0::int8 as n_mod_since_analyze, 0::int8 as n_ins_since_vacuum, null::timestamptz as last_vacuum,
-  null::timestamptz as last_autovacuum, null::timestamptz as last_analyze, null::timestamptz as last_autoanalyze,
-  0::int8 as vacuum_count, 0::int8 as autovacuum_count, 0::int8 as analyze_count, 0::int8 as autoanalyze_count
-from pg_class c join pg_namespace n on n.oid = c.relnamespace
-where c.relkind in ('r', 'm')
+select * from pg_catalog.pg_stat_user_tables
 -- pg_catalog.pg_statio_all_tables
 select c.oid as relid, n.nspname as schemaname, c.relname as relname, 0::int8 as heap_blks_read,
   0::int8 as heap_blks_hit, 0::int8 as idx_blks_read, 0::int8 as idx_blks_hit, 0::int8 as toast_blks_read,

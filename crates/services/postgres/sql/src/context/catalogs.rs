@@ -79,6 +79,10 @@ impl Context {
         self.locale = databases.locale(found);
         self.settings.show_locale(&self.locale);
         self.settings.begin_with(initial);
+        self.tally.open(found);
+        self.tally
+            .node
+            .forget_databases_but(&databases.all().map(|(oid, _)| oid).collect::<Vec<_>>());
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use super::sleep::Sleep;
 use super::tables_in_use::TablesInUse;
 use super::waiting::Waiting;
 use crate::plpgsql::cursors::Cursors;
+use crate::statistics::Gathered;
 use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
 #[derive(Default)]
@@ -25,6 +26,7 @@ pub(crate) struct StatementState {
     pub(crate) after: AfterTriggers,
     /// What became of the rows that the host was to move.
     pub(crate) moved: Option<Result<(), Error>>,
+    pub(crate) gathered: Gathered,
     /// Rows that it has written.
     pub(super) written: KeySet,
     /// What its transaction had written and read before it.
@@ -42,6 +44,7 @@ pub(crate) struct StatementState {
 impl StatementState {
     pub(super) fn begin(&mut self, now: i64, cursors: &Cursors) {
         self.start = now;
+        self.gathered = Gathered::default();
         self.postponed_claims = PostponedClaims::default();
         self.waiting = Waiting::default();
         self.sleep = Sleep::default();
@@ -60,6 +63,7 @@ impl StatementState {
     /// Drops what refers to the transaction that has ended.
     pub(super) fn end_transaction(&mut self) {
         self.forget_writes();
+        self.gathered = Gathered::default();
         self.began_at = Default::default();
         self.cursors_before = Cursors::default();
         self.run = Run::default();

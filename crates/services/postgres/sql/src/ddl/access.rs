@@ -182,7 +182,7 @@ pub(crate) fn roles_in(context: &mut Context, database: &str) -> Result<Roles> {
 fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
     let catalog = context.catalog()?;
     let oid = match object {
-        ObjectRef::Relation(name) if is_system_relation(name) => return Ok(None),
+        ObjectRef::Relation(name) if is_system_relation(name, &catalog) => return Ok(None),
         ObjectRef::Relation(name) => find_table(context, name)?.oid,
         ObjectRef::Routine(kind, signature) => match routines::find(context, *kind, signature) {
             Err(Fail::Error(_)) if is_builtin_function(&signature.name) => return Ok(None),
@@ -212,11 +212,13 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
     Ok(found.map(|found| found.oid))
 }
 
-fn is_system_relation(name: &ObjectName) -> bool {
+fn is_system_relation(name: &ObjectName, catalog: &Catalog) -> bool {
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name).is_some())
         || system_views::find(&parts).is_some()
+        || (parts.last().and_then(|name| system::of_extension(name)))
+            .is_some_and(|view| catalog.find_relation(&parts, &[]) == Some(view.oid))
 }
 
 fn is_builtin_function(name: &ObjectName) -> bool {

@@ -5,7 +5,7 @@ use sqlparser::ast::{CreateExtension, DropExtension, Ident, ObjectName, Referent
 
 use super::drops::still_needed;
 use super::{skipping, user_types};
-use crate::catalog::extensions::{KNOWN, PLPGSQL, find, installed, types_of};
+use crate::catalog::extensions::{KNOWN, PLPGSQL, STATEMENTS, find, installed, types_of};
 use crate::catalog::{Catalog, Extension, PUBLIC};
 use crate::context::Context;
 use crate::names::{folded, parts};
@@ -29,7 +29,7 @@ pub(super) fn create(context: &mut Context, create: &CreateExtension) -> Result<
                 .hint(format!("Available are {names}."))
                 .into());
         };
-        if ["btree_gist", "ltree", "vector"].contains(&known.name) {
+        if ["btree_gist", "ltree", STATEMENTS, "vector"].contains(&known.name) {
             super::require_level_6(context, &format!("extension \"{name}\""))?;
         }
         let schema = match &create.schema {

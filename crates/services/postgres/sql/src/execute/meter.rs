@@ -42,6 +42,10 @@ impl Meter {
         self.plan = Some(plan.clone());
     }
 
+    pub(crate) fn plan(&self) -> Option<&Arc<ChosenPlan>> {
+        self.plan.as_ref()
+    }
+
     /// The query starts from its first row after a wait.
     pub(super) fn begin_again(&mut self) {
         self.reads = 0;

@@ -171,6 +171,7 @@ impl Restartable {
         context.set_random_state(self.random_state);
         context.secrets.place.begin_again();
         context.statement.run.meter.begin_again();
+        context.tally.forget_reads();
         context.statement.run.lookups.begin_again();
         let mut cursor = open(&self.root, context)?;
         for _ in 0..self.taken {

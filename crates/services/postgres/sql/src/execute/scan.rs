@@ -49,6 +49,8 @@ struct TableScan {
     chunk: usize,
     /// Rows that several spans may name, and that were found already.
     seen: Option<RowSet>,
+    /// The table or index in whose statistics the rows count.
+    searched: Option<u32>,
 }
 
 /// How a scan reads.
@@ -151,11 +153,12 @@ fn table_scan(
         }
         access => access,
     };
-    let Spans { mut spans, searches, keeps_order, mut repeats } =
+    let Spans { mut spans, searches, keeps_order, mut repeats, searched, also_searched } =
         match compares_with_null(scan.condition.as_ref(), context)? {
             true => Spans::none(),
             false => Spans::of(&scan.table, access, context)?,
         };
+    searched.into_iter().chain(also_searched).for_each(|oid| context.tally.of(oid).scans += 1);
     let reader = Reader { check, sees_earlier: context.statement.run.sees_earlier };
     let mut intersections = Vec::new();
     for clauses in searches {
@@ -181,6 +184,7 @@ fn table_scan(
             Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
         },
         seen: repeats.then(RowSet::default),
+        searched,
     });
     match keeps_order || scan.order.is_empty() {
         true => Ok(cursor),
@@ -256,6 +260,11 @@ impl TableScan {
                 Some(row)
             };
             let covering = covering.as_ref().filter(|_| self.seen.is_none());
+            if let Some(searched) = self.searched {
+                let counts = context.tally.of(searched);
+                counts.read += 1;
+                counts.fetched += u64::from(searched != table.oid && covering.is_none());
+            }
             if let Some(row) = covering.and_then(|one| one.row(&key, &value, table.columns.len())) {
                 return Ok(if *with_key { keyed(row, &row_key(table, &value)) } else { Some(row) });
             }

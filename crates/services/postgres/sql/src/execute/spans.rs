@@ -34,11 +34,16 @@ pub(crate) struct Spans {
     pub(super) keeps_order: bool,
     /// Several spans may name the same row.
     pub(super) repeats: bool,
+    /// The number of the table or index that is searched; `None` for rows named by `ctid`.
+    pub(super) searched: Option<u32>,
+    /// Those of further indexes.
+    pub(super) also_searched: Vec<u32>,
 }
 
 impl Spans {
     pub(super) fn none() -> Self {
-        Self { spans: Vec::new(), searches: Vec::new(), keeps_order: true, repeats: false }
+        let (spans, searches, also_searched) = Default::default();
+        Self { spans, searches, keeps_order: true, repeats: false, searched: None, also_searched }
     }
 
     fn unordered(spans: Vec<Span>) -> Self {
@@ -46,7 +51,12 @@ impl Spans {
     }
 
     fn whole(table: &Relation) -> Self {
-        Self::unordered(vec![Span::prefix(&storage_prefix(table.storage))])
+        let spans = vec![Span::prefix(&storage_prefix(table.storage))];
+        Self { searched: Some(table.oid), ..Self::unordered(spans) }
+    }
+
+    fn searching(mut also_searched: Vec<u32>) -> Self {
+        Self { searched: also_searched.pop(), also_searched, ..Self::unordered(Vec::new()) }
     }
 
     /// Spans with about as many entries as the access finds rows.
@@ -69,7 +79,7 @@ impl Spans {
                 for range in ranges {
                     all.add_range(table, index, range, context)?;
                 }
-                Ok(Self { spans: without_overlaps(all.spans), ..all })
+                Ok(Self { spans: without_overlaps(all.spans), searched: Some(index.oid), ..all })
             }
             Access::Inverted(searches) => {
                 let mut clauses = clauses_of(table, &searches[0], context)?;
@@ -78,9 +88,10 @@ impl Spans {
                     let more = unless_refused(clauses_of(table, search, context))?;
                     clauses.extend(more.into_iter().flatten());
                 }
+                let indexes = searches.iter().map(|search| table.stored_index(search.index).oid);
                 Ok(match clauses.is_empty() {
                     true => Self::whole(table),
-                    false => Self { searches: vec![clauses], ..Self::unordered(Vec::new()) },
+                    false => Self { searches: vec![clauses], ..Self::searching(indexes.collect()) },
                 })
             }
             Access::Keys(KeyPart::Any(keys)) if is_spilled(keys, context)? => {
@@ -92,13 +103,15 @@ impl Spans {
                 Ok(Self::unordered(without_overlaps(spans)))
             }
             Access::Union(accesses) => {
-                let (mut spans, mut searches) = (Vec::new(), Vec::new());
+                let (mut spans, mut searches, mut searched) = (Vec::new(), Vec::new(), Vec::new());
                 for access in accesses {
                     let own = Self::of(table, access, context)?;
                     spans.extend(own.spans);
                     searches.extend(own.searches);
+                    searched.extend(own.searched.into_iter().chain(own.also_searched));
                 }
-                Ok(Self { searches, repeats: true, ..Self::unordered(without_overlaps(spans)) })
+                let spans = without_overlaps(spans);
+                Ok(Self { spans, searches, repeats: true, ..Self::searching(searched) })
             }
             Access::Guarded { guards, access, otherwise } => {
                 if guards.iter().all(|guard| guard.holds(&context.statement.run.parameters)) {

@@ -103,6 +103,7 @@ impl Session {
                 Ok(End::Committed)
             }
             other => {
+                self.outcome = Some(other.clone());
                 self.roll_back();
                 match other {
                     Outcome::Refused(error) => Err(Fail::Error(error)),

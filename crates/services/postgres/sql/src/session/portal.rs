@@ -159,12 +159,15 @@ impl Session {
         ends_transaction: bool,
     ) -> Result<bool> {
         self.shown = portal.statement.shown();
+        self.request_counts.begin(portal);
         if portal.statement.is_long() {
             self.context.work.give_way()?;
         }
         let result = self.go_on(portal, row_limit, ends_transaction);
         if !matches!(result, Ok(false)) {
             portal.statement.set_long(self.context.work.is_long);
+            let failed = self.context.statement.run.meter.plan();
+            self.request_counts.note_plan(portal.run.meter.plan().or(failed));
         }
         result
     }
@@ -295,6 +298,7 @@ impl Session {
                     // Deferred triggers do not run again once the commit is on its way.
                     if !self.committing {
                         self.context.notices.truncate(notices);
+                        self.context.tally.forget_attempt();
                     }
                     self.context.forget_reliance_since(&reliance);
                 }

@@ -257,6 +257,7 @@ impl Session {
         self.portals.values_mut().for_each(|portal| portal.kept = true);
         self.end_transaction();
         if let Some(block) = self.block.take() {
+            self.count_commit();
             self.replace_settings(block.lasting_settings);
         }
     }
@@ -264,10 +265,11 @@ impl Session {
     pub(super) fn roll_back(&mut self) {
         self.portals.retain(|_, portal| portal.kept);
         self.committing = false;
-        self.outcome = None;
+        let outcome = self.outcome.take();
         self.context.end_listens(false);
         self.end_transaction();
         if let Some(block) = self.block.take() {
+            self.count_rollback(outcome.as_ref());
             if !Arc::ptr_eq(&self.context.temporary, &block.temporary_before) {
                 self.context.temporary = block.temporary_before;
                 self.plans.clear();

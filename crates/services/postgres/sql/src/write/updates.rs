@@ -277,6 +277,7 @@ impl TableWriter {
         let kept = (key == change.key).then_some(&change.old[..]);
         self.queue_key_checks(&key, &change.new, kept, context)?;
         context.put_row(key, &change.new)?;
+        context.tally.of(self.table.oid).updated += 1;
         self.queue_references(&change.new, Some(&change.old), context)?;
         self.queue_referring(&change.old, Some(&change.new), context)
     }

@@ -29,6 +29,7 @@ mod shared_locks;
 mod sizes;
 mod snapshot_isolation;
 mod spilling;
+mod statistics;
 mod storages;
 mod stored_expressions;
 mod temporary;

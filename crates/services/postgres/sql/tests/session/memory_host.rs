@@ -482,6 +482,9 @@ impl Client {
                     let view: Arc<dyn RowView> = Arc::new(View { store, at, obstacles });
                     self.session.provide_snapshot(Ok(is_reached.then_some(view)));
                 }
+                Step::Need(Need::Statistics(request)) => {
+                    self.session.provide_statistics(*request, sql::OtherNodes::default());
+                }
                 Step::Need(Need::Settle) => {
                     let mut obstacles = self.obstacles.lock().unwrap();
                     let met = obstacles.met.take().expect("a read has met something");

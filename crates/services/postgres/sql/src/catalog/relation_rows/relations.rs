@@ -1,6 +1,7 @@
 //! pg_class, pg_attribute and what hangs on them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rows::RowCount;
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
@@ -49,48 +50,50 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
     let referred: BTreeSet<u32> = referred.collect();
     for relation in catalog.relations.values() {
         if table.wanted.has_class(relation.oid, &relation.name) {
-            let (is_referred, size) = (referred.contains(&relation.oid), size(&*view, relation));
-            class(catalog, relation, is_referred, size, &forms, table);
+            let (is_referred, rows) =
+                (referred.contains(&relation.oid), tuples(&*view, catalog, relation));
+            class(catalog, relation, is_referred, rows, &forms, table);
         }
         for index in &relation.indexes {
             if table.wanted.has_class(index.oid, &index.name) {
-                index_class(relation, index, table);
+                index_class(relation, index, entries(&*view, relation, index), table);
             }
         }
     }
     Ok(())
 }
 
-/// Of `pg_stat_user_tables`. Scans and writes are not counted.
-pub(super) fn statistics(
-    context: &mut Context,
-    catalog: &Catalog,
-    table: &mut Table,
-) -> Result<()> {
-    let view = context.transaction()?.view();
-    for relation in catalog.relations.values().filter(|relation| relation.has_rows()) {
-        let rows = size(&*view, relation).map_or(0, |size| size.rows);
-        table.add(&[
-            ("relid", number(relation.oid)),
-            ("schemaname", Datum::text(catalog.schema_name(relation.schema))),
-            ("relname", Datum::text(&relation.name)),
-            ("n_live_tup", Datum::Int(rows.cast_signed())),
-        ]);
-    }
-    Ok(())
-}
-
 /// The committed rows. `None` if they are out of reach, which must not stop a query of the catalog.
-fn size(view: &dyn RowView, relation: &Relation) -> Option<RowCount> {
+pub(super) fn size(view: &dyn RowView, relation: &Relation) -> Option<RowCount> {
     let holds_rows = relation.has_rows() && relation.partitioning.is_none();
     holds_rows.then(|| view.count(relation.storage).ok()).flatten()
+}
+
+/// Of a partitioned table, those of its partitions.
+fn tuples(view: &dyn RowView, catalog: &Catalog, relation: &Arc<Relation>) -> Option<u64> {
+    let leaves = crate::partitions::leaves(catalog, relation);
+    leaves.iter().map(|leaf| Some(size(view, leaf)?.rows)).sum()
+}
+
+/// The rows that an index covers.
+fn entries(view: &dyn RowView, relation: &Relation, index: &Index) -> Option<u64> {
+    let rows = size(view, relation)?.rows;
+    match index.predicate {
+        Some(_) => Some(view.count(index.storage).ok()?.rows.min(rows)),
+        None => Some(rows),
+    }
+}
+
+/// A `real`, where -1 stands for unknown.
+fn estimate(rows: Option<u64>) -> Datum {
+    Datum::Float(rows.map_or(-1.0, |rows| f64::from(rows as f32)))
 }
 
 fn class(
     catalog: &Catalog,
     relation: &Relation,
     is_referred: bool,
-    size: Option<RowCount>,
+    rows: Option<u64>,
     forms: &Forms<'_>,
     table: &mut Table,
 ) {
@@ -121,7 +124,7 @@ fn class(
         ("relowner", number(OWNER)),
         ("relfilenode", number(relation.oid)),
         ("relam", number(if relation.has_rows() && kind != 'p' { 2 } else { 0 })),
-        ("reltuples", Datum::Float(size.map_or(-1.0, |size| f64::from(size.rows as f32)))),
+        ("reltuples", estimate(rows)),
         // Given pages, DuckDB reads a table by ranges of them. But `ctid` is a key here.
         ("relpages", Datum::Int(0)),
         ("relhasindex", Datum::Bool(!relation.indexes.is_empty())),
@@ -151,7 +154,7 @@ fn persistence(relation: &Relation) -> Datum {
     letter(if relation.is_temporary() { 't' } else { 'p' })
 }
 
-fn index_class(relation: &Relation, index: &Index, table: &mut Table) {
+fn index_class(relation: &Relation, index: &Index, rows: Option<u64>, table: &mut Table) {
     table.add(&[
         ("oid", number(index.oid)),
         ("relname", Datum::text(&index.name)),
@@ -159,6 +162,7 @@ fn index_class(relation: &Relation, index: &Index, table: &mut Table) {
         ("relowner", number(OWNER)),
         ("relfilenode", number(index.oid)),
         ("relam", number(access_method(&index.method))),
+        ("reltuples", estimate(rows.or(Some(0)))),
         ("relpersistence", persistence(relation)),
         ("relkind", letter(if relation.partitioning.is_some() { 'I' } else { 'i' })),
         ("relispartition", Datum::Bool(index.parent.is_some())),

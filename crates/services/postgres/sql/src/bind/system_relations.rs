@@ -1,0 +1,71 @@
+//! System relations in FROM: those of `pg_catalog`, and the views of extensions.
+
+use sql_types::error::state;
+use sql_types::value::data_type::DataType;
+use sqlparser::ast::{self, Ident, ObjectName};
+
+use super::Binder;
+use super::from::Source;
+use super::scope::ScopeColumn;
+use crate::catalog::extensions::STATEMENTS;
+use crate::catalog::system::{self, SystemRelation};
+use crate::outcome::{Result, refuse};
+use crate::plan::Node;
+
+impl Binder<'_> {
+    /// A relation of a user hides the view of an extension.
+    pub(super) fn system_relation(
+        &mut self,
+        parts: &[&str],
+    ) -> Result<Option<&'static SystemRelation>> {
+        if let Some(view) = parts.last().and_then(|name| system::of_extension(name)) {
+            let found = self.catalog()?.find_relation(parts, &self.context.usable_path()?);
+            return Ok((found == Some(view.oid)).then_some(view));
+        }
+        Ok(match parts {
+            [name] | ["pg_catalog", name] | [_, "pg_catalog", name] => system::named(name),
+            _ => None,
+        })
+    }
+
+    /// The view that has the rows of a call.
+    pub(super) fn view_behind(
+        &mut self,
+        function: &str,
+        arguments: &[ast::Expr],
+    ) -> Result<Option<ObjectName>> {
+        let parts = match (system::behind(function), arguments) {
+            (Some(relation), []) => vec!["pg_catalog", relation],
+            // Its argument says whether the caller needs the texts.
+            (None, [_])
+                if function == STATEMENTS && self.system_relation(&[function])?.is_some() =>
+            {
+                vec![function]
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(parts.into_iter().map(Ident::new).collect::<Vec<_>>().into()))
+    }
+
+    pub(super) fn system_source(
+        &mut self,
+        relation: &'static SystemRelation,
+        table: &str,
+    ) -> Result<Source> {
+        self.catalog()?;
+        if relation.name == system::DEAD_LETTERS && (self.is_kept || self.views > 0) {
+            let message = format!(
+                "a view cannot read {}: it would do so with the permissions of the user who reads \
+                 or refreshes it",
+                relation.name
+            );
+            return refuse(state::INVALID_TABLE_DEFINITION, message);
+        }
+        let column = |(position, (name, data_type)): (usize, &(String, DataType))| {
+            let origin = (relation.oid, i16::try_from(position + 1).unwrap_or(0));
+            ScopeColumn::new(Some(table), name.clone(), data_type.in_byte_order(), origin)
+        };
+        let columns = relation.columns.iter().enumerate().map(column).collect();
+        Ok(Source::new(Node::SystemScan { relation, key: None }, columns))
+    }
+}

@@ -1,0 +1,115 @@
+//! What a session adds to its node's statistics when a request or a transaction ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use sql_types::error::{SqlState, state};
+
+use super::portal::Portal;
+use super::{Session, UNIX_EPOCH_MICROS};
+use crate::planner::ChosenPlan;
+use crate::prepared::Prepared;
+use crate::statistics::{
+    Call, OtherNodes, SampledPlan, StatementKey, Statistics, StatisticsRequest,
+};
+use crate::step::{Outcome, Step};
+
+/// What the last request has done.
+#[derive(Default)]
+pub(super) struct RequestCounts {
+    statement: Option<Arc<Prepared>>,
+    /// Its portal was begun by an earlier request.
+    continues: bool,
+    plan: Option<Arc<ChosenPlan>>,
+    /// Returned or changed by the statements that are complete.
+    rows: u64,
+    /// Returned by the statement that runs.
+    sent: u64,
+    has_rolled_back: bool,
+}
+
+impl RequestCounts {
+    pub(super) fn note(&mut self, step: &Step) {
+        match step {
+            Step::Row(_) => self.sent += 1,
+            Step::Complete(tag) => {
+                let told = tag.rsplit_once(' ').and_then(|(_, count)| count.parse().ok());
+                self.rows += told.unwrap_or(0).max(std::mem::take(&mut self.sent));
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn begin(&mut self, portal: &Portal) {
+        if self.statement.is_none() {
+            (self.statement, self.continues) = (Some(portal.statement.clone()), portal.is_begun());
+        }
+    }
+
+    pub(super) fn note_plan(&mut self, plan: Option<&Arc<ChosenPlan>>) {
+        if let Some(plan) = plan {
+            self.plan = Some(plan.clone());
+        }
+    }
+}
+
+impl Session {
+    /// Counts with the other sessions of the node. Must come before the first request.
+    pub fn set_statistics(&mut self, statistics: Arc<Statistics>) {
+        self.context.tally.node = statistics;
+    }
+
+    /// Answers [`Need::Statistics`](crate::Need::Statistics).
+    pub fn provide_statistics(&mut self, request: StatisticsRequest, others: OtherNodes) {
+        self.context.note_gathered(request, others);
+    }
+
+    /// Counts the last query or Execute, once the client has its answer or its error.
+    pub fn count_request(&mut self, took: Duration, failure: Option<SqlState>) {
+        let RequestCounts { statement, continues, plan, rows, sent, has_rolled_back } =
+            std::mem::take(&mut self.request_counts);
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let (context, has_failed) = (&mut self.context, failure.is_some());
+        context.tally.counts.active_micros += micros;
+        if has_failed {
+            context.tally.counts.deadlocks += u64::from(failure == Some(state::DEADLOCK_DETECTED));
+            if self.block.is_none() {
+                context.tally.counts.rollbacks += u64::from(!has_rolled_back);
+                context.tally.flush(&context.known_catalog);
+            }
+        }
+        let costs = &context.tally.node.statements;
+        let call = Call { micros, rows: rows + sent, has_failed, continues };
+        let Some(statement) = statement else {
+            if has_failed {
+                costs.add_unknown(&call);
+            }
+            return;
+        };
+        let (database, role) = (context.known_catalog.database, context.settings.role.clone());
+        let key = StatementKey { query_id: statement.query_id(), database, role };
+        let at = context.now + UNIX_EPOCH_MICROS;
+        if costs.add(&key, &statement.text, &call, at)
+            && let Some(plan) = plan
+        {
+            let (database, text) = (context.database.clone(), crate::explain::outline(&plan.kind));
+            costs.set_plan(&key, SampledPlan { database, text, at });
+        }
+    }
+
+    pub(super) fn count_commit(&mut self) {
+        self.context.tally.counts.commits += 1;
+        self.context.tally.flush(&self.context.known_catalog);
+    }
+
+    /// A transaction that has met a conflict may run again unseen. It counts as rolled back only
+    /// once [`Self::count_request`] learns that the client was told.
+    pub(super) fn count_rollback(&mut self, outcome: Option<&Outcome>) {
+        if outcome == Some(&Outcome::Conflict) || self.context.is_repeating() {
+            return self.context.tally.forget_transaction();
+        }
+        self.context.tally.counts.rollbacks += 1;
+        self.request_counts.has_rolled_back = true;
+        self.context.tally.flush(&self.context.known_catalog);
+    }
+}

@@ -1,0 +1,59 @@
+//! Gathering: the statistics of all nodes, as one statement sees them.
+//!
+//! The statement waits for its host to ask the other nodes, and then runs again. It keeps each
+//! answer until it ends, so it makes each request once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_types::error::{Error, state};
+
+use super::{Report, StatisticsRequest};
+use crate::access::Principal;
+use crate::context::Context;
+use crate::outcome::Result;
+use crate::session::UNIX_EPOCH_MICROS;
+use crate::step::Need;
+
+/// What the other nodes have answered.
+#[derive(Debug, Default)]
+pub struct OtherNodes {
+    pub reports: Vec<Report>,
+    /// The names of those without an answer.
+    pub missing: Vec<String>,
+}
+
+/// The sums that a statement has asked for, each with the nodes that it lacks.
+#[derive(Default)]
+pub(crate) struct Gathered(BTreeMap<StatisticsRequest, (Arc<Report>, Vec<String>)>);
+
+impl Context {
+    /// Has all nodes answer a request. The client is warned of those that do not.
+    pub(crate) fn gather(&mut self, request: StatisticsRequest) -> Result<Arc<Report>> {
+        let Some((report, missing)) = self.statement.gathered.0.get(&request).cloned() else {
+            return Err(Need::Statistics(Box::new(request)).into());
+        };
+        if !missing.is_empty() {
+            let message = format!("no answer about statistics came from {}", missing.join(", "));
+            if self.notices.iter().all(|notice| notice.content.message != message) {
+                let detail = "Only the other nodes are counted or reset.";
+                self.notice("WARNING", Error::new(state::WARNING, message).detail(detail));
+            }
+        }
+        Ok(report)
+    }
+
+    /// Adds the answer of this node.
+    pub(crate) fn note_gathered(&mut self, request: StatisticsRequest, others: OtherNodes) {
+        let mut sum = self.tally.node.answer(&request, self.now + UNIX_EPOCH_MICROS);
+        others.reports.into_iter().for_each(|report| sum.add(report));
+        self.statement.gathered.0.insert(request, (Arc::new(sum), others.missing));
+    }
+}
+
+impl Principal {
+    /// Whether it may read the statements of all roles.
+    pub(crate) fn reads_all_statistics(&self) -> bool {
+        self.inherits("pg_read_all_stats") || self.permissions.manages_databases
+    }
+}
