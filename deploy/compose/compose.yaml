@@ -1,4 +1,4 @@
-# Three members with Prometheus and Grafana, for one machine. docs/operate/containers.md says how to build the image.
+# Three members with HAProxy, Prometheus and Grafana, for one machine. docs/operate/containers.md says how to build the image.
 #
 # The members have the ports of `quorate dev`. All ports are published on 127.0.0.1 only, since none needs a login.
 name: quorate
@@ -111,6 +111,30 @@ services:
       - 127.0.0.1:22385:2385
     volumes:
       - n3:/var/lib/quorate
+
+  # One address for all members: `proxy` with the usual ports for containers, and these for the host.
+  proxy:
+    image: haproxy:2.6
+    command: [-f, /etc/quorate/haproxy.cfg]
+    restart: unless-stopped
+    environment:
+      NODE1: n1
+      NODE2: n2
+      NODE3: n3
+      LISTEN: 0.0.0.0
+      FOLLOW_DNS: "1"
+    ports:
+      - 127.0.0.1:32379:2379
+      - 127.0.0.1:39092:9092
+      - 127.0.0.1:35433:5432
+      - 127.0.0.1:36379:6379
+      - 127.0.0.1:37000:7000
+      - 127.0.0.1:37233:7233
+      - 127.0.0.1:39000:9000
+      - 127.0.0.1:32385:2385
+      - 127.0.0.1:8404:8404
+    volumes:
+      - ../haproxy/haproxy.cfg:/etc/quorate/haproxy.cfg:ro
 
   prometheus:
     image: prom/prometheus:v3.5.0

@@ -22,6 +22,7 @@ pub(crate) mod java_programs;
 mod kafka_clients;
 mod lab_steps;
 mod linters;
+mod one_address_steps;
 mod operations_steps;
 mod outbox_steps;
 mod package_steps;
@@ -152,7 +153,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 36] = [
+pub(crate) const DEEP: [(&str, Suite); 37] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -164,6 +165,7 @@ pub(crate) const DEEP: [(&str, Suite); 36] = [
     ("plans", Suite::deep(deep::PLANS)),
     ("moves", Suite::deep(deep::MOVES)),
     ("applications", Suite::deep(deep::APPLICATIONS)),
+    ("one-address", Suite::deep(one_address_steps::DEEP)),
     ("redis", Suite::deep(deep::REDIS)),
     ("slots", Suite::deep(redis_clients::slots::STEPS)),
     ("slot-seeds", Suite::deep(deep::SLOT_SEEDS)),

@@ -21,6 +21,7 @@ import yaml
 from all_protocols import BATCH, CLIENTS
 from containers import ROOT, Container, advertised, isolate, name_hosts
 from nodes import until
+from proxy import PORTS, Proxy
 from report import equal, holds
 from temporalio.client import Client
 
@@ -33,12 +34,17 @@ EMPTY_PANELS = ["Certificates last"]
 
 
 def container(name: str, address: str) -> Container:
-    service, made = SERVICES[name], Container(DIRECTORY, name, address)
+    service = SERVICES[name]
+    made = (Proxy if name == "proxy" else Container)(DIRECTORY, name, address)
     made.variables = service.get("environment", {})
     made.at = advertised(made.variables)
     made.command = [QUORATE, *service["command"]]
     if name == "prometheus":
         made.command = [PROMETHEUS, *service["command"], "--web.listen-address=0.0.0.0:9090"]
+    if isinstance(made, Proxy):
+        made.command = [made.program, *service["command"]]
+        published = {int(inner): outer for outer, inner in (it.rsplit(":", 1) for it in service["ports"])}
+        made.at = {protocol: published[port] for protocol, port in PORTS.items()}
     for source, path, *_ in (volume.split(":") for volume in service["volumes"]):
         made.mount(path, FILE.parent / source if source.startswith(".") else None)
     for mapping in service["ports"]:
@@ -77,10 +83,11 @@ def members_become_healthy(members: list[Container], stack: contextlib.ExitStack
     until(lambda: all(map(is_healthy, members)), 120, "a member is not healthy")
 
 
-def published_ports_serve(members: list[Container]) -> None:
+def published_ports_serve(members: list[Container], proxy: Proxy) -> None:
+    proxy.await_nodes()
     for number, client in enumerate(CLIENTS):
-        client(members[number % len(members)], BATCH)
-    for member in members:
+        client([proxy, *members][number // 2], BATCH)
+    for member in [proxy, *members]:
         with urllib.request.urlopen(f"http://{member.at['web']}/", timeout=30) as page:
             assert b"<html" in page.read()
     status = subprocess.run([QUORATE, "status"], capture_output=True, text=True, check=False)
@@ -132,14 +139,15 @@ def rules_notice_a_dead_member(member: Container) -> None:
 def main() -> None:
     isolate()
     addresses = name_hosts(DIRECTORY, (name for name in SERVICES if name != "grafana"))
-    *members, prometheus = (container(name, address) for name, address in addresses.items())
+    *members, proxy, prometheus = (container(name, address) for name, address in addresses.items())
     with contextlib.ExitStack() as stack:
         stack.enter_context(prometheus)
         checks = [
             ("the file follows the schema, and its sources exist", file_is_valid),
             ("members are healthy with a majority only",
              lambda: members_become_healthy(members, stack)),
-            ("the published ports serve all protocols", lambda: published_ports_serve(members)),
+            ("the published ports serve all protocols",
+             lambda: published_ports_serve(members, stack.enter_context(proxy))),
             ("each query of the dashboard finds data", lambda: dashboard_has_data(members[0])),
             ("the rules notice a dead member", lambda: rules_notice_a_dead_member(members[2])),
         ]

@@ -20,6 +20,7 @@ import yaml
 from all_protocols import BATCH, CLIENTS
 from containers import ROOT, Container, advertised, isolate, name_hosts
 from nodes import until
+from proxy import PORTS, Proxy
 from report import equal, holds
 
 QUORATE, DIRECTORY, API_SERVER = sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3]
@@ -33,16 +34,21 @@ def said(*command: object) -> str:
     return done.stdout
 
 
+def variables_of(name: str, container: dict[str, Any]) -> dict[str, str]:
+    fields = {"metadata.name": name, "metadata.namespace": NAMESPACE}
+    variables: dict[str, str] = {}
+    for variable in container["env"]:
+        value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+        variables[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda used: variables[used[1]], value)
+    return variables
+
+
 class Pod(Container):
     def __init__(self, name: str, address: str, template: dict[str, Any]) -> None:
         super().__init__(DIRECTORY, name, address)
         [self.spec] = template["spec"]["containers"]
         self.command = [QUORATE, *self.spec["args"]]
-        fields = {"metadata.name": name, "metadata.namespace": NAMESPACE}
-        for variable in self.spec["env"]:
-            value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-            value = re.sub(r"\$\((\w+)\)", lambda used: self.variables[used[1]], value)
-            self.variables[variable["name"]] = value
+        self.variables = variables_of(name, self.spec)
         self.at = advertised(self.variables)
         self.ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}
         for volume in self.spec["volumeMounts"]:
@@ -80,7 +86,25 @@ def pods_serve(pods: list[Pod], objects: list[dict[str, Any]]) -> None:
             equal(setting, f"0.0.0.0:{pods[0].ports[port['targetPort']]}")
 
 
-def has_the_keys(pod: Pod) -> None:
+def proxy_reaches_all_pods(pods: list[Pod]) -> None:
+    objects = yaml.safe_load_all(said("kubectl", "kustomize", FOLDER / "proxy"))
+    by_kind = {found["kind"]: found for found in objects}
+    equal({port["name"]: port["port"] for port in by_kind["Service"]["spec"]["ports"]}, PORTS)
+    [spec] = by_kind["DaemonSet"]["spec"]["template"]["spec"]["containers"]
+    with open(DIRECTORY / "hosts", "a") as hosts:
+        hosts.writelines(f"{pod.address} {pod.variables['ADDRESS']}.cluster.local\n" for pod in pods)
+    proxy = Proxy(DIRECTORY, "proxy", "127.0.2.1")
+    proxy.command, proxy.variables = [proxy.program, *spec["args"]], variables_of("proxy", spec)
+    folder = spec["volumeMounts"][0]["mountPath"]
+    proxy.mount(folder)
+    for name, text in by_kind["ConfigMap"]["data"].items():
+        pathlib.Path(proxy.moved(folder), name).write_text(text)
+    with proxy:
+        proxy.await_nodes()
+        has_the_keys(proxy)
+
+
+def has_the_keys(pod: Container) -> None:
     equal(len(pod.call("kv/range", key=b"0/", range_end=b"00")["kvs"]), BATCH)
 
 
@@ -122,7 +146,7 @@ def objects_are_accepted(pods: list[Pod]) -> None:
         for folder in sorted(FOLDER.iterdir()):
             taken = kubectl("apply", "--namespace", NAMESPACE, "--dry-run=server",
                             "--validate=strict", "--kustomize", folder)
-            equal(taken.count("created (server dry run)"), 4)
+            equal(taken.count("created (server dry run)"), 3 if folder.name == "proxy" else 4)
     finally:
         server.kill()
         server.wait()
@@ -135,6 +159,7 @@ def main() -> None:
         pods = [stack.enter_context(pod) for pod in pods_of(objects)]
         checks = [
             ("the pods become ready and serve all protocols", lambda: pods_serve(pods, objects)),
+            ("the proxy reaches all pods", lambda: proxy_reaches_all_pods(pods)),
             ("the pods restart in turn", lambda: pods_restart_in_turn(pods)),
             ("a pod with a lost volume is replaced", lambda: lost_volume_is_replaced(*pods[1:])),
             ("the API server takes all objects under the restricted policy",

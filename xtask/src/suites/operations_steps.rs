@@ -53,13 +53,15 @@ fn alerts(context: &Context, tally: &mut Tally) {
 }
 
 fn compose(context: &Context, tally: &mut Tally) {
-    let prometheus =
-        ensure_installed("ip", "iproute2").and_then(|()| prometheus_program(context, "prometheus"));
+    let prometheus = ensure_installed("ip", "iproute2")
+        .and_then(|()| ensure_installed("/usr/sbin/haproxy", "haproxy"))
+        .and_then(|()| prometheus_program(context, "prometheus"));
     run(context, tally, "compose", prometheus);
 }
 
 fn kustomize(context: &Context, tally: &mut Tally) {
     let server = ensure_installed("ip", "iproute2")
+        .and_then(|()| ensure_installed("/usr/sbin/haproxy", "haproxy"))
         .and_then(|()| ensure_installed("kubectl", "kubernetes-client"))
         .and_then(|()| {
             installed("kube-apiserver").map_or_else(|| kubernetes::api_server(context), Ok)

@@ -1,0 +1,96 @@
+//! Applications with one address for three nodes, behind the HAProxy of `deploy`, while a node is
+//! killed and another goes silent.
+//!
+//! The programs are in `xtask/clients/one_address`. Each has a network of its own, which takes root.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::client_suites::{python_program_within, shared_modules, told};
+use super::shell::{ensure_installed, is_installed, output};
+use super::tally::Tally;
+use super::{Context, Step, deep};
+
+/// For one application, without its installation.
+const TIMEOUT_SECONDS: &str = "1200";
+
+/// The oldest that n8n runs on.
+const NODE_VERSION: u32 = 24;
+
+pub(super) const DEEP: &[Step] = &[
+    ("build", deep::build),
+    ("protocols", |context, tally| run(context, tally, "all_protocols", |_| Ok(()))),
+    ("pgbench", |context, tally| run(context, tally, "pgbench", |_| Ok(()))),
+    ("one-sql-node", one_sql_node),
+    ("mlflow", |context, tally| run(context, tally, "mlflow", |_| Ok(()))),
+    ("n8n", |context, tally| run(context, tally, "n8n", |checks| add_n8n(context, checks))),
+];
+
+fn one_sql_node(context: &Context, tally: &mut Tally) {
+    run(context, tally, "pgbench", |checks| {
+        checks.env("ONE_SQL_NODE", "1");
+        Ok(())
+    });
+}
+
+fn run(
+    context: &Context,
+    tally: &mut Tally,
+    name: &str,
+    prepare: impl FnOnce(&mut Command) -> Result<(), String>,
+) {
+    let result = checks(context, name).and_then(|mut checks| {
+        prepare(&mut checks)?;
+        told(tally, name, &mut checks)
+    });
+    if let Err(why) = result {
+        tally.fail(&format!("{name}: the checks run to their end"), &why);
+    }
+}
+
+fn checks(context: &Context, name: &str) -> Result<Command, String> {
+    ensure_installed("ip", "iproute2")?;
+    ensure_installed("/usr/sbin/haproxy", "haproxy")?;
+    ensure_installed("/usr/lib/postgresql/15/bin/pgbench", "postgresql-15")?;
+    let program = format!("with_{name}.py");
+    let mut checks = python_program_within(context, "one_address", &program, TIMEOUT_SECONDS)?;
+    let modules = [shared_modules(context), context.root.join("xtask/clients/operations")];
+    checks.env("PYTHONPATH", std::env::join_paths(modules).map_err(|error| error.to_string())?);
+    checks.arg(context.binary()).arg(context.scratch(&format!("one-address-{name}"))?);
+    Ok(checks)
+}
+
+/// Installs n8n, and keeps it for later runs.
+fn add_n8n(context: &Context, checks: &mut Command) -> Result<(), String> {
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    let folders = newer_node(context)?.into_iter().chain(std::env::split_paths(&inherited));
+    let path = std::env::join_paths(folders).map_err(|error| error.to_string())?;
+    let folder = context.target.join("ci/n8n");
+    let failed = |error| format!("{}: {error}", folder.display());
+    std::fs::create_dir_all(&folder).map_err(failed)?;
+    let packages = context.root.join("xtask/clients/one_address/package.json");
+    std::fs::copy(packages, folder.join("package.json")).map_err(failed)?;
+    let install = ["install", "--silent", "--no-audit", "--ignore-scripts"];
+    output(Command::new("npm").args(install).env("PATH", &path).current_dir(&folder))?;
+    checks.arg(folder.join("node_modules/.bin/n8n")).env("PATH", path);
+    Ok(())
+}
+
+/// The folder of a Node.js from conda-forge, unless the one on the path will do.
+fn newer_node(context: &Context) -> Result<Option<PathBuf>, String> {
+    let said = output(Command::new("node").arg("--version")).unwrap_or_default();
+    let major = said.trim_start_matches('v').split('.').next().and_then(|it| it.parse().ok());
+    if major >= Some(NODE_VERSION) {
+        return Ok(None);
+    }
+    let folder = context.target.join("ci/nodejs");
+    if !folder.join("bin/node").exists() {
+        if !is_installed("micromamba") {
+            return Err(format!("n8n needs Node.js {NODE_VERSION}, or micromamba to install it"));
+        }
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--channel", "conda-forge", "--prefix"]).arg(&folder);
+        output(create.arg(format!("nodejs={NODE_VERSION}")))?;
+    }
+    Ok(Some(folder.join("bin")))
+}
