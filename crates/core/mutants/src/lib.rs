@@ -190,6 +190,8 @@ pub enum Bug {
     LateLeaver,
     /// A schema change commits without a check of the rows that were written meanwhile.
     MigrationUnchecked,
+    /// A member whose delegation is recalled does not hand over the row locks of its sessions.
+    RowLocksNotHandedOver,
     /// A later completion of a task replaces the attempt that won.
     LaterCompletionWins,
     /// The attempts of a task write to the same file.
@@ -307,7 +309,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 107] = [
+    pub const ALL: [Bug; 117] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -383,6 +385,7 @@ impl Bug {
         Bug::Unsettled,
         Bug::LateLeaver,
         Bug::MigrationUnchecked,
+        Bug::RowLocksNotHandedOver,
         Bug::LaterCompletionWins,
         Bug::AttemptsShareFile,
         Bug::CompletedBeforeStored,
@@ -415,6 +418,15 @@ impl Bug {
         Bug::OwnResultRemoved,
         Bug::WaitingUpdatesDropped,
         Bug::MergedNotPassedOn,
+        Bug::CutReleasedEarly,
+        Bug::CutPastHold,
+        Bug::CutLeaderUnconfirmed,
+        Bug::CutGroupsUnchecked,
+        Bug::UncommittedArchived,
+        Bug::ManifestBeforePieces,
+        Bug::UnarchivedLogReleased,
+        Bug::RefoundBeforeReplay,
+        Bug::NeededBaseExpired,
     ];
 }
 

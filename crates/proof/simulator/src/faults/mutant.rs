@@ -135,6 +135,7 @@ impl Mutant {
             ) => &[Feature::TABLES, Feature::SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
             Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
+            Mutant::Core(Bug::RowLocksNotHandedOver) => &[Feature::SQL],
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],
         }
@@ -150,8 +151,7 @@ impl Mutant {
 
     /// All of them.
     pub fn all() -> impl Iterator<Item = Mutant> {
-        let of_the_core = Bug::ALL.into_iter().chain(backups::settings::BUGS);
-        Mutant::OF_THE_WORLD.into_iter().chain(of_the_core.map(Mutant::Core))
+        Mutant::OF_THE_WORLD.into_iter().chain(Bug::ALL.map(Mutant::Core))
     }
 
     const OF_THE_WORLD: [Mutant; 20] = [

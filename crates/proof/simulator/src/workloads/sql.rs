@@ -6,6 +6,7 @@
 mod audits;
 mod closing;
 mod connection;
+mod handover;
 mod ledger;
 mod migrations;
 mod sql_client;

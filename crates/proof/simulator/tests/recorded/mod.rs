@@ -253,6 +253,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
+            fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
+                Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =

@@ -17,6 +17,7 @@ import { Plans } from "./plans.js";
  * @property {string} state
  * @property {number} state_ms
  * @property {number} transaction_ms
+ * @property {number[]} [blocked_by] The pids of the sessions that it waits for.
  * @property {string} text
  */
 
@@ -142,18 +143,47 @@ function verdicts(busy, [first], seesAll) {
   return [held ?? verdict("well", sentence, { detail })];
 }
 
-/** Names the session that most likely blocks others. @param {Session[]} busy */
+/**
+ * The pids at the head of the chains in which a session waits: they wait for no other session.
+ * @type {(session: Session, byPid: Map<number, Session>) => number[]}
+ */
+function rootBlockers(session, byPid) {
+  const reached = new Set(session.blocked_by);
+  for (const pid of reached) byPid.get(pid)?.blocked_by?.forEach((next) => reached.add(next));
+  return [...reached].filter((pid) => !byPid.get(pid)?.blocked_by?.length);
+}
+
+/** Names the session that blocks most others, or else a long transaction. @param {Session[]} busy */
 function verdictOnSessions(busy) {
-  const waiting = busy.filter((it) => it.state === "waiting" && isLate(it)).length;
-  const running = busy.filter((it) => it.state !== "waiting");
-  const oldest = running.find((it) => waiting > 0 || isLate(it)) ?? busy.find(isLate);
+  const byPid = new Map(busy.map((it) => [it.pid, it]));
+  const waiting = busy.filter((it) => it.state === "waiting" && isLate(it));
+  /** @type {Map<number, number>} */
+  const blocked = new Map();
+  for (const pid of waiting.flatMap((it) => rootBlockers(it, byPid))) {
+    blocked.set(pid, (blocked.get(pid) ?? 0) + 1);
+  }
+  const [[pid, victims] = [0, 0]] = [...blocked].sort((one, other) => other[1] - one[1]);
+  const blocker = byPid.get(pid);
+  if (blocker) {
+    const { user, member, address, database, state, state_ms } = blocker;
+    const sentence = `${user} at ${member} (PID ${pid}) blocks ${plural(victims, "session")}.`;
+    return verdict("warn", sentence, {
+      detail: `It is ${state} for ${duration(state_ms)}.`,
+      command: address ? psql(address, database, `select pg_terminate_backend(${pid})`) : undefined,
+    });
+  }
+  if (waiting.length > 0) {
+    const detail = pid ? `PID ${pid} holds it, and is not listed here.` : undefined;
+    return verdict("warn", `Waiting for a lock: ${plural(waiting.length, "session")}.`, { detail });
+  }
+  const oldest = busy.find(isLate);
   if (!oldest) return undefined;
-  const { user, member, address, database, pid, transaction_ms } = oldest;
+  const { user, member, address, database, transaction_ms } = oldest;
   const sentence = `${user} at ${member}: ${oldest.state} for ${duration(oldest.state_ms)}.`;
-  const others = waiting > 0 ? ` Sessions waiting for a lock: ${count(waiting)}.` : "";
+  const stop = `select pg_terminate_backend(${oldest.pid})`;
   return verdict("warn", sentence, {
-    detail: `Its transaction is open for ${duration(transaction_ms)}.${others}`,
-    command: address ? psql(address, database, `select pg_terminate_backend(${pid})`) : undefined,
+    detail: `Its transaction is open for ${duration(transaction_ms)}. It blocks no session.`,
+    command: address ? psql(address, database, stop) : undefined,
   });
 }
 
@@ -181,6 +211,7 @@ function sessionTable() {
             it.state === "waiting" ? "waiting for a lock" : it.state,
           ),
       },
+      { title: "Blocked by", kind: "number", cell: (it) => it.blocked_by?.join(", ") || "–" },
       { title: "Open for", kind: "number", cell: (it) => duration(it.transaction_ms) },
       { title: "Last statement", kind: "code", cell: (it) => it.text },
     ],

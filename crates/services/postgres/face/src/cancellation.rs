@@ -1,8 +1,8 @@
 //! The sessions of this node: what they do, and how their statements are stopped.
 //!
 //! A client cancels its running statement over a second connection. It names the session and a
-//! secret that only this client was told. A request reaches only the sessions of one node, and
-//! clients send it to the node that they are connected to.
+//! secret that only this client was told. A node passes on a request for a session that it does
+//! not have (`session_calls`).
 
 use sql::{Activity, Interrupt, Interrupter};
 use sql_tasks::SessionList;
@@ -125,11 +125,11 @@ impl Sessions {
         Registration { sessions, process_id, secret, number, cancelled, termination, activity }
     }
 
-    /// Interrupts the statement that the session runs, if the secret is right.
-    pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) {
+    /// Interrupts the statement that the session runs, if the secret is right. Returns whether it is.
+    pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) -> bool {
         let running = self.running();
         let session = running.by_id.get(&process_id).filter(|session| session.secret == secret);
-        session.inspect(|session| session.interrupt(Interrupt::Cancelled));
+        session.inspect(|session| session.interrupt(Interrupt::Cancelled)).is_some()
     }
 
     /// Of the session with this number.
@@ -144,36 +144,23 @@ impl Sessions {
         shown.into_iter().map(Activity::without_password).collect()
     }
 
-    /// Stops the statement of a session, or the session, if it is one that `may` be stopped. `None`
-    /// if there is no such session.
-    pub(crate) fn stop<E>(
-        &self,
-        process_id: i32,
-        ends_session: bool,
-        may: impl FnOnce(&Activity) -> Result<(), E>,
-    ) -> Result<bool, E> {
+    /// Stops the statement of the session with this number, or the session. Returns whether this
+    /// node has it.
+    pub(crate) fn stop(&self, number: u64, ends_session: bool) -> bool {
         let running = self.running();
-        let Some(session) = running.by_id.get(&process_id) else { return Ok(false) };
-        let Some(shown) = session.shown() else { return Ok(false) };
-        may(&shown)?;
-        if ends_session {
-            session.end();
-        } else {
-            session.interrupt(Interrupt::Cancelled);
+        let session = running.by_id.values().find(|session| session.number == number);
+        match session {
+            Some(session) if ends_session => session.end(),
+            Some(session) => session.interrupt(Interrupt::Cancelled),
+            None => {}
         }
-        Ok(true)
+        session.is_some()
     }
 }
 
 impl SessionList for Sessions {
-    fn number(&self, process_id: i32) -> Option<u64> {
-        self.running().by_id.get(&process_id).map(|session| session.number)
-    }
-
     fn end(&self, number: u64) {
-        let running = self.running();
-        let session = running.by_id.values().find(|session| session.number == number);
-        session.into_iter().for_each(Cancellable::end);
+        self.stop(number, true);
     }
 }
 

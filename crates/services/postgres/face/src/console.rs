@@ -49,7 +49,7 @@ pub(crate) fn report(
         {
             Box::pin(std::future::ready(Err(unknown)))
         }
-        "sql" => Box::pin(read_apart(move || workload::of_member(&node, &shared))),
+        "sql" => Box::pin(workload::report(node, shared)),
         "tables.findings" => Box::pin(read_apart(move || workload::deliveries(&node, &shared))),
         "sql.plans" => Box::pin(read_apart(move || Ok(plans::of_member(&shared.costs)))),
         "tables.space" => Box::pin(pages.space()),

@@ -8,6 +8,7 @@ use crate::console;
 use crate::limits::{LOGIN_TIMEOUT, WRITTEN_BYTES_MAX, WRITTEN_PART};
 use crate::message_budget::MessageBudget;
 use crate::notifications::{self, Notifications};
+use crate::session_calls::{self, SessionCall};
 use crate::startup::{self, Arrival, Dismissal};
 use crate::statement_pool::{StatementPool, THREADS};
 use crate::statistics_call;
@@ -137,11 +138,13 @@ impl Face for PostgresFace {
         let (tables, spread) = (Arc::clone(&self.shared.tables), self.shared.spread);
         let interrupts = InterruptsAll(Arc::clone(&self.shared.sessions), node.clone());
         tables.set_lock_owners(self.shared.locks.clone());
-        let called = Arc::clone(&tables);
-        let statistics = Arc::clone(&self.shared.statistics);
+        let called = Arc::clone(&self.shared);
         node.answer_calls(move |host, content| match content.first() {
-            Some(&statistics_call::KIND) => statistics_call::answer(&statistics, content),
-            _ => called.on_call(host, content),
+            Some(&statistics_call::KIND) => statistics_call::answer(&called.statistics, content),
+            Some(&session_calls::KIND) => {
+                Box::pin(std::future::ready(session_calls::answer(&called, content)))
+            }
+            _ => called.tables.on_call(host, content),
         });
         let host: SharedHost = Arc::new(node);
         let mut tasks = leader_tasks(&host, &tables, sql::families, spread);
@@ -202,7 +205,10 @@ async fn serve(
     };
     match arrived {
         Ok(Arrival::Cancel { process_id, secret }) => {
-            shared.sessions.cancel(process_id, &secret);
+            if !shared.sessions.cancel(process_id, &secret) {
+                let secret = bytes::Bytes::copy_from_slice(&secret);
+                session_calls::pass_on(&node, &SessionCall::Cancel { process_id, secret }).await;
+            }
             Ok(())
         }
         Ok(Arrival::Session { stream, startup }) => {

@@ -25,6 +25,7 @@ mod notifications;
 mod outside;
 mod scratch;
 mod service;
+mod session_calls;
 mod startup;
 mod statement_pool;
 mod statistics_call;

@@ -3,6 +3,7 @@
 use crate::database_sizes::budget_error;
 use crate::front_end::Shared;
 use crate::notifications::Inbox;
+use crate::session_calls::{self, SessionCall};
 use bytes::Bytes;
 use cluster::Topic;
 use keyspace::command::PermissionKind;
@@ -35,6 +36,8 @@ pub(crate) struct OutsideTables {
     pub(crate) user: String,
     pub(crate) session: u64,
     pub(crate) inbox: Arc<Inbox>,
+    /// A long statement runs on a thread outside of it.
+    pub(crate) runtime: tokio::runtime::Handle,
 }
 
 impl OutsideTables {
@@ -196,7 +199,7 @@ impl sql::Outside for OutsideOfAuthor {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool, _: Reach) -> Result<bool, Error> {
+    fn stop(&self, _: &Activity, _: bool, _: Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }
@@ -265,12 +268,16 @@ impl sql::Outside for OutsideTables {
 
     fn activity(&self, reach: Reach) -> Vec<Activity> {
         let mut sessions = self.shared.sessions.activity();
+        self.conceal(&mut sessions, reach);
+        sessions
+    }
+
+    fn conceal(&self, sessions: &mut [Activity], reach: Reach) {
         if !self.reaches_all(reach) {
             for session in sessions.iter_mut().filter(|session| session.user != self.user) {
                 session.hide();
             }
         }
-        sessions
     }
 
     fn started_at(&self) -> i64 {
@@ -281,15 +288,19 @@ impl sql::Outside for OutsideTables {
         if self.reaches_all(reach) { self.shared.costs.all() } else { Vec::new() }
     }
 
-    fn stop(&self, process_id: i32, ends_session: bool, reach: Reach) -> Result<bool, Error> {
-        self.shared.sessions.stop(process_id, ends_session, |session| {
-            if session.user == self.user || self.reaches_all(reach) {
-                return Ok(());
-            }
+    fn stop(&self, session: &Activity, ends_session: bool, reach: Reach) -> Result<bool, Error> {
+        if session.user != self.user && !self.reaches_all(reach) {
             let message = "permission denied to stop another user's session";
             let hint = "An administrator can grant database:* to a role of the user.";
-            Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint))
-        })
+            return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint));
+        }
+        if !self.shared.sessions.stop(session.number, ends_session) {
+            let (node, call) =
+                (self.node.clone(), SessionCall::Stop { number: session.number, ends_session });
+            let passing = async move { session_calls::pass_on(&node, &call).await };
+            self.runtime.spawn(passing);
+        }
+        Ok(true)
     }
 }
 

@@ -1,13 +1,16 @@
-//! Activity: what the sessions of a node do, and what statements have cost.
+//! Activity: what the sessions do, who waits for whom, and what statements have cost.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use transactions::Progress;
+use transactions::{Progress, SessionLock};
 
 /// What one session does. Times are in microseconds since 1970.
 #[derive(Clone, Debug)]
 pub struct Activity {
     pub process_id: i32,
+    /// Names it as the owner of locks.
+    pub number: u64,
     pub user: String,
     pub database: String,
     pub application: String,
@@ -27,6 +30,40 @@ pub struct Activity {
     pub text: Arc<str>,
     /// `None` if it is hidden.
     pub progress: Option<Arc<Progress>>,
+}
+
+/// The sessions of all nodes.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterActivity {
+    pub sessions: Vec<Activity>,
+    /// All that sessions wait for. Of the row locks that they hold, only those.
+    pub locks: Vec<SessionLock>,
+    /// Names of the nodes whose sessions are missing.
+    pub silent_nodes: Vec<String>,
+}
+
+impl ClusterActivity {
+    /// The process ids of the sessions that hold what this one waits for. If none does, those that
+    /// want it alone and so come first.
+    #[must_use]
+    pub fn blockers(&self, session: u64) -> Vec<i32> {
+        let mut blockers = BTreeSet::new();
+        for wanted in self.locks.iter().filter(|lock| lock.session == session && !lock.is_granted) {
+            let rivals = self.locks.iter().filter(|lock| {
+                lock.key == wanted.key
+                    && lock.session != session
+                    && (lock.is_exclusive || wanted.is_exclusive)
+            });
+            let is_held = rivals.clone().any(|lock| lock.is_granted);
+            let ahead = rivals.filter(|lock| lock.is_granted || (!is_held && !wanted.is_exclusive));
+            blockers.extend(ahead.map(|lock| lock.session));
+        }
+        if blockers.is_empty() {
+            return Vec::new();
+        }
+        let sessions = self.sessions.iter().filter(|one| blockers.contains(&one.number));
+        sessions.map(|one| one.process_id).collect()
+    }
 }
 
 impl Activity {

@@ -3,7 +3,9 @@
 //! The catalog, the settings and the clock belong to the session. See `transaction_state` and
 //! `statement_state` for the rest.
 
+mod assumed_locks;
 mod catalogs;
+mod cluster_activity;
 mod destructive;
 mod key_locks;
 mod numbers;
@@ -12,6 +14,7 @@ mod postponed_advisory_locks;
 mod postponed_claims;
 mod query_snapshot;
 mod reliance;
+mod row_locks;
 mod run;
 mod savepoint;
 mod secret_numbers;
@@ -40,13 +43,13 @@ use sql_types::work::Work;
 use transactions::spill::TempSpace;
 use transactions::{Check, Direction, RowView, Transaction};
 
-pub(crate) use self::key_locks::second_lock;
+pub(crate) use self::assumed_locks::is_interruption;
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
 pub(crate) use self::run::Run;
 pub(crate) use self::savepoint::Savepoint;
-use self::secret_numbers::SecretNumbers;
 pub(crate) use self::secret_numbers::SecretPlace;
+use self::secret_numbers::{SecretMark, SecretNumbers};
 use self::session_locks::SessionLocks;
 pub(crate) use self::shared_locks::Claim;
 use self::shared_locks::SharedLocks;
@@ -59,16 +62,16 @@ use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::effects::{Nothing, Outside};
 use crate::limits;
-use crate::locks::{Attempt, Locks, Owner, Strength};
+use crate::locks::{Locks, Owner};
 use crate::notifications::Notifications;
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Result, refuse};
 use crate::plpgsql::Programs;
 use crate::prepared::NamedStatements;
 use crate::sequences::Sequences;
 use crate::session::CatalogCache;
 use crate::settings::Settings;
 use crate::statistics::Tally;
-use crate::step::{Need, Notice};
+use crate::step::Notice;
 use crate::temporary::{self, TemporaryRows};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,6 +91,12 @@ impl Isolation {
             _ => Self::ReadCommitted,
         }
     }
+}
+
+/// See [`Context::random_mark`].
+pub(crate) struct RandomMark {
+    state: u64,
+    secrets: SecretMark,
 }
 
 /// Its own fields last as long as the session.
@@ -130,6 +139,7 @@ pub(crate) struct Context {
     pub(crate) temp_space: TempSpace,
     hidden_rows: u32,
     random_state: u64,
+    first_random_state: u64,
     pub(crate) secrets: SecretNumbers,
     pub(crate) outside: Arc<dyn Outside>,
     pub(crate) notifications: Notifications,
@@ -177,6 +187,7 @@ impl Context {
             temp_space: TempSpace::default(),
             hidden_rows: 0,
             random_state: 0,
+            first_random_state: 0,
             secrets: SecretNumbers::new(login.random_key),
             outside: Arc::new(Nothing),
             notifications: Notifications::default(),
@@ -262,7 +273,10 @@ impl Context {
     /// Goes on with a query that an earlier statement has opened.
     pub(crate) fn in_run<T>(&mut self, run: &mut Run, inside: impl FnOnce(&mut Self) -> T) -> T {
         std::mem::swap(&mut self.statement.run, run);
+        // Its rows are kept, whatever becomes of the running statement.
+        let was_assuming = self.allow_assuming(false);
         let result = inside(self);
+        self.allow_assuming(was_assuming);
         std::mem::swap(&mut self.statement.run, run);
         result
     }
@@ -446,82 +460,6 @@ impl Context {
         self.statement.end_transaction();
     }
 
-    /// Locks a row that is about to be written, or fails if `waits` is false and others hold it.
-    pub(crate) fn lock(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
-        if temporary::is_key(key) {
-            return Ok(true);
-        }
-        if let Some(refusal) = self.write_refusal() {
-            return Err(refusal.clone().into());
-        }
-        if !self.lock_here(key, strength, waits)? {
-            return Ok(false);
-        }
-        if self.is_overtaken(key)? {
-            return Err(self.overtaken(key));
-        }
-        Ok(true)
-    }
-
-    /// Takes a lock of this node. Returns false if `waits` is false and others hold it.
-    fn lock_here(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
-        match self.locks.lock(self.owner, key, strength, waits) {
-            Attempt::Taken => {
-                self.hold(key);
-                Ok(true)
-            }
-            Attempt::Held if waits => Err(self.wait_for(key)),
-            Attempt::Held => Ok(false),
-            Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
-        }
-    }
-
-    /// Whether the row with the name of a lock was written since the transaction got its view.
-    fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
-        let seen = self.transaction()?.timestamp();
-        Ok(self.locks.is_written_after(key, seen))
-    }
-
-    /// Has the statement begin anew, because a row that it locks was changed since it was read.
-    fn overtaken(&mut self, key: &Bytes) -> Fail {
-        self.statement.overtaken.push(key.clone());
-        if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.view_is_current = false;
-            return Need::View.into();
-        }
-        let message = "could not serialize access due to concurrent update";
-        Error::new(state::SERIALIZATION_FAILURE, message).into()
-    }
-
-    /// Locks all rows that a statement writes, unless there are very many.
-    pub(crate) fn lock_all<'a>(
-        &mut self,
-        keys: impl ExactSizeIterator<Item = &'a Bytes> + Clone,
-    ) -> Result<()> {
-        if self.transaction.held.len() + keys.len() > crate::limits::LOCKED_ROWS {
-            return Ok(());
-        }
-        for key in keys.clone() {
-            if let Err(fail) = self.lock(key, Strength::Exclusive, true) {
-                if !self.statement.overtaken.is_empty() {
-                    self.statement.overtaken = keys.cloned().collect();
-                }
-                return Err(fail);
-            }
-        }
-        Ok(())
-    }
-
-    /// Tells once what kept a statement from writing, so that the host can keep others away.
-    pub(crate) fn take_overtaken(&mut self) -> Vec<Bytes> {
-        std::mem::take(&mut self.statement.overtaken)
-    }
-
-    /// Beyond that, reservations and the check at commit keep others away.
-    pub(crate) fn locks_single_rows(&self) -> bool {
-        self.transaction.held.len() < crate::limits::LOCKED_ROWS
-    }
-
     /// After a wait, a statement at READ COMMITTED runs again with newer rows.
     pub(crate) fn renew_view(&mut self) {
         if self.transaction.isolation == Isolation::ReadCommitted {
@@ -560,6 +498,7 @@ impl Context {
         if self.random_state == 0 {
             self.random_state =
                 self.owner.0.wrapping_mul(0x2545_f491_4f6c_dd1d) ^ self.now.cast_unsigned();
+            self.first_random_state = self.random_state;
         }
         self.random_state
     }
@@ -567,6 +506,18 @@ impl Context {
     /// Has the random numbers since then come again.
     pub(crate) fn set_random_state(&mut self, state: u64) {
         self.random_state = state;
+    }
+
+    /// Where all random numbers stand before a run.
+    pub(crate) fn random_mark(&self) -> RandomMark {
+        RandomMark { state: self.random_state, secrets: self.secrets.mark() }
+    }
+
+    /// The run has left no trace, and the next one draws the same numbers.
+    pub(crate) fn repeat_random(&mut self, mark: &RandomMark) {
+        // The first number of a session fixes those that follow.
+        self.random_state = if mark.state == 0 { self.first_random_state } else { mark.state };
+        self.secrets.go_back_to(&mark.secrets);
     }
 
     /// SplitMix64. Not for secrets.
@@ -581,11 +532,6 @@ impl Context {
     /// No other session of the cluster has this number.
     pub(crate) fn session_number(&self) -> u64 {
         self.owner.0
-    }
-
-    /// Whether the session with this process waits for a lock.
-    pub(crate) fn is_blocked(&self, process_id: i64) -> bool {
-        self.locks.is_waiting(process_id)
     }
 }
 

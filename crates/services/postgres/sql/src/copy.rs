@@ -241,7 +241,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         undecodable: None,
         lines,
         binary: BinaryRows::default(),
-        waiting: None,
+        waiting: VecDeque::new(),
         count: 0,
         read: 0,
     })))
@@ -267,8 +267,8 @@ pub(crate) struct CopyIn {
     undecodable: Option<Error>,
     lines: Lines,
     binary: BinaryRows,
-    /// A row that was read and not written yet.
-    waiting: Option<Vec<Field>>,
+    /// Rows that were read and not written yet.
+    waiting: VecDeque<Result<Vec<Field>, Error>>,
     /// Rows that were written.
     count: u64,
     /// Rows that were read, those included that triggers have left out.
@@ -301,36 +301,73 @@ impl CopyIn {
         if let Some(error) = &self.undecodable {
             return Err(error.clone().into());
         }
-        let is_binary = self.options.format == CopyFormat::Binary;
-        if is_binary {
+        if self.options.format == CopyFormat::Binary {
             self.binary.read_header()?;
         }
-        loop {
-            if let Some(fields) = &self.waiting {
-                let (savepoint, pending) = (context.savepoint(), context.statement.pending.len());
-                let after = context.statement.after.mark();
-                let row = self.row(fields, context);
-                let written = match row.and_then(|row| self.writer.insert(row, context)) {
-                    Ok(row) => row.is_some(),
-                    Err(fail) => {
-                        context.roll_back_to(&savepoint);
-                        context.statement.pending.truncate(pending);
-                        context.statement.after.go_back_to(&after);
-                        return Err(self.located(fail));
-                    }
-                };
-                context.sequences.keep_used();
-                context.temp_space.progress.add_rows(1);
-                self.waiting = None;
-                self.read += 1;
-                self.count += u64::from(written);
+        while self.read_ahead(1) {
+            let (mark, random) = (context.mark(), context.random_mark());
+            let reliance = context.reliance_mark();
+            let written = context.assuming(|context| {
+                let written = self.insert(0, context);
+                if written.is_ok() && context.has_assumed_rows() {
+                    self.rehearse(context)?;
+                }
+                context.end_assumed_rows(&written).and(written)
+            });
+            if let Err(fail) = written {
+                context.go_back_to(&mark);
+                if matches!(fail, Fail::Pause(_)) {
+                    context.repeat_random(&random);
+                    context.forget_reliance_since(&reliance);
+                }
+                return Err(self.located(fail));
             }
-            let next = if is_binary { self.binary.next() } else { self.lines.next(&self.options) };
-            self.waiting = next.map_err(|error| self.located(error.into()))?;
-            if self.waiting.is_none() {
-                return Ok(());
+            context.sequences.keep_used();
+            context.temp_space.progress.add_rows(1);
+            self.waiting.pop_front();
+            self.read += 1;
+            self.count += u64::from(written?);
+        }
+        Ok(())
+    }
+
+    /// Returns whether so many rows wait. A line that cannot be read is the last one.
+    fn read_ahead(&mut self, count: usize) -> bool {
+        while self.waiting.len() < count && self.waiting.back().is_none_or(|row| row.is_ok()) {
+            let next = match self.options.format {
+                CopyFormat::Binary => self.binary.next(),
+                _ => self.lines.next(&self.options),
+            };
+            let Some(next) = next.transpose() else { break };
+            self.waiting.push_back(next);
+        }
+        self.waiting.len() >= count
+    }
+
+    /// Writes one of the rows that wait. Returns false if a trigger has left it out.
+    fn insert(&mut self, place: usize, context: &mut Context) -> Result<bool> {
+        let fields = self.waiting[place].as_ref().map_err(Error::clone)?;
+        let row = self.row(fields, context)?;
+        Ok(self.writer.insert(row, context)?.is_some())
+    }
+
+    /// The first row lacks a lock, and is undone. Goes on with the next ones, so that one request
+    /// gets their locks too. Their errors come again when it is their turn.
+    fn rehearse(&mut self, context: &mut Context) -> Result<()> {
+        for place in 1..crate::limits::COPY_AHEAD_ROWS {
+            if !self.read_ahead(place + 1) {
+                break;
+            }
+            match self.insert(place, context) {
+                Ok(_) => {}
+                Err(Fail::Error(error)) if !crate::context::is_interruption(&error) => break,
+                Err(fail) => {
+                    let failed = Err(fail);
+                    return context.end_assumed_rows(&failed).and(failed);
+                }
             }
         }
+        Ok(())
     }
 
     /// Says which row an error is about.
@@ -350,8 +387,16 @@ impl CopyIn {
         self.write(context)?;
         let savepoint = context.savepoint();
         let (pending, after) = (context.statement.pending.clone(), context.statement.after.clone());
-        let fired = self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context);
-        if let Err(fail) = fired.and_then(|()| crate::write::end_statement(context)) {
+        let random = context.random_mark();
+        let ended = context.assuming(|context| {
+            let fired = self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context);
+            let ended = fired.and_then(|()| crate::write::end_statement(context));
+            context.end_assumed_rows(&ended).and(ended)
+        });
+        if let Err(fail) = ended {
+            if matches!(fail, Fail::Pause(_)) {
+                context.repeat_random(&random);
+            }
             context.roll_back_to(&savepoint);
             context.statement.pending = pending;
             context.statement.after = after;

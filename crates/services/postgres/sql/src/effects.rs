@@ -102,6 +102,11 @@ pub trait Outside: Send + Sync {
     /// What this node's sessions do, as far as the user may know it.
     fn activity(&self, reach: Reach) -> Vec<Activity>;
 
+    /// Hides what the user may not know of these sessions.
+    fn conceal(&self, sessions: &mut [Activity], _reach: Reach) {
+        sessions.iter_mut().for_each(Activity::hide);
+    }
+
     /// Since when this node has run, in microseconds since 1970.
     fn started_at(&self) -> i64 {
         0
@@ -110,8 +115,8 @@ pub trait Outside: Send + Sync {
     /// What statements have cost on this node, the most expensive first.
     fn statements(&self, reach: Reach) -> Vec<StatementCost>;
 
-    /// Stops the statement of a session, or the session. Returns whether there is one.
-    fn stop(&self, process_id: i32, ends_session: bool, reach: Reach) -> Result<bool, Error>;
+    /// Stops the statement of a session at any node, or the session. Returns whether it can.
+    fn stop(&self, session: &Activity, ends_session: bool, reach: Reach) -> Result<bool, Error>;
 }
 
 /// For hosts that have only tables.
@@ -134,7 +139,7 @@ impl Outside for Nothing {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool, _: Reach) -> Result<bool, Error> {
+    fn stop(&self, _: &Activity, _: bool, _: Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }

@@ -85,9 +85,9 @@ mod temporary;
 mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
-pub use activity::{Activity, StatementCost};
+pub use activity::{Activity, ClusterActivity, StatementCost};
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
-pub use locks::{Attempt, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
+pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use notifications::RENAME_CHANNEL;
 pub use outcome::spill_error;
 pub use related_tables::{Family, families};

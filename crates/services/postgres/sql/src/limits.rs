@@ -110,6 +110,13 @@ pub const TABLE_LOCK_RESTARTS: u32 = 8;
 /// The same for locks of rows, and advisory locks.
 pub const ROW_LOCK_RESTARTS: u32 = 4;
 
+/// How often a statement asks in vain for locks whose keys differ in each run. Then it goes on with
+/// the locks of its node.
+pub const UNUSED_REQUESTS: u32 = 2;
+
+/// Rows of a COPY whose locks are asked for at once.
+pub const COPY_AHEAD_ROWS: usize = 1000;
+
 /// How often a statement that locks several tables waits for one without the others. Then it keeps
 /// them, so that writers cannot hold them in turns for ever.
 pub const TABLE_LOCK_YIELDS: u32 = 4;

@@ -147,7 +147,12 @@ impl Context {
     /// What this node's sessions do, as far as the user and the authors of the running functions
     /// may know it.
     pub(crate) fn activity(&self) -> Vec<Activity> {
-        let mut sessions = self.outside.activity(self.reach(READS_STATISTICS));
+        self.concealed(self.outside.activity(crate::Reach::All))
+    }
+
+    /// The same for sessions of any node.
+    pub(crate) fn concealed(&self, mut sessions: Vec<Activity>) -> Vec<Activity> {
+        self.outside.conceal(&mut sessions, self.reach(READS_STATISTICS));
         for session in &mut sessions {
             if !self.authors_see(&session.user) {
                 session.hide();

@@ -399,6 +399,11 @@ impl Session {
         self.context.note_locks(answer);
     }
 
+    /// Answers [`Need::Activity`].
+    pub fn provide_activity(&mut self, activity: crate::ClusterActivity) {
+        self.context.provide_activity(activity);
+    }
+
     /// Passes on what the client sends after [`Step::CopyIn`].
     pub fn copy_data(&mut self, data: Bytes) {
         self.context.work.adopt(data.len());

@@ -163,6 +163,9 @@ pub enum Need {
     /// Pass this to the other nodes, and call
     /// [`provide_statistics`](crate::Session::provide_statistics).
     Statistics(Box<StatisticsRequest>),
+    /// Collect what the sessions of all nodes do, and call
+    /// [`provide_activity`](crate::Session::provide_activity).
+    Activity,
     /// Wait for so long.
     Sleep { micros: u64 },
     /// Go on with a turn on a thread that serves no other client: this takes long.

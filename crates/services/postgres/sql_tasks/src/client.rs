@@ -2,8 +2,8 @@
 
 use clocks::{Monotonic, WallTime};
 use sql::{
-    AccountChange, Error, Interrupter, Need, OtherNodes, Session, StatisticsRequest,
-    TransactionStatus,
+    AccountChange, ClusterActivity, Error, Interrupter, Need, OtherNodes, Session,
+    StatisticsRequest, TransactionStatus,
 };
 
 /// Why a session has stopped working.
@@ -120,6 +120,11 @@ pub trait Client: Send {
 
     /// Returns once the session was interrupted, because its client has cancelled or left.
     fn interrupted(&mut self, interrupter: &Interrupter) -> impl Future<Output = ()> + Send;
+
+    /// What the sessions of all nodes do.
+    fn cluster_activity(&self) -> impl Future<Output = ClusterActivity> + Send {
+        std::future::ready(ClusterActivity::default())
+    }
 
     /// Shows other sessions whether this one waits.
     fn show_waiting(&self, waits: bool);

@@ -208,7 +208,9 @@ impl SessionRunner {
 
     /// Waits until the leader knows which locks the session has freed, or for a while.
     async fn freed_locks(&self) {
-        first_of(self.tables.freed(self.number), self.host.pause(FREED_LOCKS)).await;
+        if self.tables.is_freeing(self.number) {
+            first_of(self.tables.freed(self.number), self.host.pause(FREED_LOCKS)).await;
+        }
     }
 
     /// Runs the open transaction again from its beginning, up to the request that has failed.
@@ -355,6 +357,7 @@ impl SessionRunner {
             Need::LocalLock(lock) => Box::pin(self.wait_for(client, session, &lock)).await,
             Need::Sleep { micros } => Box::pin(self.sleep(client, session, micros)).await,
             Need::ClusterLocks(request) => Box::pin(self.lock(client, session, *request)).await,
+            Need::Activity => session.provide_activity(Box::pin(client.cluster_activity()).await),
             Need::NextTransaction => {
                 self.history.spoil();
                 self.end_commits();

@@ -1,11 +1,13 @@
 //! Shared Locks: the lock table of a node, and the sessions that wait for locks.
 //!
 //! Of those that wait for a lock, the first is woken when the lock is free. It may still meet a
-//! session that came just then, and waits again. Not here: what the locks are for (`sql`), who
+//! session that came just then, and waits again. The node's delegations lie under the same mutex as
+//! its locks, so a recall finds each lock that was given under one. Not here: what the locks are for (`sql`), who
 //! holds them (`transactions`), and those that all nodes know (`table_tasks`).
 
 use crate::limits::LOCK_WAIT;
 use bytes::Bytes;
+use clocks::Term;
 use rows::Timestamp;
 use sql::{Attempt, Locks, Owner, Strength};
 use std::collections::{BTreeMap, VecDeque};
@@ -13,13 +15,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use table_tasks::{LockOwners, Tables};
 use tasks::{Host, SharedHost};
 use tokio::sync::oneshot;
-use transactions::LockTable;
+use transactions::{
+    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, Scope, SessionLock,
+};
 
 /// The sessions of a node.
 pub trait SessionList: Send + Sync {
-    /// The number of the session with this process id.
-    fn number(&self, process_id: i32) -> Option<u64>;
-
     /// Ends the session with this number.
     fn end(&self, number: u64);
 }
@@ -34,6 +35,7 @@ pub struct SharedLocks {
 #[derive(Default)]
 struct State {
     table: LockTable,
+    delegations: OwnDelegations,
     /// Sessions to wake, the first in line at the front.
     lines: BTreeMap<Bytes, VecDeque<Waiting>>,
     /// Sessions that have asked the leader for a lock.
@@ -61,7 +63,7 @@ impl SharedLocks {
         {
             let mut state = self.state();
             // It may have become free since the session asked.
-            if !state.table.is_closed_to(session, key) {
+            if state.table.wanted_by(session).is_none() || !state.table.is_closed_to(session, key) {
                 return;
             }
             let line = state.lines.entry(key.clone()).or_default();
@@ -87,6 +89,28 @@ impl SharedLocks {
     pub(crate) fn waits(&self) -> Vec<(u64, u64)> {
         self.state().table.waits()
     }
+
+    /// The session waits at the leader instead.
+    pub(crate) fn leave_line(&self, session: u64) {
+        self.state().unlock(session, &[]);
+    }
+
+    /// Whether the session's transaction will free this lock.
+    pub(crate) fn has(&self, session: u64, key: &Bytes) -> bool {
+        self.state().table.has(session, key, false)
+    }
+
+    /// What the sessions of this node wait for, here or at the leader, and those of their locks that
+    /// have such names.
+    pub fn show(&self, tables: &Tables, is_meant: impl Fn(&Bytes) -> bool) -> Vec<SessionLock> {
+        let mut locks = tables.leader_locks(&is_meant);
+        let state = self.state();
+        locks.extend(state.table.holders(is_meant).into_iter().chain(state.table.waiters()));
+        drop(state);
+        locks.sort_unstable();
+        locks.dedup();
+        locks
+    }
 }
 
 impl LockOwners for SharedLocks {
@@ -99,9 +123,47 @@ impl LockOwners for SharedLocks {
     fn end(&self, session: u64) {
         self.sessions.end(session);
     }
+
+    fn accept(&self, term: Term, grant: &Grant) {
+        self.state().delegations.accept(term, grant);
+    }
+
+    fn hand_over(&self, term: Term, recall: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
+        let state = &mut *self.state();
+        state.delegations.give_back(term, recall);
+        note(state.table.holders(|key| recall.covers(key)));
+        // Those who wait have to do so at the leader now.
+        for waiter in state.table.waiters().iter().filter(|waiter| recall.covers(&waiter.key)) {
+            state.table.unlock(waiter.session, &[]);
+        }
+        let lines = state.lines.extract_if(.., |key, _| recall.covers(key));
+        lines.flat_map(|(_, line)| line).for_each(|waiting| _ = waiting.wake.send(()));
+    }
 }
 
 impl State {
+    /// Whether the session can have the lock without the leader.
+    fn gives(&self, session: u64, key: &Bytes, is_exclusive: bool) -> bool {
+        self.delegations.covers(key, is_exclusive)
+            || self.table.has(session, key, is_exclusive)
+            || Scope::of(key).is_none()
+    }
+
+    fn lock(&mut self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
+        match self.table.lock(owner.0, key, strength == Strength::Exclusive, waits) {
+            transactions::Attempt::Taken => Attempt::Taken,
+            transactions::Attempt::Held => Attempt::Held,
+            transactions::Attempt::Deadlock => Attempt::Deadlock,
+        }
+    }
+
+    /// Frees locks, and the session's place in line.
+    fn unlock(&mut self, session: u64, keys: &[Bytes]) {
+        let wanted = self.table.wanted_by(session).cloned();
+        self.table.unlock(session, keys);
+        keys.iter().chain(&wanted).for_each(|key| self.wake_first(key));
+    }
+
     /// Wakes the first in line, and with it those behind who can share the lock with it.
     fn wake_first(&mut self, key: &Bytes) {
         let Some(line) = self.lines.get_mut(key) else { return };
@@ -137,13 +199,30 @@ pub(crate) struct SessionLocks {
 
 impl Locks for SessionLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        let is_exclusive = strength == Strength::Exclusive;
-        let attempt = self.shared.state().table.lock(owner.0, key, is_exclusive, waits);
-        match attempt {
-            transactions::Attempt::Taken => Attempt::Taken,
-            transactions::Attempt::Held => Attempt::Held,
-            transactions::Attempt::Deadlock => Attempt::Deadlock,
+        self.shared.state().lock(owner, key, strength, waits)
+    }
+
+    fn lock_if_delegated(
+        &self,
+        owner: Owner,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Option<Attempt> {
+        let are_delegated = self.are_delegated();
+        let mut state = self.shared.state();
+        let gives = !are_delegated || state.gives(owner.0, key, strength == Strength::Exclusive);
+        gives.then(|| state.lock(owner, key, strength, waits))
+    }
+
+    fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {
+        if !self.are_delegated() {
+            return false;
         }
+        let state = self.shared.state();
+        let has_keys = || state.table.has(owner.0, &LockName::KeysOf(key).key(), true);
+        !state.gives(owner.0, key, mode.is_exclusive())
+            || (mode == LockMode::WithKeys && !state.delegations.covers(key, true) && !has_keys())
     }
 
     /// The transaction that held the lock before has been applied here.
@@ -152,31 +231,16 @@ impl Locks for SessionLocks {
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {
-        let mut state = self.shared.state();
-        state.table.unlock(owner.0, keys);
-        keys.iter().for_each(|key| state.wake_first(key));
-        drop(state);
+        self.shared.state().unlock(owner.0, keys);
         self.tables.unlock(owner.0, keys);
-    }
-
-    fn is_waiting(&self, process_id: i64) -> bool {
-        let process_id = i32::try_from(process_id).ok();
-        let session = process_id.and_then(|process_id| self.shared.sessions.number(process_id));
-        session.is_some_and(|session| {
-            self.shared.state().table.is_waiting(session) || self.tables.waits_for_lock(session)
-        })
-    }
-
-    fn held_by(&self, process_id: i32, prefix: &Bytes) -> Vec<(Bytes, Strength)> {
-        let session = self.shared.sessions.number(process_id);
-        let state = self.shared.state();
-        let held = state.table.holders(prefix).filter(|(_, owner, _)| Some(*owner) == session);
-        let strength = |is_alone| if is_alone { Strength::Exclusive } else { Strength::Shared };
-        held.map(|(key, _, is_alone)| (key.clone(), strength(is_alone))).collect()
     }
 
     fn are_shared(&self) -> bool {
         self.tables.shares_locks(&*self.host)
+    }
+
+    fn are_delegated(&self) -> bool {
+        self.tables.delegates_locks(&*self.host)
     }
 }
 

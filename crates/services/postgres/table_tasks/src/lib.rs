@@ -11,6 +11,7 @@ mod commit;
 mod holds;
 pub mod limits;
 mod lock_leader;
+mod lock_recalls;
 mod locks;
 mod newest_readers;
 mod notifications;

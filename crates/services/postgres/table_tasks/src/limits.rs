@@ -72,8 +72,16 @@ pub(crate) const LONGEST_HOLD: Duration = Duration::from_secs(24 * 3600);
 
 /// The feature level from which members call each other about locks.
 pub(crate) const LOCKS_LEVEL: u32 = 4;
+/// The feature level from which writers ask for their locks too, unless these are delegated.
+pub(crate) const DELEGATIONS_LEVEL: u32 = 6;
+/// How long a request waits at the leader for a recall. The member then asks again.
+pub(crate) const RECALL_WAIT: Duration = Duration::from_millis(500);
+/// A member whose connection is refused so often in a row has stopped, and loses its row locks.
+pub(crate) const REFUSED_CALLS: u32 = 3;
+/// A writer that gets no answer for so long goes on with the locks of its node.
+pub(crate) const WRITER_PATIENCE: Duration = Duration::from_secs(8);
 /// How long a member may take to answer a call about locks …
-pub(crate) const LOCK_CALL: Duration = Duration::from_secs(1);
+pub const LOCK_CALL: Duration = Duration::from_secs(1);
 /// … and after how long a silent one loses the locks of its sessions.
 pub(crate) const LOCK_SILENCE: Duration = Duration::from_secs(5);
 /// Pause before the leader is asked again for locks, if it is new or not known.
@@ -99,6 +107,8 @@ pub(crate) const RELAY_REST: Duration = Duration::from_millis(5);
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const _: () = assert!(2 * (RENEWALS_UNHELD + 1) <= HOLD_RENEWALS);
+const _: () = assert!(RECALL_WAIT.as_millis() < LOCK_CALL.as_millis());
+const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_PATIENCE.as_secs());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
 const _: () = assert!(SIGN_PATIENCE.as_secs() < RESERVING_PATIENCE.as_secs());

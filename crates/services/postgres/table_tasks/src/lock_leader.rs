@@ -4,32 +4,89 @@
 //! loses its locks. Others can have a row then: if the first session goes on after all, the check
 //! at commit refuses one of both. No row protects who relies on an advisory lock. So before its
 //! locks are given up, the leader changes a row, the member's guard, that its sessions rely on.
+//! Not here: taking back the locks that members give by themselves (`lock_recalls`).
 
 use crate::limits::{
     LEAD_INTERVAL, LISTENING_INTERVAL, LOCK_CALL, LOCK_INTERVAL, LOCK_SILENCE, LOCKS_LEVEL,
+    RECALL_WAIT, REFUSED_CALLS,
 };
+use crate::lock_recalls::Recalls;
 use crate::locks::call_member;
-use crate::{Tables, lock};
+use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, NodeId, Term};
 use rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+use std::time::Duration;
 use tasks::join::all;
 use tasks::{Host, Pending, SharedHost};
 use transactions::{
-    FreedLocks, GUARD_STORAGE, Given, GivenEnd, LockAnswer, LockAsk, LockCall, LockKeeper, Locked,
-    Patience, Route, SessionReport, Wakes, guard_key, is_advisory,
+    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
+    LockCall, LockKeeper, LockName, Locked, Patience, Route, SessionReport, Wakes, WantedLock,
+    guard_key,
 };
 
 #[derive(Default)]
 pub(crate) struct Keeper(Mutex<Option<Leading>>);
 
 /// Locks are given once the members were asked.
-struct Leading {
+pub(crate) struct Leading {
     term: Term,
-    locks: LockKeeper,
+    pub(crate) locks: LockKeeper,
+    pub(crate) delegations: Delegations,
+    pub(crate) recalls: Recalls,
     guards: Guards,
+}
+
+/// The calls to a member that have failed in a row.
+pub(crate) struct Reach {
+    since: Monotonic,
+    /// The last ones that failed before their time was over.
+    refusals: u32,
+}
+
+/// What the keeper has given for a request.
+struct Admitted {
+    term: Term,
+    guard: u64,
+    grant: Option<Grant>,
+    locked: Locked,
+}
+
+impl Reach {
+    pub(crate) fn new(since: Monotonic) -> Reach {
+        Reach { since, refusals: 0 }
+    }
+
+    pub(crate) fn note_failure(&mut self, called: Monotonic, now: Monotonic) {
+        self.refusals = if now.since(called) < LOCK_CALL / 2 { self.refusals + 1 } else { 0 };
+    }
+
+    /// Whether the member's process has probably ended. A silent one may be back soon.
+    pub(crate) fn is_down(&self) -> bool {
+        self.refusals >= REFUSED_CALLS
+    }
+
+    pub(crate) fn silence(&self, now: Monotonic) -> Duration {
+        now.since(self.since)
+    }
+}
+
+impl Leading {
+    pub(crate) fn guard(&self, member: NodeId) -> u64 {
+        self.guards.get(&member).copied().unwrap_or_default()
+    }
+
+    /// No scope is delegated away from a member whose sessions have locks in it here.
+    pub(crate) fn note_uses(&mut self) {
+        let Leading { locks, delegations, .. } = self;
+        locks.visit_uses(|member, scope, is_exclusive| {
+            delegations.note_use(member, scope, is_exclusive);
+        });
+    }
 }
 
 /// Keeps the locks whenever this member leads, until it is dropped.
@@ -60,10 +117,11 @@ async fn lead(
     let (_, mut guards) = read_guards(&**host, first)?;
     let members = host.cluster().and_then(|core| core.members());
     let members = members.map_err(|error| error.to_string())?.into_iter().map(|member| member.id);
+    let mut delegations = Delegations::new(members.clone());
     let give_up = host.now().after(LOCK_CALL);
     let ask = async |member| {
         let guard = guards.get(&member).copied().unwrap_or_default();
-        (member, report_of(&**host, (member, guard), (term, true), give_up).await)
+        (member, report_of(&**host, (member, guard), (term, true), give_up).await.ok())
     };
     let reports = all(members.map(ask)).await;
     let silent = reports.iter().filter(|(_, report)| report.is_none());
@@ -73,29 +131,39 @@ async fn lead(
     for (member, report) in reports {
         locks.restore(member, &report.unwrap_or_default());
     }
-    *lock(&tables.keeper.0) = Some(Leading { term, locks, guards });
+    if tables.delegates_locks(&**host) {
+        silent.iter().for_each(|member| delegations.give_up(*member));
+    }
+    let mut leading = Leading { term, locks, delegations, recalls: Recalls::default(), guards };
+    leading.note_uses();
+    *lock(&tables.keeper.0) = Some(leading);
     let mut heard = BTreeMap::new();
     while host.leads(first) == Some(term) {
         host.pause(LISTENING_INTERVAL).await;
+        tables.look_after_delegations(host, term);
         tables.look_after_members(host, (first, term), &mut heard).await?;
     }
     Ok(())
 }
 
-/// What the sessions of a member have. `None`: it did not say so in time.
+/// What the sessions of a member have. It is asked until that time, and a few times if it refuses.
 async fn report_of(
     host: &dyn Host,
     (member, guard): (NodeId, u64),
     (term, is_whole): (Term, bool),
     give_up: Monotonic,
-) -> Option<Vec<SessionReport>> {
-    let call = LockCall::Report { term, guard, is_whole };
+) -> Result<Vec<SessionReport>, Reach> {
+    let (call, mut reach) = (LockCall::Report { term, guard, is_whole }, Reach::new(host.now()));
     loop {
-        match call_member(host, member, &call).await {
-            Some(LockAnswer::Report(report)) => return Some(report),
-            _ if host.now() >= give_up => return None,
-            _ => host.pause(LOCK_INTERVAL).await,
+        let called = host.now();
+        if let Some(LockAnswer::Report(report)) = call_member(host, member, &call).await {
+            return Ok(report);
         }
+        reach.note_failure(called, host.now());
+        if host.now() >= give_up && (reach.refusals == 0 || reach.is_down()) {
+            return Err(reach);
+        }
+        host.pause(LOCK_INTERVAL).await;
     }
 }
 
@@ -162,6 +230,30 @@ impl Tables {
         leading.map(work).ok_or(LockAnswer::Later)
     }
 
+    /// The same, unless the leadership of this term has ended.
+    pub(crate) fn keep_in<T>(
+        &self,
+        host: &dyn Host,
+        term: Term,
+        work: impl FnOnce(&mut Leading) -> T,
+    ) -> Option<T> {
+        self.keep(host, |leading| (leading.term == term).then(|| work(leading))).ok().flatten()
+    }
+
+    /// Lets old uses of scopes lapse, and calls the members that were given up.
+    fn look_after_delegations(self: &Arc<Tables>, host: &SharedHost, term: Term) {
+        let has_left = |id| {
+            let members = host.cluster().and_then(|core| core.members());
+            members.is_ok_and(|members| members.iter().all(|member| member.id != id))
+        };
+        let absent = self.keep_in(&**host, term, |leading| {
+            let absent = leading.delegations.begin_round(has_left);
+            leading.note_uses();
+            absent
+        });
+        self.recall_from(host, term, absent.unwrap_or_default());
+    }
+
     /// Hears from the members with locks, and gives up the silent ones.
     async fn look_after_members(
         &self,
@@ -171,8 +263,7 @@ impl Tables {
     ) -> Result<(), String> {
         let begun = self.keep(&**host, |leading| {
             let members = leading.locks.members().into_iter();
-            let guard = |member| leading.guards.get(&member).copied().unwrap_or_default();
-            let members: Vec<_> = members.map(|member| (member, guard(member))).collect();
+            let members: Vec<_> = members.map(|member| (member, leading.guard(member))).collect();
             (leading.locks.begin_round(), members)
         });
         let Ok((round, members)) = begun else { return Ok(()) };
@@ -185,16 +276,20 @@ impl Tables {
         for (member, report) in all(members.into_iter().map(ask)).await {
             let now = host.now();
             match report {
-                Some(report) => {
+                Ok(report) => {
                     heard.insert(member, now);
                     let _ = self.keep(&**host, |leading| {
                         leading.locks.on_report(member, round, &report, &mut wakes);
                     });
                 }
-                None if now.since(*heard.entry(member).or_insert(now)) >= LOCK_SILENCE => {
+                Err(_) if now.since(*heard.entry(member).or_insert(now)) >= LOCK_SILENCE => {
                     silent.push(member);
                 }
-                None => {}
+                Err(reach) if reach.is_down() && self.delegates_locks(&**host) => {
+                    let _ =
+                        self.keep(&**host, |leading| leading.locks.end_scoped(member, &mut wakes));
+                }
+                Err(_) => {}
             }
         }
         if !silent.is_empty() {
@@ -203,7 +298,12 @@ impl Tables {
             raise_guards(&**host, first, &mut guards, &silent).await?;
             let _ = self.keep(&**host, |leading| {
                 leading.guards = guards;
-                silent.iter().for_each(|one| leading.locks.end_member(*one, &mut wakes));
+                for member in silent {
+                    leading.locks.end_member(member, &mut wakes);
+                    if self.delegates_locks(&**host) {
+                        leading.give_up(member);
+                    }
+                }
             });
         }
         wake(host, wakes);
@@ -216,28 +316,59 @@ impl Tables {
         host: SharedHost,
         ask: LockAsk,
     ) -> Pending<Option<Bytes>> {
-        let enough = ask.enough as usize;
-        let locked = self.keep(&*host, |leading| {
-            let guard = leading.guards.get(&ask.member).copied().unwrap_or_default();
-            (leading.term, guard, leading.locks.ask(&ask, 0, enough))
-        });
         let tables = Arc::clone(self);
         Box::pin(async move {
-            let answer = match locked {
-                Ok((term, guard, Some(locked))) => {
-                    match tables.examine(&host, &ask, locked).await {
-                        Ok((taken, examined, end)) => {
-                            LockAnswer::Given(Given { term, guard, taken, examined, end })
-                        }
-                        Err(answer) => answer,
-                    }
-                }
-                // The session does not wait for this answer any more.
-                Ok((_, _, None)) => LockAnswer::Later,
-                Err(answer) => answer,
-            };
+            let answer = tables.give(&host, &ask).await.map_or_else(|why| why, LockAnswer::Given);
             Some(answer.encode())
         })
+    }
+
+    async fn give(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        ask: &LockAsk,
+    ) -> Result<Given, LockAnswer> {
+        let admitted = match self.admit(host, ask, Waker::noop()) {
+            Poll::Ready(admitted) => admitted,
+            Poll::Pending => {
+                let admitted = poll_fn(|context| self.admit(host, ask, context.waker()));
+                host.within(RECALL_WAIT, admitted).await.unwrap_or(Err(LockAnswer::Later))
+            }
+        };
+        let Admitted { term, guard, grant, locked } = admitted?;
+        let (taken, examined, end) = self.examine(host, ask, locked).await?;
+        Ok(Given { term, guard, taken, examined, end, grant })
+    }
+
+    /// Has the keeper give the locks, once no delegate can have given them too.
+    fn admit(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        ask: &LockAsk,
+        waker: &Waker,
+    ) -> Poll<Result<Admitted, LockAnswer>> {
+        let (mut wakes, mut to_call) = (Wakes::new(), None);
+        let admitted = self.keep(&**host, |leading| {
+            let locks = if ask.delegates { &ask.locks[..] } else { &[] };
+            let (term, guard) = (leading.term, leading.guard(ask.member));
+            let grant = match leading.delegations.admit(ask.member, locks) {
+                Admission::Open(grant) => grant,
+                Admission::Blocked(members) => {
+                    leading.recalls.blocked.insert(ask.session, waker.clone());
+                    to_call = Some((term, members));
+                    return None;
+                }
+            };
+            let locked = leading.locks.ask(ask, (0, ask.enough as usize), &mut wakes);
+            locked.map(|locked| Admitted { term, guard, grant, locked })
+        });
+        wake(host, wakes);
+        if let Some((term, members)) = to_call {
+            self.recall_from(host, term, members);
+            return Poll::Pending;
+        }
+        // Without locks, the session does not wait for this answer any more.
+        Poll::Ready(admitted.and_then(|admitted| admitted.ok_or(LockAnswer::Later)))
     }
 
     /// Looks when the rows were changed that a session can have. One that skips rows skips those
@@ -251,16 +382,17 @@ impl Tables {
         let mut taken = Vec::new();
         loop {
             let places = std::mem::take(&mut locked.taken);
-            let keys: Vec<&Bytes> = places.iter().map(|place| &ask.keys[*place]).collect();
+            let keys: Vec<&Bytes> = places.iter().map(|place| &ask.locks[*place].key).collect();
             let Some(changed) = self.changed(&**host, &keys).await else {
-                let (session, turn, keys) = (ask.session, ask.turn + 1, ask.keys.clone());
+                let (session, turn) = (ask.session, ask.turn + 1);
+                let keys = ask.locks.iter().flat_map(WantedLock::names).collect();
                 let _ = self.free_now(host, &[FreedLocks { session, turn, keys }]);
                 return Err(LockAnswer::Later);
             };
             let (mut stale, at) = (Vec::new(), |place| u32::try_from(place).unwrap_or(u32::MAX));
             for (place, changed) in places.into_iter().zip(changed) {
                 if ask.patience == Patience::Skips && changed > ask.seen {
-                    stale.push(ask.keys[place].clone());
+                    stale.extend(ask.locks[place].names());
                 } else {
                     taken.push((at(place), changed));
                 }
@@ -275,7 +407,7 @@ impl Tables {
             let more = self.keep(&**host, |leading| {
                 let mut wakes = Wakes::new();
                 leading.locks.give_back(&freed, &mut wakes);
-                (leading.locks.ask(ask, examined, missing), wakes)
+                (leading.locks.ask(ask, (examined, missing), &mut wakes), wakes)
             });
             let (more, wakes) = more?;
             wake(host, wakes);
@@ -286,19 +418,29 @@ impl Tables {
     /// When rows were changed last. All sessions that had their locks before have committed, so a
     /// read barrier is enough to know. `None`: this member may not lead any more.
     async fn changed(&self, host: &dyn Host, keys: &[&Bytes]) -> Option<Vec<Timestamp>> {
-        if keys.iter().all(|key| is_advisory(key)) {
+        if keys.iter().all(|key| row_of(key).is_none()) {
             return Some(vec![Timestamp::default(); keys.len()]);
         }
-        host.within(LOCK_CALL, self.look_again(host)).await?.ok()?;
+        host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
         let routes = self.routes()?;
         let mut readers = BTreeMap::new();
-        let mut changed = |key: &Bytes| {
+        let mut changed = |key: &[u8]| {
             let Route::In(group) = routes.of(key) else { return Timestamp::default() };
             let reader = readers.entry(group).or_insert_with(|| self.newest.of(host, group).ok());
             let changed = reader.as_ref().and_then(|reader| reader.changed_at(key).ok());
             changed.unwrap_or_default()
         };
-        Some(keys.iter().map(|key| changed(key)).collect())
+        Some(keys.iter().map(|key| row_of(key).map(&mut changed).unwrap_or_default()).collect())
+    }
+
+    /// As `look_again`, with the readers that all tasks share.
+    async fn catch_up_with_routes(&self, host: &dyn Host) -> Result<(), String> {
+        let CaughtUp { missing, first } = self.catch_up(host).await?;
+        let newest = |group| self.newest.own_or_new(host, group);
+        match self.open_others(first, &*host.engine(), &missing, newest) {
+            Ok(_) => Ok(()),
+            Err(_) => Box::pin(self.look_again(host)).await,
+        }
     }
 
     /// Frees locks, if this member keeps them.
@@ -313,6 +455,7 @@ impl Tables {
         let mut wakes = Wakes::new();
         let term = self.keep(&**host, |leading| {
             freed.iter().for_each(|freed| leading.locks.free(freed, &mut wakes));
+            leading.recalls.note_freed(freed);
             leading.term
         })?;
         wake(host, wakes);
@@ -320,8 +463,17 @@ impl Tables {
     }
 }
 
+/// The row that the holders of this lock change. A sequence has the name of its table's lock.
+fn row_of(lock: &[u8]) -> Option<&[u8]> {
+    match LockName::of(lock) {
+        LockName::Row(row) | LockName::KeysOf(row) => Some(row),
+        LockName::Table(_) => Some(lock),
+        _ => None,
+    }
+}
+
 /// Tells sessions that they can ask again. If that is lost, they do so later.
-fn wake(host: &SharedHost, wakes: Wakes) {
+pub(crate) fn wake(host: &SharedHost, wakes: Wakes) {
     for (member, sessions) in wakes {
         let caller = Arc::clone(host);
         host.spawn(Box::pin(async move {

@@ -2,32 +2,32 @@
 //!
 //! The leader of the first group keeps them (`lock_leader`). This member remembers what its
 //! sessions have, so that a new leader can learn it. Invariant: a lock that the leader may have
-//! given is either known here or about to be freed there.
+//! given, or was handed, is either known here or about to be freed there.
 
 use crate::limits::{
-    ASKED_BYTES_MAX, CLUSTER_TIMEOUT, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL, LOCKS_LEVEL,
-    RETRY_INTERVAL,
+    ASKED_BYTES_MAX, CLUSTER_TIMEOUT, DELEGATIONS_LEVEL, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL,
+    LOCKS_LEVEL, RETRY_INTERVAL, WRITER_PATIENCE,
 };
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId, Term};
+use mutants::{Bug, planted};
 use rows::Timestamp;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use tasks::{Host, Pending, SharedHost};
 use transactions::{
-    FreedLocks, Given, GivenEnd, LockAnswer, LockAsk, LockCall, Patience, SessionReport,
-    is_advisory,
+    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockName,
+    Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
 };
 
 /// Locks that a session wants.
 #[derive(Clone, Debug)]
 pub struct LockWish {
     pub session: u64,
-    pub is_exclusive: bool,
     pub patience: Patience,
     /// How many it needs, if it skips some.
     pub enough: usize,
@@ -35,7 +35,7 @@ pub struct LockWish {
     pub seen: Timestamp,
     /// Which sessions of this member wait for which, for locks that only it knows.
     pub waits: Vec<(u64, u64)>,
-    pub keys: Vec<Bytes>,
+    pub locks: Vec<WantedLock>,
 }
 
 /// What a session got.
@@ -43,8 +43,8 @@ pub struct LockWish {
 pub enum LockEnding {
     Given {
         /// When each row was changed last.
-        taken: Vec<(Bytes, Timestamp)>,
-        /// So many of the keys were looked at.
+        taken: Vec<(WantedLock, Timestamp)>,
+        /// So many of the locks were looked at.
         examined: usize,
         /// What the session waits for, or was refused.
         held: Option<Bytes>,
@@ -52,8 +52,12 @@ pub enum LockEnding {
         guard: u64,
     },
     /// Those who have the lock wait for this session.
-    Deadlock,
-    /// Some members are of a version that knows no such locks, or there are too many.
+    Deadlock {
+        /// It has these all the same.
+        taken: Vec<WantedLock>,
+    },
+    /// The locks of this member have to do: some members are of a version that knows no others,
+    /// there are too many, or a writer's request got no answer.
     Unknown,
     /// One sentence: why there are no locks now.
     Refused(String),
@@ -66,6 +70,13 @@ pub trait LockOwners: Send + Sync {
 
     /// The session has lost an advisory lock, and must end.
     fn end(&self, session: u64);
+
+    /// From now on this member gives these locks by itself.
+    fn accept(&self, term: Term, grant: &Grant);
+
+    /// It gives these locks no more. Passes on those that its sessions hold, and lets none of them
+    /// be freed before `note` returns.
+    fn hand_over(&self, term: Term, recall: &Recall, note: &mut dyn FnMut(Vec<SessionLock>));
 }
 
 #[derive(Default)]
@@ -73,7 +84,9 @@ pub(crate) struct MemberLocks {
     state: Mutex<State>,
     turns: AtomicU64,
     owners: OnceLock<Arc<dyn LockOwners>>,
-    is_capable: AtomicBool,
+    /// The feature level, and the index of the consistent core from which it has to be read again.
+    level: AtomicU32,
+    level_stale_at: AtomicU64,
     /// Who led when this member asked last, if that is not known otherwise.
     leader: Mutex<Option<NodeId>>,
 }
@@ -96,10 +109,16 @@ struct State {
 #[derive(Default)]
 struct OwnLocks {
     is_asking: bool,
-    waits_for: Option<Bytes>,
+    waits_for: Option<WantedLock>,
     guard: u64,
     /// With whether the lock is exclusive.
     keys: BTreeMap<Bytes, bool>,
+}
+
+impl State {
+    fn is_freeing(&self, session: u64) -> bool {
+        self.told.contains(&session) || self.to_free.iter().any(|freed| freed.session == session)
+    }
 }
 
 impl OwnLocks {
@@ -107,12 +126,54 @@ impl OwnLocks {
     fn has_lost(&self, guard: u64) -> bool {
         self.guard < guard && self.keys.keys().any(|key| is_advisory(key))
     }
+
+    /// Returns the bytes that this adds. What was exclusive stays so.
+    fn add(&mut self, key: Bytes, is_exclusive: bool) -> usize {
+        let bytes = if self.keys.contains_key(&key) { 0 } else { key.len() };
+        *self.keys.entry(key).or_default() |= is_exclusive;
+        bytes
+    }
 }
 
 impl MemberLocks {
     /// The session relies on a lock that it does not have any more.
     fn end(&self, session: u64) {
         self.owners.get().into_iter().for_each(|owners| owners.end(session));
+    }
+
+    /// The record of a session that gets locks from a leader with this guard.
+    fn guarded<'a>(
+        &self,
+        sessions: &'a mut BTreeMap<u64, OwnLocks>,
+        session: u64,
+        guard: u64,
+    ) -> &'a mut OwnLocks {
+        let own = sessions.entry(session).or_default();
+        if own.has_lost(guard) {
+            self.end(session);
+        }
+        own.guard = guard;
+        own
+    }
+
+    /// Notes the locks that the leader is about to learn, as far as there is room for them.
+    fn note_handover(&self, guard: u64, held: Vec<SessionLock>) -> Handover {
+        let (state, mut sessions) = (&mut *lock(&self.state), BTreeMap::<u64, Vec<_>>::new());
+        for SessionLock { session, key, is_exclusive, .. } in held {
+            let is_row = matches!(LockName::of(&key), LockName::Row(_));
+            if state.bytes > LOCK_BYTES_MAX / 2 || (is_row && planted(Bug::RowLocksNotHandedOver)) {
+                continue;
+            }
+            // The call may be that of a deposed leader.
+            let guard = state.sessions.get(&session).map_or(guard, |own| own.guard.max(guard));
+            state.bytes +=
+                self.guarded(&mut state.sessions, session, guard).add(key.clone(), is_exclusive);
+            sessions.entry(session).or_default().push((key, is_exclusive));
+        }
+        let sessions =
+            sessions.into_iter().map(|(session, locks)| SessionReport { session, locks });
+        let turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
+        Handover { turn, sessions: sessions.collect() }
     }
 
     /// Must be called whenever the leader may have more than this member knows.
@@ -163,26 +224,17 @@ impl<'a> Asking<'a> {
             return false;
         }
         self.is_answered = true;
-        let own = state.sessions.entry(self.wish.session).or_default();
+        let own = self.locks.guarded(&mut state.sessions, self.wish.session, given.guard);
         (own.is_asking, own.waits_for) = (false, None);
-        if own.has_lost(given.guard) {
-            self.locks.end(self.wish.session);
-        }
-        own.guard = given.guard;
         for (place, _) in &given.taken {
-            let Some(key) = self.wish.keys.get(*place as usize) else { continue };
-            let known = own.keys.insert(key.clone(), self.wish.is_exclusive);
-            match known {
-                // What was exclusive stays so.
-                Some(true) => drop(own.keys.insert(key.clone(), true)),
-                Some(false) => {}
-                None => state.bytes += key.len(),
-            }
+            let Some(lock) = self.wish.locks.get(*place as usize) else { continue };
+            let add = |name| own.add(name, lock.mode.is_exclusive());
+            state.bytes += lock.names().map(add).sum::<usize>();
         }
         if let GivenEnd::Held(place) = given.end
             && self.wish.patience == Patience::Waits
         {
-            own.waits_for = self.wish.keys.get(place as usize).cloned();
+            own.waits_for = self.wish.locks.get(place as usize).cloned();
         }
         MemberLocks::forget_if_idle(state, self.wish.session);
         true
@@ -197,8 +249,8 @@ impl Drop for Asking<'_> {
         let state = &mut *lock(&self.locks.state);
         let own = state.sessions.entry(self.wish.session).or_default();
         own.is_asking = false;
-        let is_new = |key: &&Bytes| !own.keys.contains_key(*key);
-        let keys = self.wish.keys.iter().filter(is_new).cloned().collect();
+        let is_new = |key: &Bytes| !own.keys.contains_key(key);
+        let keys = self.wish.locks.iter().flat_map(WantedLock::names).filter(is_new).collect();
         self.locks.free_later(state, self.wish.session, keys);
         MemberLocks::forget_if_idle(state, self.wish.session);
     }
@@ -212,21 +264,35 @@ impl Tables {
 
     /// Whether all members know such locks, as far as this one knows.
     pub fn shares_locks(&self, host: &dyn Host) -> bool {
-        if !self.locks.is_capable.load(Ordering::Relaxed) {
-            let level = host.cluster().map_or(0, |core| core.feature_level());
-            let is_capable = level >= LOCKS_LEVEL && host.member() != NodeId(0);
-            self.locks.is_capable.store(is_capable, Ordering::Relaxed);
+        self.has_level(host, LOCKS_LEVEL)
+    }
+
+    /// Whether writers ask for their locks too, unless these are delegated to their member.
+    pub fn delegates_locks(&self, host: &dyn Host) -> bool {
+        self.has_level(host, DELEGATIONS_LEVEL)
+    }
+
+    fn has_level(&self, host: &dyn Host, needed: u32) -> bool {
+        let MemberLocks { level, level_stale_at, .. } = &self.locks;
+        if level.load(Ordering::Relaxed) < needed && host.member() != NodeId(0) {
+            let index = host.visible(GroupId::CONSISTENT_CORE);
+            if index >= level_stale_at.load(Ordering::Acquire)
+                && let Ok(core) = host.cluster()
+            {
+                level.fetch_max(core.feature_level(), Ordering::Relaxed);
+                level_stale_at.fetch_max(index + 1, Ordering::Release);
+            }
         }
-        self.locks.is_capable.load(Ordering::Relaxed)
+        level.load(Ordering::Relaxed) >= needed
     }
 
     /// Asks the leader for locks. A session that waits is woken once it can ask again.
-    pub async fn lock(&self, host: &dyn Host, wish: &LockWish) -> LockEnding {
-        let Some(first) = self.first().filter(|_| self.shares_locks(host)) else {
+    pub async fn lock(self: &Arc<Tables>, host: &SharedHost, wish: &LockWish) -> LockEnding {
+        let Some(first) = self.first().filter(|_| self.shares_locks(&**host)) else {
             return LockEnding::Unknown;
         };
         let bytes = lock(&self.locks.state).bytes;
-        let is_for_rows = !wish.keys.iter().any(|key| is_advisory(key));
+        let is_for_rows = !wish.locks.iter().any(|lock| is_advisory(&lock.key));
         // Rows leave half of the space to advisory locks: the check at commit has to do for them.
         if is_for_rows && bytes > LOCK_BYTES_MAX / 2 {
             return LockEnding::Unknown;
@@ -235,35 +301,51 @@ impl Tables {
             return LockEnding::Refused("the sessions of this node have too many locks".into());
         }
         let mut bytes = 0;
-        let fits = |key: &&Bytes| {
-            bytes += key.len();
-            bytes <= ASKED_BYTES_MAX || bytes == key.len()
+        let fits = |lock: &&WantedLock| {
+            bytes += lock.key.len();
+            bytes <= ASKED_BYTES_MAX || bytes == lock.key.len()
         };
-        let keys: Vec<Bytes> = wish.keys.iter().take_while(fits).cloned().collect();
-        let wish = LockWish { keys, ..wish.clone() };
-        let give_up = host.now().after(CLUSTER_TIMEOUT);
+        let locks = wish.locks.iter().take_while(fits).cloned().collect();
+        let wish = LockWish { locks, waits: wish.waits.clone(), ..*wish };
+        let can_do_without = self.delegates_locks(&**host)
+            && wish.locks.iter().all(|lock| Scope::of(&lock.key).is_some());
+        let give_up =
+            host.now().after(if can_do_without { WRITER_PATIENCE } else { CLUSTER_TIMEOUT });
         while host.now() < give_up {
             let asking = Asking::begin(&self.locks, &wish);
-            let call = LockCall::Ask(self.ask_of(host, &wish));
-            let answer = self.call_leader(host, first, &call).await;
+            let call = LockCall::Ask(self.ask_of(&**host, &wish));
+            let answer = self.call_leader(&**host, first, &call).await;
             if let Some(LockAnswer::Given(given)) = &answer {
                 if !asking.note(given) {
                     // The old leader may be this member, which answers without any wait.
                     host.pause(RETRY_INTERVAL).await;
                     continue;
                 }
-                let ending = ending(&wish, given);
-                if ending == LockEnding::Deadlock {
-                    // The statement fails, and asks for nothing more.
-                    self.unlock(wish.session, &wish.keys);
+                if let Some(grant) = &given.grant {
+                    host.spawn(Box::pin(Arc::clone(self).accept(
+                        Arc::clone(host),
+                        given.term,
+                        grant.clone(),
+                    )));
                 }
-                return ending;
+                return ending(&wish, given);
             }
             // What it may have got is freed before it asks again.
             drop(asking);
             host.pause(if answer.is_some() { LOCK_INTERVAL } else { RETRY_INTERVAL }).await;
         }
-        LockEnding::Refused("the leader of the tables does not answer".to_owned())
+        match can_do_without {
+            true => LockEnding::Unknown,
+            false => LockEnding::Refused("the leader of the tables does not answer".to_owned()),
+        }
+    }
+
+    /// A session that takes a delegated lock looks here whether the row has changed since it read
+    /// it. So this member first applies what the earlier holders have committed.
+    async fn accept(self: Arc<Tables>, host: SharedHost, term: Term, grant: Grant) {
+        if self.catch_up(&*host).await.is_ok() {
+            self.locks.owners.get().into_iter().for_each(|owners| owners.accept(term, &grant));
+        }
     }
 
     fn ask_of(&self, host: &dyn Host, wish: &LockWish) -> LockAsk {
@@ -271,12 +353,12 @@ impl Tables {
             member: host.member(),
             session: wish.session,
             turn: self.locks.turns.fetch_add(1, Ordering::Relaxed) + 1,
-            is_exclusive: wish.is_exclusive,
+            delegates: self.delegates_locks(host),
             patience: wish.patience,
             enough: u32::try_from(wish.enough).unwrap_or(u32::MAX),
             seen: wish.seen,
             waits: wish.waits.clone(),
-            keys: wish.keys.clone(),
+            locks: wish.locks.clone(),
         }
     }
 
@@ -311,7 +393,7 @@ impl Tables {
         let mut freed: Vec<Bytes> =
             keys.iter().filter(|key| own.keys.remove(*key).is_some()).cloned().collect();
         state.bytes -= freed.iter().map(Bytes::len).sum::<usize>();
-        freed.extend(own.waits_for.take());
+        freed.extend(own.waits_for.take().iter().flat_map(WantedLock::names));
         if !freed.is_empty() {
             self.locks.free_later(state, session, freed);
         }
@@ -323,9 +405,7 @@ impl Tables {
     pub async fn freed(&self, session: u64) {
         poll_fn(|context| {
             let state = &mut *lock(&self.locks.state);
-            let is_known = !state.told.contains(&session)
-                && !state.to_free.iter().any(|freed| freed.session == session);
-            if is_known {
+            if !state.is_freeing(session) {
                 state.expecting.remove(&session);
                 return Poll::Ready(());
             }
@@ -348,10 +428,30 @@ impl Tables {
         }
     }
 
-    /// Whether the session waits for a lock.
-    pub fn waits_for_lock(&self, session: u64) -> bool {
-        let state = lock(&self.locks.state);
-        state.sessions.get(&session).is_some_and(|own| own.waits_for.is_some())
+    /// Whether the leader has yet to learn of locks that the session has freed.
+    pub fn is_freeing(&self, session: u64) -> bool {
+        lock(&self.locks.state).is_freeing(session)
+    }
+
+    /// What this member's sessions wait for at the leader, and those of their locks there that have
+    /// such names.
+    pub fn leader_locks(&self, is_meant: impl Fn(&Bytes) -> bool) -> Vec<SessionLock> {
+        let mut locks = Vec::new();
+        for (&session, own) in &lock(&self.locks.state).sessions {
+            let lock = |key, is_exclusive, is_granted| SessionLock {
+                session,
+                key,
+                is_exclusive,
+                is_granted,
+            };
+            let held = own.keys.iter().filter(|(key, _)| is_meant(key));
+            locks.extend(held.map(|(key, is_exclusive)| lock(key.clone(), *is_exclusive, true)));
+            if let Some(wanted) = &own.waits_for {
+                locks
+                    .extend(wanted.names().map(|key| lock(key, wanted.mode.is_exclusive(), false)));
+            }
+        }
+        locks
     }
 
     /// Begins to answer a call of another member's tasks. `None`: it is not known here.
@@ -364,6 +464,16 @@ impl Tables {
                 let owners = self.locks.owners.get();
                 owners.iter().for_each(|all| sessions.iter().for_each(|one| all.wake(*one)));
                 LockAnswer::Done
+            }
+            Ok(LockCall::Recall { term, guard, recall }) => {
+                let mut handover = Handover { turn: 0, sessions: Vec::new() };
+                let note = &mut |held| handover = self.locks.note_handover(guard, held);
+                self.locks
+                    .owners
+                    .get()
+                    .into_iter()
+                    .for_each(|all| all.hand_over(term, &recall, note));
+                LockAnswer::HandedOver(handover)
             }
             Err(_) => return Box::pin(std::future::ready(None)),
         };
@@ -390,16 +500,19 @@ impl Tables {
 }
 
 fn ending(wish: &LockWish, given: &Given) -> LockEnding {
+    let lock = |(place, written): &(u32, Timestamp)| {
+        wish.locks.get(*place as usize).map(|lock| (lock.clone(), *written))
+    };
+    let taken = given.taken.iter().filter_map(lock);
     let held = match given.end {
-        GivenEnd::Deadlock(_) => return LockEnding::Deadlock,
-        GivenEnd::Held(place) => wish.keys.get(place as usize).cloned(),
+        GivenEnd::Deadlock(_) => {
+            return LockEnding::Deadlock { taken: taken.map(|(lock, _)| lock).collect() };
+        }
+        GivenEnd::Held(place) => wish.locks.get(place as usize).map(|lock| lock.key.clone()),
         GivenEnd::Whole => None,
     };
-    let key = |(place, written): &(u32, Timestamp)| {
-        wish.keys.get(*place as usize).map(|key| (key.clone(), *written))
-    };
-    let taken = given.taken.iter().filter_map(key).collect();
-    LockEnding::Given { taken, examined: given.examined as usize, held, guard: given.guard }
+    let (taken, examined) = (taken.collect(), given.examined as usize);
+    LockEnding::Given { taken, examined, held, guard: given.guard }
 }
 
 /// `None`: the member does not answer in time.

@@ -5,8 +5,10 @@
 #![forbid(unsafe_code)]
 
 mod bulk;
+mod delegations;
 mod lock_call;
 mod lock_keeper;
+mod lock_names;
 mod lock_table;
 mod long_row;
 mod progress;
@@ -21,12 +23,14 @@ mod transaction;
 mod two_phase_commit;
 
 pub use bulk::{Bulk, KeyStream, SortedKeys};
+pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
 pub use lock_call::{
-    FreedLocks, GUARD_STORAGE, Given, GivenEnd, LockAnswer, LockAsk, LockCall, Patience,
-    SessionReport, guard_key, is_advisory,
+    FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk, LockCall, Patience,
+    SessionReport, guard_key,
 };
 pub use lock_keeper::{LockKeeper, Locked, Wakes};
-pub use lock_table::{Attempt, LockTable};
+pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};
+pub use lock_table::{Attempt, LockTable, SessionLock};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
 pub use progress::{Phase, Progress};
 pub use relief::{Changed, Relief, Weights, from, middle, relief, weigh};

@@ -9,6 +9,9 @@ use rows::Timestamp;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
 
+use crate::delegations::{Delegation, Extent, Grant, Recall};
+use crate::lock_names::{LockMode, Scope, WantedLock};
+
 /// What a session does about a lock that others have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
@@ -28,7 +31,9 @@ pub struct LockAsk {
     pub session: u64,
     /// Grows with each call of the member.
     pub turn: u64,
-    pub is_exclusive: bool,
+    /// The member knows delegations, as all do from feature level 6. Otherwise its locks are all
+    /// shared or all exclusive.
+    pub delegates: bool,
     pub patience: Patience,
     /// How many locks it needs, if it skips some.
     pub enough: u32,
@@ -37,7 +42,7 @@ pub struct LockAsk {
     /// Which of the member's sessions wait for which, for locks that only the member knows.
     pub waits: Vec<(u64, u64)>,
     /// In the order in which it wants them.
-    pub keys: Vec<Bytes>,
+    pub locks: Vec<WantedLock>,
 }
 
 /// Locks that a session does not need any more.
@@ -64,6 +69,8 @@ pub enum LockCall {
     },
     /// From the leader: these sessions can ask again.
     Wake(Vec<u64>),
+    /// From the leader of this term: the member has to hand over locks that it has given.
+    Recall { term: Term, guard: u64, recall: Recall },
 }
 
 /// How an [`LockAsk`] went.
@@ -88,6 +95,15 @@ pub struct Given {
     /// So many keys were looked at.
     pub examined: u32,
     pub end: GivenEnd,
+    pub grant: Option<Grant>,
+}
+
+/// The answer to a [`Recall`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Handover {
+    /// The sessions held these locks in this turn of their member.
+    pub turn: u64,
+    pub sessions: Vec<SessionReport>,
 }
 
 /// A session that has locks or wants some.
@@ -102,19 +118,14 @@ pub struct SessionReport {
 pub enum LockAnswer {
     /// This member does not lead. It may know who does.
     Elsewhere(Option<NodeId>),
-    /// The leader is new, and learns from the members which locks they have.
+    /// The leader has yet to learn from members which locks they have.
     Later,
     Given(Given),
     /// The leader of this term has freed them.
     Freed(Term),
     Report(Vec<SessionReport>),
     Done,
-}
-
-/// Whether this is an advisory lock: no row has its key. Only its guard protects who relies on it.
-#[must_use]
-pub fn is_advisory(key: &[u8]) -> bool {
-    key.starts_with(&[0; 4])
+    HandedOver(Handover),
 }
 
 /// The storage of the guards. Its rows stay in the first group.
@@ -131,6 +142,8 @@ const ASK: u8 = 1;
 const FREE: u8 = 2;
 const REPORT: u8 = 3;
 const WAKE: u8 = 4;
+const ASK_OF_DELEGATE: u8 = 5;
+const RECALL: u8 = 6;
 
 const ELSEWHERE: u8 = 1;
 const LATER: u8 = 2;
@@ -138,6 +151,8 @@ const GIVEN: u8 = 3;
 const FREED: u8 = 4;
 const REPORTED: u8 = 5;
 const DONE: u8 = 6;
+const GIVEN_WITH_GRANT: u8 = 7;
+const HANDED_OVER: u8 = 8;
 
 const WHOLE: u8 = 0;
 const HELD: u8 = 1;
@@ -181,18 +196,88 @@ impl Patience {
     }
 }
 
+fn get_mode(input: &mut Bytes) -> Reading<LockMode> {
+    match get_u8(input)? {
+        0 => Ok(LockMode::Shared),
+        1 => Ok(LockMode::Exclusive),
+        2 => Ok(LockMode::WithKeys),
+        _ => Err(DecodeError("the mode is unknown")),
+    }
+}
+
+fn put_mode(out: &mut BytesMut, mode: LockMode) {
+    out.put_u8(match mode {
+        LockMode::Shared => 0,
+        LockMode::Exclusive => 1,
+        LockMode::WithKeys => 2,
+    });
+}
+
+fn get_scope(input: &mut Bytes) -> Reading<Scope> {
+    let (is_table, number) = (get_flags(input, 1)? == 1, get_u32(input)?);
+    Ok(if is_table { Scope::Table(number) } else { Scope::Rows(number) })
+}
+
+fn put_scope(out: &mut BytesMut, scope: &Scope) {
+    let (Scope::Rows(number) | Scope::Table(number)) = scope;
+    out.put_u8(matches!(scope, Scope::Table(_)).into());
+    out.put_u32(*number);
+}
+
+fn get_grant(input: &mut Bytes) -> Reading<Grant> {
+    let delegation = |input: &mut Bytes| match get_u8(input)? {
+        0 => Ok(Delegation::One(get_scope(input)?, Extent::Shared)),
+        1 => Ok(Delegation::One(get_scope(input)?, Extent::All)),
+        2 => Ok(Delegation::Everything),
+        _ => Err(DecodeError("the delegation is unknown")),
+    };
+    Ok(Grant { serial: get_u64(input)?, delegations: get_list(input, delegation)? })
+}
+
+fn put_grant(out: &mut BytesMut, grant: &Grant) {
+    out.put_u64(grant.serial);
+    put_list(out, &grant.delegations, |out, delegation| match delegation {
+        Delegation::One(scope, extent) => {
+            out.put_u8((*extent == Extent::All).into());
+            put_scope(out, scope);
+        }
+        Delegation::Everything => out.put_u8(2),
+    });
+}
+
+fn get_recall(input: &mut Bytes) -> Reading<Recall> {
+    let (serial, is_listed) = (get_u64(input)?, get_flags(input, 1)? == 1);
+    let scopes = is_listed.then(|| get_list(input, get_scope)).transpose()?;
+    Ok(Recall { serial, scopes: scopes.map(|scopes| scopes.into_iter().collect()) })
+}
+
+fn put_recall(out: &mut BytesMut, recall: &Recall) {
+    out.put_u64(recall.serial);
+    out.put_u8(recall.scopes.is_some().into());
+    if let Some(scopes) = &recall.scopes {
+        put_count(out, scopes.len());
+        scopes.iter().for_each(|scope| put_scope(out, scope));
+    }
+}
+
 impl LockAsk {
-    fn get(input: &mut Bytes) -> Reading<LockAsk> {
+    fn get(input: &mut Bytes, delegates: bool) -> Reading<LockAsk> {
+        let (member, session, turn) = (NodeId(get_u64(input)?), get_u64(input)?, get_u64(input)?);
+        let of_all = (!delegates).then(|| get_mode(input)).transpose()?;
+        let lock = |input: &mut Bytes| {
+            let key = get_bytes(input)?;
+            Ok(WantedLock { key, mode: of_all.map_or_else(|| get_mode(input), Ok)? })
+        };
         Ok(LockAsk {
-            member: NodeId(get_u64(input)?),
-            session: get_u64(input)?,
-            turn: get_u64(input)?,
-            is_exclusive: get_flags(input, 1)? == 1,
+            member,
+            session,
+            turn,
+            delegates,
             patience: Patience::get(input)?,
             enough: get_u32(input)?,
             seen: Timestamp(get_u64(input)?),
             waits: get_list(input, |input| Ok((get_u64(input)?, get_u64(input)?)))?,
-            keys: get_list(input, get_bytes)?,
+            locks: get_list(input, lock)?,
         })
     }
 
@@ -200,7 +285,9 @@ impl LockAsk {
         out.put_u64(self.member.0);
         out.put_u64(self.session);
         out.put_u64(self.turn);
-        out.put_u8(self.is_exclusive.into());
+        if !self.delegates {
+            out.put_u8(self.locks.iter().any(|lock| lock.mode.is_exclusive()).into());
+        }
         out.put_u8(self.patience.code());
         out.put_u32(self.enough);
         out.put_u64(self.seen.0);
@@ -208,7 +295,12 @@ impl LockAsk {
             out.put_u64(*waiting);
             out.put_u64(*holder);
         });
-        put_list(out, &self.keys, put_key);
+        put_list(out, &self.locks, |out, lock| {
+            put_key(out, &lock.key);
+            if self.delegates {
+                put_mode(out, lock.mode);
+            }
+        });
     }
 }
 
@@ -248,13 +340,17 @@ impl LockCall {
     pub fn decode(mut bytes: Bytes) -> Result<LockCall, DecodeError> {
         let input = &mut bytes;
         let call = match get_u8(input)? {
-            ASK => LockCall::Ask(LockAsk::get(input)?),
+            tag @ (ASK | ASK_OF_DELEGATE) => LockCall::Ask(LockAsk::get(input, tag != ASK)?),
             FREE => LockCall::Free(get_list(input, FreedLocks::get)?),
             REPORT => {
                 let (term, guard) = (Term(get_u64(input)?), get_u64(input)?);
                 LockCall::Report { term, guard, is_whole: get_flags(input, 1)? == 1 }
             }
             WAKE => LockCall::Wake(get_list(input, get_u64)?),
+            RECALL => {
+                let (term, guard) = (Term(get_u64(input)?), get_u64(input)?);
+                LockCall::Recall { term, guard, recall: get_recall(input)? }
+            }
             _ => return Err(DecodeError("the call is unknown")),
         };
         finish(&bytes, call)
@@ -265,7 +361,7 @@ impl LockCall {
         let mut out = BytesMut::new();
         match self {
             LockCall::Ask(ask) => {
-                out.put_u8(ASK);
+                out.put_u8(if ask.delegates { ASK_OF_DELEGATE } else { ASK });
                 ask.put(&mut out);
             }
             LockCall::Free(freed) => {
@@ -282,13 +378,19 @@ impl LockCall {
                 out.put_u8(WAKE);
                 put_list(&mut out, sessions, |out, session| out.put_u64(*session));
             }
+            LockCall::Recall { term, guard, recall } => {
+                out.put_u8(RECALL);
+                out.put_u64(term.0);
+                out.put_u64(*guard);
+                put_recall(&mut out, recall);
+            }
         }
         out.freeze()
     }
 }
 
 impl Given {
-    fn get(input: &mut Bytes) -> Reading<Given> {
+    fn get(input: &mut Bytes, has_grant: bool) -> Reading<Given> {
         let taken = |input: &mut Bytes| Ok((get_u32(input)?, Timestamp(get_u64(input)?)));
         Ok(Given {
             term: Term(get_u64(input)?),
@@ -301,6 +403,7 @@ impl Given {
                 (DEADLOCK, place) => GivenEnd::Deadlock(place),
                 _ => return Err(DecodeError("the end is unknown")),
             },
+            grant: has_grant.then(|| get_grant(input)).transpose()?,
         })
     }
 
@@ -319,6 +422,7 @@ impl Given {
         };
         out.put_u8(end);
         out.put_u32(place);
+        self.grant.iter().for_each(|grant| put_grant(out, grant));
     }
 }
 
@@ -335,10 +439,14 @@ impl LockAnswer {
                 LockAnswer::Elsewhere((leader != 0).then_some(NodeId(leader)))
             }
             LATER => LockAnswer::Later,
-            GIVEN => LockAnswer::Given(Given::get(input)?),
+            tag @ (GIVEN | GIVEN_WITH_GRANT) => LockAnswer::Given(Given::get(input, tag != GIVEN)?),
             FREED => LockAnswer::Freed(Term(get_u64(input)?)),
             REPORTED => LockAnswer::Report(get_list(input, SessionReport::get)?),
             DONE => LockAnswer::Done,
+            HANDED_OVER => {
+                let (turn, sessions) = (get_u64(input)?, get_list(input, SessionReport::get)?);
+                LockAnswer::HandedOver(Handover { turn, sessions })
+            }
             _ => return Err(DecodeError("the answer is unknown")),
         };
         finish(&bytes, answer)
@@ -354,7 +462,7 @@ impl LockAnswer {
             }
             LockAnswer::Later => out.put_u8(LATER),
             LockAnswer::Given(given) => {
-                out.put_u8(GIVEN);
+                out.put_u8(if given.grant.is_some() { GIVEN_WITH_GRANT } else { GIVEN });
                 given.put(&mut out);
             }
             LockAnswer::Freed(term) => {
@@ -366,6 +474,11 @@ impl LockAnswer {
                 put_list(&mut out, sessions, SessionReport::put);
             }
             LockAnswer::Done => out.put_u8(DONE),
+            LockAnswer::HandedOver(Handover { turn, sessions }) => {
+                out.put_u8(HANDED_OVER);
+                out.put_u64(*turn);
+                put_list(&mut out, sessions, SessionReport::put);
+            }
         }
         out.freeze()
     }
@@ -394,38 +507,55 @@ mod tests {
     #[test]
     fn calls_and_answers_survive_the_round_trip() {
         let keys = vec![Bytes::from_static(b"row"), Bytes::new()];
+        let wanted = |key: &Bytes, mode| WantedLock { key: key.clone(), mode };
         let ask = LockAsk {
             member: NodeId(1),
             session: 2,
             turn: 3,
-            is_exclusive: true,
+            delegates: false,
             patience: Patience::Skips,
             enough: 4,
             seen: Timestamp(5),
             waits: vec![(6, 7)],
-            keys: keys.clone(),
+            locks: keys.iter().map(|key| wanted(key, LockMode::Exclusive)).collect(),
+        };
+        let locks = vec![wanted(&keys[0], LockMode::WithKeys), wanted(&keys[1], LockMode::Shared)];
+        let recall = |scopes| LockCall::Recall {
+            term: Term(1),
+            guard: 2,
+            recall: Recall { serial: 3, scopes },
         };
         let calls = [
+            LockCall::Ask(LockAsk { delegates: true, locks, ..ask.clone() }),
+            recall(None),
+            recall(Some([Scope::Rows(4), Scope::Table(4)].into())),
             LockCall::Ask(ask),
             LockCall::Free(vec![FreedLocks { session: 1, turn: 2, keys }]),
             LockCall::Report { term: Term(3), guard: 4, is_whole: true },
             LockCall::Wake(vec![4, 5]),
         ];
         check(&calls, LockCall::encode, LockCall::decode);
-        let given = |end| {
+        let given = |end, grant| {
             let taken = vec![(0, Timestamp(9))];
-            LockAnswer::Given(Given { term: Term(1), guard: 2, taken, examined: 3, end })
+            LockAnswer::Given(Given { term: Term(1), guard: 2, taken, examined: 3, end, grant })
         };
         let locks = vec![(Bytes::from_static(b"row"), true)];
+        let sessions = vec![SessionReport { session: 8, locks }];
+        let delegations = vec![
+            Delegation::Everything,
+            Delegation::One(Scope::Rows(5), Extent::All),
+            Delegation::One(Scope::Table(6), Extent::Shared),
+        ];
         let answers = [
             LockAnswer::Elsewhere(None),
             LockAnswer::Elsewhere(Some(NodeId(7))),
             LockAnswer::Later,
-            given(GivenEnd::Whole),
-            given(GivenEnd::Held(1)),
-            given(GivenEnd::Deadlock(1)),
+            given(GivenEnd::Whole, Some(Grant { serial: 1, delegations })),
+            given(GivenEnd::Held(1), None),
+            given(GivenEnd::Deadlock(1), None),
+            LockAnswer::HandedOver(Handover { turn: 9, sessions: sessions.clone() }),
             LockAnswer::Freed(Term(4)),
-            LockAnswer::Report(vec![SessionReport { session: 8, locks }]),
+            LockAnswer::Report(sessions),
             LockAnswer::Done,
         ];
         check(&answers, LockAnswer::encode, LockAnswer::decode);

@@ -1,17 +1,18 @@
-//! Lock Keeper: the locks that clients of all nodes have asked for, at the leader of the first
-//! group with rows.
+//! Lock Keeper: the locks of the sessions of all nodes, at the leader of the first group with rows.
+//! It does not know those that a delegate gives (`delegations`), until they are handed over.
 //!
 //! Calls can come late, twice or never. So each has a turn of its member, and a session loses only
 //! what it got in an earlier turn than that of the call which frees it. A member says regularly
 //! which sessions it has; those that are gone lose their locks. Not here: how members call each
 //! other, and when a silent one is given up (`tasks`).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use clocks::NodeId;
 
-use crate::lock_call::{FreedLocks, GivenEnd, LockAsk, Patience, SessionReport};
+use crate::lock_call::{FreedLocks, GivenEnd, Handover, LockAsk, Patience, SessionReport};
+use crate::lock_names::{LockMode, Scope, WantedLock};
 use crate::{Attempt, LockTable};
 
 /// Sessions that can ask again, by member.
@@ -63,6 +64,34 @@ impl LockKeeper {
         }
     }
 
+    /// Takes over the locks that a delegate has given. Only after a fault can others have them too.
+    pub fn take_over(&mut self, member: NodeId, Handover { turn, sessions }: &Handover) {
+        let round = self.round;
+        for SessionReport { session, locks } in sessions {
+            for (key, is_exclusive) in locks {
+                self.table.insert(*session, key, *is_exclusive);
+                let known = self.session(*session, member);
+                known.round = round;
+                let since = known.keys.entry(key.clone()).or_default();
+                *since = (*turn).max(*since);
+            }
+        }
+    }
+
+    /// Tells of each lock with a scope that a session holds or waits for, and if it is exclusive.
+    pub fn visit_uses(&self, mut visit: impl FnMut(NodeId, Scope, bool)) {
+        for (session, known) in &self.sessions {
+            let held = known.keys.keys().map(|key| (key, self.table.has(*session, key, true)));
+            let wanted =
+                known.waits_for.iter().map(|key| (key, self.table.wants_exclusive(*session)));
+            for (key, is_exclusive) in held.chain(wanted) {
+                Scope::of(key)
+                    .into_iter()
+                    .for_each(|scope| visit(known.member, scope, is_exclusive));
+            }
+        }
+    }
+
     fn session(&mut self, session: u64, member: NodeId) -> &mut HeldBySession {
         let round = self.round;
         self.sessions.entry(session).or_insert_with(|| HeldBySession {
@@ -74,9 +103,14 @@ impl LockKeeper {
         })
     }
 
-    /// Gives a session the locks that are free, beginning with the key at `from`. `None`: it has
+    /// Gives a session the locks that are free, beginning with the one at `from`. `None`: it has
     /// stopped asking.
-    pub fn ask(&mut self, ask: &LockAsk, from: usize, enough: usize) -> Option<Locked> {
+    pub fn ask(
+        &mut self,
+        ask: &LockAsk,
+        (from, enough): (usize, usize),
+        wakes: &mut Wakes,
+    ) -> Option<Locked> {
         let round = self.round;
         let known = self.session(ask.session, ask.member);
         if ask.turn < known.freed {
@@ -85,36 +119,59 @@ impl LockKeeper {
         known.round = round;
         let waited_for = known.waits_for.clone();
         self.hear_waits(ask);
-        let (waits, mut taken) = (ask.patience == Patience::Waits, Vec::new());
-        for (place, key) in ask.keys.iter().enumerate().skip(from) {
+        let locked = self.lock_in_order(ask, from, enough);
+        let wanted = self.table.wanted_by(ask.session).cloned();
+        // Who asks again keeps its place.
+        if wanted != waited_for {
+            self.leave_line(ask.session);
+            waited_for.iter().for_each(|key| self.wake(key, wakes));
+            if let Some(key) = wanted {
+                self.lines.entry(key.clone()).or_default().push_back(ask.session);
+                self.session(ask.session, ask.member).waits_for = Some(key);
+            }
+        }
+        Some(locked)
+    }
+
+    fn lock_in_order(&mut self, ask: &LockAsk, from: usize, enough: usize) -> Locked {
+        let mut taken = Vec::new();
+        for (place, wanted) in ask.locks.iter().enumerate().skip(from) {
             if ask.patience == Patience::Skips && taken.len() >= enough {
-                self.leave_line(ask.session);
-                return Some(Locked { taken, examined: place, end: GivenEnd::Whole });
+                return Locked { taken, examined: place, end: GivenEnd::Whole };
             }
             let at = u32::try_from(place).unwrap_or(u32::MAX);
-            let end = match self.table.lock(ask.session, key, ask.is_exclusive, waits) {
+            let end = match self.lock(ask, wanted) {
                 Attempt::Taken => {
                     taken.push(place);
-                    self.session(ask.session, ask.member).keys.insert(key.clone(), ask.turn);
                     continue;
                 }
                 Attempt::Held if ask.patience == Patience::Skips => continue,
                 Attempt::Held => GivenEnd::Held(at),
                 Attempt::Deadlock => GivenEnd::Deadlock(at),
             };
-            let joins = waits && end == GivenEnd::Held(at);
-            // Who asks again keeps its place.
-            if !joins || waited_for.as_ref() != Some(key) {
-                self.leave_line(ask.session);
-            }
-            if joins && waited_for.as_ref() != Some(key) {
-                self.lines.entry(key.clone()).or_default().push_back(ask.session);
-                self.session(ask.session, ask.member).waits_for = Some(key.clone());
-            }
-            return Some(Locked { taken, examined: place, end });
+            return Locked { taken, examined: place, end };
         }
-        self.leave_line(ask.session);
-        Some(Locked { taken, examined: ask.keys.len(), end: GivenEnd::Whole })
+        Locked { taken, examined: ask.locks.len(), end: GivenEnd::Whole }
+    }
+
+    /// Takes all names of a lock, or none.
+    fn lock(&mut self, ask: &LockAsk, wanted: &WantedLock) -> Attempt {
+        let (is_exclusive, waits) = (wanted.mode.is_exclusive(), ask.patience == Patience::Waits);
+        if wanted.mode == LockMode::WithKeys
+            && let Some(name) =
+                wanted.names().find(|name| !self.table.can_take(ask.session, name, true))
+        {
+            return self.table.lock(ask.session, &name, true, waits);
+        }
+        for name in wanted.names() {
+            match self.table.lock(ask.session, &name, is_exclusive, waits) {
+                Attempt::Taken => {
+                    _ = self.session(ask.session, ask.member).keys.insert(name, ask.turn)
+                }
+                other => return other,
+            }
+        }
+        Attempt::Taken
     }
 
     fn hear_waits(&mut self, ask: &LockAsk) {
@@ -155,7 +212,7 @@ impl LockKeeper {
         }
         let is_old = |key: &&Bytes| known.keys.get(*key).is_some_and(|turn| *turn < freed.turn);
         let keys: Vec<Bytes> = freed.keys.iter().filter(is_old).cloned().collect();
-        known.keys.retain(|key, _| !keys.contains(key));
+        keys.iter().for_each(|key| _ = known.keys.remove(key));
         if !wanted.is_empty() {
             self.leave_line(freed.session);
         }
@@ -203,9 +260,9 @@ impl LockKeeper {
         report: &[SessionReport],
         wakes: &mut Wakes,
     ) {
-        let is_there = |session: &u64| report.iter().any(|known| known.session == *session);
+        let reported: BTreeSet<u64> = report.iter().map(|known| known.session).collect();
         let gone = self.sessions.iter().filter(|(session, known)| {
-            known.member == member && known.round < round && !is_there(session)
+            known.member == member && known.round < round && !reported.contains(session)
         });
         let gone: Vec<u64> = gone.map(|(session, _)| *session).collect();
         gone.into_iter().for_each(|session| self.end(session, wakes));
@@ -217,6 +274,17 @@ impl LockKeeper {
         let of_member = self.sessions.iter().filter(|(_, known)| known.member == member);
         let sessions: Vec<u64> = of_member.map(|(session, _)| *session).collect();
         sessions.into_iter().for_each(|session| self.end(session, wakes));
+    }
+
+    /// Frees the locks of a member that the check at commit can replace: those with a scope.
+    pub fn end_scoped(&mut self, member: NodeId, wakes: &mut Wakes) {
+        let of_member = self.sessions.iter().filter(|(_, known)| known.member == member);
+        let scoped = of_member.map(|(session, known)| {
+            let keys = known.keys.keys().chain(&known.waits_for);
+            let keys = keys.filter(|key| Scope::of(key).is_some()).cloned().collect();
+            FreedLocks { session: *session, turn: u64::MAX, keys }
+        });
+        scoped.collect::<Vec<_>>().iter().for_each(|freed| self.give_back(freed, wakes));
     }
 
     fn end(&mut self, session: u64, wakes: &mut Wakes) {
@@ -232,6 +300,7 @@ impl LockKeeper {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::LockName;
     use rows::Timestamp;
 
     const ROWS: [Bytes; 3] =
@@ -242,17 +311,21 @@ mod tests {
             member: NodeId(session / 10),
             session,
             turn,
-            is_exclusive: true,
+            delegates: true,
             patience,
             enough: 1,
             seen: Timestamp(0),
             waits: Vec::new(),
-            keys: keys.to_vec(),
+            locks: in_mode(keys, LockMode::Exclusive),
         }
     }
 
+    fn in_mode(keys: &[Bytes], mode: LockMode) -> Vec<WantedLock> {
+        keys.iter().map(|key| WantedLock { key: key.clone(), mode }).collect()
+    }
+
     fn taken(keeper: &mut LockKeeper, ask: &LockAsk) -> (Vec<usize>, GivenEnd) {
-        let locked = keeper.ask(ask, 0, 1).expect("it has not stopped");
+        let locked = keeper.ask(ask, (0, 1), &mut Wakes::new()).expect("it has not stopped");
         (locked.taken, locked.end)
     }
 
@@ -269,7 +342,9 @@ mod tests {
             let got = taken(&mut keeper, &ask(session, 1, Patience::Skips, &ROWS));
             assert_eq!(got, (vec![place], GivenEnd::Whole));
         }
-        let got = keeper.ask(&ask(40, 1, Patience::Skips, &ROWS), 0, 1).expect("it asks");
+        let got = keeper
+            .ask(&ask(40, 1, Patience::Skips, &ROWS), (0, 1), &mut Wakes::new())
+            .expect("it asks");
         assert_eq!((got.taken, got.examined), (Vec::new(), 3));
         assert_eq!(free(&mut keeper, 20, 2, &ROWS), Wakes::new(), "none waits");
         let got = taken(&mut keeper, &ask(40, 2, Patience::Skips, &ROWS));
@@ -301,7 +376,10 @@ mod tests {
         let others = ask(20, 1, Patience::Refuses, &ROWS);
         assert_eq!(taken(&mut keeper, &others).1, GivenEnd::Held(0));
         free(&mut keeper, 10, 4, &ROWS);
-        assert_eq!(keeper.ask(&ask(10, 3, Patience::Waits, &ROWS), 0, 1), None);
+        assert_eq!(
+            keeper.ask(&ask(10, 3, Patience::Waits, &ROWS), (0, 1), &mut Wakes::new()),
+            None
+        );
         assert_eq!(taken(&mut keeper, &others).0, [0, 1, 2]);
     }
 
@@ -329,9 +407,44 @@ mod tests {
         keeper.on_report(NodeId(1), round, &report, &mut wakes);
         assert_eq!(wakes, [(NodeId(2), vec![20])].into());
         let others = ask(20, 2, Patience::Skips, &ROWS);
-        assert_eq!(keeper.ask(&others, 0, 3).expect("it asks").taken, [1]);
+        assert_eq!(keeper.ask(&others, (0, 3), &mut Wakes::new()).expect("it asks").taken, [1]);
         keeper.end_member(NodeId(1), &mut wakes);
-        assert_eq!(keeper.ask(&others, 0, 3).expect("it asks").taken, [0, 1, 2]);
+        assert_eq!(
+            keeper.ask(&others, (0, 3), &mut Wakes::new()).expect("it asks").taken,
+            [0, 1, 2]
+        );
+    }
+
+    #[test]
+    fn a_session_that_deletes_waits_for_a_row_or_its_keys_without_the_other() {
+        let (row, keys) = (&ROWS[..1], &[LockName::KeysOf(&ROWS[0]).key()][..]);
+        let wants = |session, keys, mode| LockAsk {
+            locks: in_mode(keys, mode),
+            ..ask(session, 1, Patience::Waits, keys)
+        };
+        let (refers, updates) =
+            (wants(10, keys, LockMode::Shared), wants(10, row, LockMode::Exclusive));
+        for (first, second) in [(&refers, &updates), (&updates, &refers)] {
+            let (mut keeper, deletes) = (LockKeeper::default(), wants(20, row, LockMode::WithKeys));
+            taken(&mut keeper, first);
+            assert_eq!(taken(&mut keeper, &deletes), (Vec::new(), GivenEnd::Held(0)));
+            assert_eq!(taken(&mut keeper, second), (vec![0], GivenEnd::Whole));
+            assert_eq!(
+                free(&mut keeper, 10, 2, &[row, keys].concat()),
+                [(NodeId(2), vec![20])].into()
+            );
+            assert_eq!(taken(&mut keeper, &deletes), (vec![0], GivenEnd::Whole));
+            assert_eq!(taken(&mut keeper, &wants(30, keys, LockMode::Shared)).1, GivenEnd::Held(0));
+        }
+    }
+
+    #[test]
+    fn a_member_that_is_down_keeps_only_its_advisory_locks() {
+        let mut keeper = LockKeeper::default();
+        let keys = [LockName::Advisory(b"a").key(), LockName::Writers(20).key()];
+        taken(&mut keeper, &ask(10, 1, Patience::Waits, &keys));
+        keeper.end_scoped(NodeId(1), &mut Wakes::new());
+        assert_eq!(taken(&mut keeper, &ask(20, 1, Patience::Skips, &keys)).0, [1]);
     }
 
     #[test]

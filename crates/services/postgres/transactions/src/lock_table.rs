@@ -1,5 +1,5 @@
 //! Lock table: who may write a row next. Each node has one for its own writers, and the leader of
-//! the first group one for the locks that clients of all nodes ask for (`lock_keeper`).
+//! the first group one for the locks that it has not delegated (`lock_keeper`).
 //!
 //! Locks are hints in memory. Losing them costs a retry and never correctness, because the commit
 //! checks what a transaction has read.
@@ -16,6 +16,15 @@ pub enum Attempt {
     Held,
     /// Its holders wait for the one who asks.
     Deadlock,
+}
+
+/// A lock that a session holds or waits for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SessionLock {
+    pub session: u64,
+    pub key: Bytes,
+    pub is_exclusive: bool,
+    pub is_granted: bool,
 }
 
 /// What an owner waits for.
@@ -67,18 +76,14 @@ impl LockTable {
     /// `waits` says that the owner will ask again if the lock is held.
     pub fn lock(&mut self, owner: u64, key: &Bytes, exclusive: bool, waits: bool) -> Attempt {
         let was_next = self.stop_waiting(owner).is_some_and(|wanted| wanted == *key);
-        let could = self.is_compatible(owner, key, exclusive);
-        // Whoever is next may itself wait for this one, and then waits a little longer.
-        if could && (!self.comes_later(owner, key) || self.waits_for(key, owner)) {
-            let lock = self.locks.entry(key.clone()).or_default();
-            lock.owners.insert(owner);
-            lock.exclusive |= exclusive;
+        if self.can_take(owner, key, exclusive) {
+            self.insert(owner, key, exclusive);
             return Attempt::Taken;
         }
         if !waits {
             return Attempt::Held;
         }
-        if !could && self.waits_for(key, owner) {
+        if self.waits_for(key, owner) {
             return Attempt::Deadlock;
         }
         self.waiting.insert(owner, Wanted { key: key.clone(), exclusive });
@@ -89,6 +94,27 @@ impl LockTable {
             }
         }
         Attempt::Held
+    }
+
+    /// Whether the owner would get the lock now.
+    pub(crate) fn can_take(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
+        // Whoever is next may itself wait for this one, and then waits a little longer.
+        self.is_compatible(owner, key, exclusive)
+            && (!self.comes_later(owner, key) || self.waits_for(key, owner))
+    }
+
+    /// Notes a lock that the owner has, whoever else has it too.
+    pub(crate) fn insert(&mut self, owner: u64, key: &Bytes, exclusive: bool) {
+        let lock = self.locks.entry(key.clone()).or_default();
+        lock.owners.insert(owner);
+        lock.exclusive |= exclusive;
+    }
+
+    /// Whether the owner has the lock, at least as strongly.
+    pub fn has(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
+        let is_enough =
+            |lock: &Lock| lock.owners.contains(&owner) && (lock.exclusive || !exclusive);
+        self.locks.get(key).is_some_and(is_enough)
     }
 
     /// Returns the lock that the owner would have got next.
@@ -163,20 +189,37 @@ impl LockTable {
         }
     }
 
-    /// Each holder of a lock whose key begins with `prefix`, and whether it holds the lock alone.
-    pub fn holders<'a>(
-        &'a self,
-        prefix: &'a Bytes,
-    ) -> impl Iterator<Item = (&'a Bytes, u64, bool)> {
-        let locks =
-            self.locks.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(prefix));
-        locks.flat_map(|(key, lock)| {
-            lock.owners.iter().map(move |owner| (key, *owner, lock.exclusive))
-        })
+    /// Who holds the locks with such names.
+    pub fn holders(&self, is_meant: impl Fn(&Bytes) -> bool) -> Vec<SessionLock> {
+        let locks = self.locks.iter().filter(|(key, _)| is_meant(key));
+        let holders = locks.flat_map(|(key, lock)| {
+            let is_exclusive = lock.exclusive;
+            lock.owners.iter().map(move |&session| SessionLock {
+                session,
+                key: key.clone(),
+                is_exclusive,
+                is_granted: true,
+            })
+        });
+        holders.collect()
     }
 
-    pub fn is_waiting(&self, owner: u64) -> bool {
-        self.waiting.contains_key(&owner)
+    /// Who waits for which lock.
+    #[must_use]
+    pub fn waiters(&self) -> Vec<SessionLock> {
+        let waiter = |(&session, Wanted { key, exclusive }): (&u64, &Wanted)| SessionLock {
+            session,
+            key: key.clone(),
+            is_exclusive: *exclusive,
+            is_granted: false,
+        };
+        self.waiting.iter().map(waiter).collect()
+    }
+
+    /// The lock that the owner waits for.
+    #[must_use]
+    pub fn wanted_by(&self, owner: u64) -> Option<&Bytes> {
+        self.waiting.get(&owner).map(|wanted| &wanted.key)
     }
 }
 
@@ -192,10 +235,10 @@ mod tests {
         let mut table = LockTable::default();
         assert_eq!(table.lock(1, &ROW, true, true), Attempt::Taken);
         assert_eq!(table.lock(2, &ROW, true, true), Attempt::Held);
-        assert!(table.is_waiting(2) && table.is_closed_to(2, &ROW));
+        assert!(table.wanted_by(2) == Some(&ROW) && table.is_closed_to(2, &ROW));
         table.unlock(1, &[ROW]);
         assert_eq!(table.lock(2, &ROW, true, true), Attempt::Taken);
-        assert!(!table.is_waiting(2));
+        assert_eq!(table.wanted_by(2), None);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The closing: once all faults have ended, each kind of migration must end, while a writer works
-//! at every member. Then every member is audited.
+//! at every member. Then the locks of a table are handed over, and every member is audited.
 
 use super::connection::Member;
+use super::handover::Handover;
 use super::ledger::SharedLedger;
 use super::migrations::Migration;
 use super::sql_client::{Visitor, Work};
@@ -26,6 +27,7 @@ const PAUSE: u64 = 100 * MILLISECOND;
 struct Closing {
     deadline: Instant,
     progress: Arc<Mutex<Progress>>,
+    handover: Handover,
 }
 
 #[derive(Default)]
@@ -65,6 +67,7 @@ pub(super) fn is_done(world: &mut World) -> bool {
 pub(super) fn call_off(world: &mut World) {
     if let Some(closing) = world.workloads.of::<Option<Closing>>().take() {
         closing.progress().migrations.clear();
+        closing.handover.call_off();
     }
 }
 
@@ -73,7 +76,11 @@ fn begin(world: &mut World) {
     let migrations = Migration::ALL.into_iter().rev().collect();
     let progress = Progress { migrations, audits: slots.len(), ..Progress::default() };
     let deadline = world.heap.now().after(PATIENCE);
-    let closing = Closing { deadline, progress: Arc::new(Mutex::new(progress)) };
+    let closing = Closing {
+        deadline,
+        progress: Arc::new(Mutex::new(progress)),
+        handover: Handover::default(),
+    };
     world.plan.settle = deadline.0 + CONVERGENCE;
     let visitor = |world: &mut World, slot, client| Visitor {
         member: Member::at(world, slot),
@@ -108,6 +115,12 @@ impl Closing {
             }
             rest(&mut visitor).await;
         }
+        while self.handover.is_awaited() {
+            if let Err(why) = visitor.run(Work::Contend(self.handover.clone())).await {
+                self.progress().last_failure = why;
+                rest(&mut visitor).await;
+            }
+        }
     }
 
     async fn write_and_audit(self, mut visitor: Visitor) {
@@ -115,6 +128,12 @@ impl Closing {
             // The ledger has judged the failure.
             drop(visitor.run(Work::Write).await);
             rest(&mut visitor).await;
+        }
+        while self.handover.is_awaited() {
+            rest(&mut visitor).await;
+        }
+        if self.handover.has_begun() {
+            drop(visitor.run(Work::Contend(self.handover.clone())).await);
         }
         while let Err(why) = visitor.run(Work::Audit).await {
             self.progress().last_failure = why;

@@ -141,10 +141,6 @@ impl Member {
 }
 
 impl SessionList for Sessions {
-    fn number(&self, process_id: i32) -> Option<u64> {
-        lock(&self.0).get(usize::try_from(process_id).ok()?).map(|(number, _)| *number)
-    }
-
     fn end(&self, number: u64) {
         for (_, interrupter) in lock(&self.0).iter().filter(|(known, _)| *known == number) {
             interrupter.interrupt(Interrupt::Terminated);

@@ -2,6 +2,7 @@
 
 use super::audits::audit;
 use super::connection::{Connection, Member};
+use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
 use super::writes::write;
@@ -41,9 +42,10 @@ pub(super) enum Role {
 }
 
 /// One transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(super) enum Work {
     Write,
+    Contend(Handover),
     Migrate(Migration),
     Audit,
     Move,
@@ -158,6 +160,7 @@ impl Visitor {
         create_tables(connection, ledger).await?;
         match work {
             Work::Write => write(connection, ledger, rng).await,
+            Work::Contend(handover) => handover.write(connection, ledger, rng).await,
             Work::Migrate(migration) => migration.run(connection, ledger, rng).await,
             Work::Audit => audit(connection, ledger).await,
             Work::Move => move_rows(connection, ledger, rng).await,

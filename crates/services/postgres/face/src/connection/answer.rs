@@ -211,6 +211,10 @@ impl Client for Connection {
         }
     }
 
+    fn cluster_activity(&self) -> impl Future<Output = sql::ClusterActivity> + Send {
+        crate::session_calls::collect(&self.node, &self.shared)
+    }
+
     fn show_waiting(&self, waits: bool) {
         self.registration.show(|shown| shown.iter_mut().for_each(|shown| shown.waits = waits));
     }

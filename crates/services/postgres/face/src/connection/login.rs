@@ -100,7 +100,8 @@ impl Connection {
         self.user.clone_from(&user);
         self.show_login(&user, session);
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
-        let outside = OutsideTables { node, caller, shared, user, session: number, inbox };
+        let runtime = tokio::runtime::Handle::current();
+        let outside = OutsideTables { node, caller, shared, user, session: number, inbox, runtime };
         session.set_outside(Arc::new(outside));
         self.registration.attach(session.interrupter());
     }

@@ -16,6 +16,7 @@ impl Connection {
         let now = now_micros();
         let activity = Activity {
             process_id: self.registration.process_id,
+            number: self.registration.number,
             user: user.to_owned(),
             database: self.database.clone(),
             application: String::new(),

@@ -3,13 +3,16 @@
 
 use crate::connection::now_micros;
 use crate::front_end::Shared;
+use crate::session_calls;
 use crate::table_metrics::{dead_letters, state_of};
-use node::data_page::{first_rows, unavailable};
+use node::data_page::{first_rows, read_apart, unavailable};
 use node::{NodeHandle, ReportError};
 use serde_json::{Value, json};
-use sql::{Activity, StatementCost};
-use std::collections::BTreeMap;
+use sql::{Activity, ClusterActivity, StatementCost};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
+use transactions::is_advisory;
 
 /// The most expensive statements, and the sessions that have been busy longest.
 const STATEMENTS_MAX: usize = 100;
@@ -24,7 +27,19 @@ const LATE_DELIVERY: Duration = Duration::from_secs(4);
 const ADMINISTRATOR: [&str; 2] = ["database:*", "write database:*"];
 
 /// Answers `sql`.
-pub(super) fn of_member(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportError> {
+pub(super) async fn report(node: NodeHandle, shared: Arc<Shared>) -> Result<Value, ReportError> {
+    let waits = match shared.locks.show(&shared.tables, |_| false).is_empty() {
+        true => ClusterActivity::default(),
+        false => session_calls::collect(&node, &shared).await,
+    };
+    read_apart(move || of_member(&node, &shared, &waits)).await
+}
+
+fn of_member(
+    node: &NodeHandle,
+    shared: &Shared,
+    waits: &ClusterActivity,
+) -> Result<Value, ReportError> {
     let costs = shared.costs.all();
     let (top, _) = first_rows(costs.iter().take(STATEMENTS_MAX).map(statement), LIST_BYTES);
     let statements = json!({
@@ -45,9 +60,13 @@ pub(super) fn of_member(node: &NodeHandle, shared: &Shared) -> Result<Value, Rep
         json!({ "state": state, "count": count, "owner": user, "needs": ADMINISTRATOR })
     });
     let (counts, _) = first_rows(counts, LIST_BYTES);
-    busy.retain(|session| state_of(session) != "idle");
-    busy.sort_by_key(busy_since);
-    let sessions = busy.iter().take(SESSIONS_MAX).map(|one| session(one, now));
+    // An advisory lock outlasts the transaction.
+    let advisory = shared.locks.show(&shared.tables, |key| is_advisory(key));
+    let locking: BTreeSet<u64> = advisory.iter().map(|lock| lock.session).collect();
+    busy.retain(|session| state_of(session) != "idle" || locking.contains(&session.number));
+    busy.sort_by_key(|session| (state_of(session) == "idle", busy_since(session)));
+    let shown = |one: &Activity| session(one, &waits.blockers(one.number), now);
+    let sessions = busy.iter().take(SESSIONS_MAX).map(shown);
     let (sessions, _) = first_rows(sessions, LIST_BYTES);
 
     let addresses = node.cluster().and_then(|core| core.addresses(node.member_id()));
@@ -106,7 +125,7 @@ fn busy_since(session: &Activity) -> i64 {
     session.transaction_since.unwrap_or(session.changed_at)
 }
 
-fn session(session: &Activity, now: i64) -> Value {
+fn session(session: &Activity, blockers: &[i32], now: i64) -> Value {
     let age_ms = |since: i64| (now - since).max(0) / 1000;
     json!({
         "pid": session.process_id,
@@ -115,7 +134,8 @@ fn session(session: &Activity, now: i64) -> Value {
         "application": shortened(&session.application),
         "state": state_of(session),
         "state_ms": age_ms(session.changed_at),
-        "transaction_ms": age_ms(busy_since(session)),
+        "transaction_ms": if state_of(session) == "idle" { 0 } else { age_ms(busy_since(session)) },
+        "blocked_by": blockers,
         "text": shortened(&session.text),
         "owner": session.user,
         "needs": ADMINISTRATOR,

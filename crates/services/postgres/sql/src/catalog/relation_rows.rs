@@ -10,6 +10,7 @@ mod constraints;
 mod dead_letters;
 mod dependencies;
 mod functions;
+mod locks;
 mod partitions;
 mod relations;
 pub(crate) mod search;
@@ -180,6 +181,8 @@ pub(crate) fn rows(
                 ]);
             }
         }
+        "pg_stat_activity" => activity::sessions(context, &mut table)?,
+        "pg_locks" => locks::rows(context, &catalog, &mut table)?,
         "pg_timezone_names" => server::time_zones(context, &mut table),
         "pg_timezone_abbrevs" => server::abbreviations(context, &mut table),
         "pg_available_extension_versions" => server::extension_versions(context, &mut table),

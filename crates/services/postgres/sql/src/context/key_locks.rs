@@ -2,12 +2,12 @@
 //!
 //! FOR UPDATE, DELETE and a change of a unique column take it exclusively. FOR KEY SHARE and the
 //! check of a foreign key share it. So changes of other columns and new references pass each other.
-//! Only the session's node knows these locks: for other nodes, see `execute::locked_rows`.
 
 use bytes::Bytes;
+use transactions::{LockMode, LockName};
 
-use super::{Context, Isolation};
-use crate::catalog::{Relation, SEQUENCE_STORAGE};
+use super::{Claim, Context, Isolation};
+use crate::catalog::Relation;
 use crate::locks::Strength;
 use crate::outcome::Result;
 use crate::step::Need;
@@ -26,10 +26,13 @@ impl Context {
         if temporary::is_key(row) || !self.locks_single_rows() {
             return Ok(true);
         }
-        // The name of the witness has the session learn when that was written.
-        let key = witness_key(table, row).unwrap_or_else(|| second_lock(row));
+        let key = LockName::KeysOf(row).key();
         let was_held = self.transaction.held.contains_key(&key);
-        if was_held && strength == Strength::Shared {
+        let is_assumed = match strength {
+            Strength::Shared => was_held || (waits && self.assume(&key, LockMode::Shared)?),
+            Strength::Exclusive => waits && self.assume(row, LockMode::WithKeys)?,
+        };
+        if is_assumed {
             return Ok(true);
         }
         if !self.lock_here(&key, strength, false)? {
@@ -41,16 +44,16 @@ impl Context {
             self.lock_here(&key, strength, true)?;
             return Err(self.wait_for(&key));
         }
+        if strength == Strength::Exclusive && self.claim_of(row) == Claim::Ours {
+            self.hold(row);
+        }
         let renews = !was_held && self.transaction.isolation == Isolation::ReadCommitted;
-        if renews && self.is_overtaken(&key)? {
+        if let Some(witness) = witness_key(table, row).filter(|_| renews)
+            && self.is_overtaken(&witness)?
+        {
             self.renew_view();
             return Err(Need::View.into());
         }
         Ok(true)
     }
-}
-
-/// A name for a lock that belongs to this row. No row has it.
-pub(crate) fn second_lock(row: &[u8]) -> Bytes {
-    [&SEQUENCE_STORAGE.to_be_bytes()[..], row, b"k"].concat().into()
 }

@@ -54,11 +54,13 @@ impl Context {
             }
         };
         match &mut self.statement.postponed_claims.advisory.request {
-            Some(all) if (all.strength, all.patience) == (needed.strength, needed.patience) => {
-                all.keys.push(key.clone());
+            Some(all)
+                if (all.locks[0].mode, all.patience) == (strength.into(), needed.patience) =>
+            {
+                all.locks.extend(needed.locks);
             }
             // One request has locks of one kind, and the earlier ones come first.
-            Some(_) => self.claim_assumed()?,
+            Some(_) => self.claim_assumed_advisory()?,
             none => *none = Some(LockRequest { enough: usize::MAX, ..*needed }),
         }
         Ok(Grant::Assumed)
@@ -81,12 +83,19 @@ impl Context {
 
     /// Undoes the run if it has assumed locks, and asks for them.
     pub(crate) fn claim_assumed(&mut self) -> Result<()> {
+        self.claim_assumed_advisory()?;
+        self.claim_assumed_rows()
+    }
+
+    /// They come before the rows that they guard.
+    fn claim_assumed_advisory(&mut self) -> Result<()> {
         let locks = &mut self.statement.postponed_claims.advisory;
         let Some(mut request) = locks.request.take() else { return Ok(()) };
         locks.of_session.clear();
         let mut keys = BTreeSet::new();
-        request.keys.retain(|key| keys.insert(key.clone()));
+        request.locks.retain(|lock| keys.insert(lock.key.clone()));
         locks.asked.append(&mut keys);
+        self.forget_assumed_rows();
         self.free_unclaimed();
         self.renew_view();
         Err(self.ask_leader(request))
@@ -100,6 +109,6 @@ impl Context {
             // The host has to serve these, and the next run assumes the locks again.
             self.forget_assumed();
         }
-        self.claim_assumed()
+        self.claim_assumed_advisory()
     }
 }

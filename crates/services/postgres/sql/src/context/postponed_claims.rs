@@ -4,19 +4,18 @@
 //! would run n times. After a few restarts the statement goes on with the locks of its node alone.
 //!
 //! Invariant: such a run has no effect unless the leader's locks turn out to be unneeded. The next
-//! run finds them taken.
+//! run finds them taken. From feature level 6, `assumed_locks` does this for rows.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use sql_types::error::state;
-use transactions::{Patience, is_advisory};
+use transactions::{LockMode, Patience, is_advisory};
 
 use super::postponed_advisory_locks::PostponedAdvisoryLocks;
-use super::{Claim, Context};
+use super::{Claim, Context, is_interruption};
 use crate::limits::ROW_LOCK_RESTARTS;
-use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
+use crate::temporary::is_key;
 
 /// Of one statement.
 #[derive(Default)]
@@ -24,7 +23,7 @@ pub(super) struct PostponedClaims {
     /// How often it has begun anew to ask for rows or advisory locks.
     pub(super) restarts: u32,
     /// In the order in which the run came to them.
-    wanted: Vec<(Bytes, Strength)>,
+    wanted: Vec<(Bytes, LockMode)>,
     pub(super) advisory: PostponedAdvisoryLocks,
 }
 
@@ -33,16 +32,27 @@ impl Context {
     pub(crate) fn claim_rows(
         &mut self,
         keys: &[Bytes],
-        strength: Strength,
+        mode: LockMode,
         patience: Patience,
         enough: usize,
     ) -> Result<()> {
-        if patience == Patience::Waits && self.postpones() {
+        if self.locks.are_delegated() {
+            if let Some(refusal) =
+                self.write_refusal().filter(|_| !keys.iter().all(|key| is_key(key)))
+            {
+                return Err(refusal.clone().into());
+            }
+            let may_assume = self.postpones() && self.statement.assumed.are_allowed;
+            if patience == Patience::Waits && (may_assume || self.has_assumed_rows()) {
+                // Each row is assumed when it is locked.
+                return Ok(());
+            }
+        } else if patience == Patience::Waits && self.postpones() {
             let claims = &mut self.statement.postponed_claims;
-            claims.wanted.extend(keys.iter().map(|key| (key.clone(), strength)));
+            claims.wanted.extend(keys.iter().map(|key| (key.clone(), mode)));
             return Ok(());
         }
-        let claimed = self.claim_all(keys, strength, patience, enough);
+        let claimed = self.claim_all(keys, mode, patience, enough);
         self.statement.postponed_claims.restarts += u32::from(claimed.is_err());
         claimed
     }
@@ -57,23 +67,25 @@ impl Context {
         let wanted = std::mem::take(&mut self.statement.postponed_claims.wanted);
         // Other errors may come from a lock that the run lacks. These would be lost in a new run.
         if let Err(Fail::Error(error)) = &result
-            && [state::QUERY_CANCELED, state::ADMIN_SHUTDOWN].contains(&error.code)
+            && is_interruption(error)
         {
             self.forget_assumed();
+            self.forget_assumed_rows();
             if !wanted.is_empty() {
                 self.free_unclaimed();
             }
             return result;
         }
         self.end_assuming(&result)?;
+        self.end_assumed_rows(&result)?;
         if wanted.is_empty() || matches!(result, Err(Fail::Pause(_))) {
             return result;
         }
-        for strength in [Strength::Exclusive, Strength::Shared] {
+        for mode in [LockMode::Exclusive, LockMode::Shared] {
             let mut seen = BTreeSet::new();
-            let keys = wanted.iter().filter(|(key, own)| *own == strength && seen.insert(key));
+            let keys = wanted.iter().filter(|(key, own)| *own == mode && seen.insert(key));
             let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();
-            if let Err(fail) = self.claim_all(&keys, strength, Patience::Waits, usize::MAX) {
+            if let Err(fail) = self.claim_all(&keys, mode, Patience::Waits, usize::MAX) {
                 self.free_unclaimed();
                 return Err(fail);
             }

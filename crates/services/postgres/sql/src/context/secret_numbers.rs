@@ -1,8 +1,8 @@
 //! Secure random numbers for UUIDs and salts: SHA-256 of the session's secret key and a counter.
 //! `setseed` does not affect them.
 //!
-//! Invariant: a counter is used again only by a query that begins again. For that, each query has
-//! a sequence of its own. Not here: `random()`.
+//! Invariant: a counter is used again only by a query or statement that begins again. For that,
+//! each query has a sequence of its own. Not here: `random()`.
 
 use sha2::{Digest, Sha256};
 
@@ -22,18 +22,38 @@ impl SecretPlace {
 pub(crate) struct SecretNumbers {
     key: [u8; 16],
     last_sequence: u64,
+    /// Queries up to this one may outlast a statement that is undone.
+    last_kept: u64,
     /// That of the query that runs now.
     pub(crate) place: SecretPlace,
 }
 
+pub(super) struct SecretMark {
+    last_sequence: u64,
+    place: SecretPlace,
+}
+
 impl SecretNumbers {
     pub(super) fn new(key: [u8; 16]) -> Self {
-        Self { key, last_sequence: 0, place: SecretPlace::default() }
+        Self { key, last_sequence: 0, last_kept: 0, place: SecretPlace::default() }
     }
 
     pub(crate) fn new_sequence(&mut self) -> SecretPlace {
         self.last_sequence += 1;
         SecretPlace { sequence: self.last_sequence, drawn: 0 }
+    }
+
+    pub(super) fn mark(&self) -> SecretMark {
+        SecretMark { last_sequence: self.last_sequence, place: self.place }
+    }
+
+    pub(super) fn go_back_to(&mut self, mark: &SecretMark) {
+        (self.last_sequence, self.place) = (mark.last_sequence.max(self.last_kept), mark.place);
+    }
+
+    /// The last query stays open, even if the statement that has opened it is undone.
+    pub(crate) fn keep_sequences(&mut self) {
+        self.last_kept = self.last_sequence;
     }
 
     pub(crate) fn draw(&mut self) -> [u8; 16] {

@@ -109,6 +109,10 @@ impl Context {
         if temporary::is_key(key) {
             return Ok(true);
         }
+        // The lock is taken for real, so the rows before it have to be.
+        if !self.postpones() {
+            self.claim_assumed_rows()?;
+        }
         let grant = is_advisory(key).then(|| self.claim_advisory(key, strength, waits));
         let is_new = match grant.transpose()? {
             Some(Grant::Assumed) => {
@@ -141,23 +145,6 @@ impl Context {
         }
     }
 
-    /// The advisory locks that a session of this node holds in a database, by their one or two
-    /// numbers.
-    pub(crate) fn advisory_locks_of(
-        &self,
-        process_id: i32,
-        database: &str,
-    ) -> Vec<(Vec<i64>, Strength)> {
-        // A key has the database, and then each number behind a zero.
-        let prefix = Bytes::from([&[0; 4], database.as_bytes(), &[0]].concat());
-        let numbers = |key: Bytes| {
-            let parts = key[prefix.len() - 1..].chunks(9);
-            parts.filter_map(|part| Some(i64::from_be_bytes(part[1..].try_into().ok()?))).collect()
-        };
-        let held = self.locks.held_by(process_id, &prefix).into_iter();
-        held.map(|(key, strength)| (numbers(key), strength)).collect()
-    }
-
     /// Returns whether the session had it.
     pub(crate) fn unlock_advisory(&mut self, key: &Bytes) -> bool {
         let held = &mut self.session_locks.held;
@@ -167,7 +154,7 @@ impl Context {
             return place.map(|place| assumed.remove(place)).is_some();
         };
         held.remove(place);
-        match self.postpones() {
+        match self.postpones() || self.has_assumed_rows() {
             true => self.session_locks.kept.push(key.clone()),
             false => self.free_unused(vec![key.clone()]),
         }
@@ -176,7 +163,7 @@ impl Context {
 
     /// As a statement does it, whose run may still be undone.
     pub(crate) fn unlock_all_advisory(&mut self) {
-        if !self.postpones() {
+        if !self.postpones() && !self.has_assumed_rows() {
             return self.free_session_locks();
         }
         self.assumed_session_locks().clear();

@@ -1,4 +1,4 @@
-//! Shared locks: those that a client asks for, and that all nodes know.
+//! Shared locks: those that the leader gives, and that all nodes know.
 //!
 //! The host asks a leader for them. Meanwhile the statement unwinds, and finds the answer here when
 //! it runs again. So it asks for many rows at once.
@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use rows::Timestamp;
 use sql_types::error::{Error, state};
-use transactions::{Check, Patience, is_advisory};
+use transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 
 use super::Context;
-use super::table_locks::is_table_lock;
-use crate::locks::{Guard, LockAnswer, LockRequest, Strength};
+use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
+use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
 use crate::temporary::is_key;
@@ -25,6 +25,8 @@ pub(super) struct SharedLocks {
     unused: BTreeSet<Bytes>,
     /// What the running statement has asked for.
     asked: Option<LockRequest>,
+    /// Whether that run can be undone as a whole.
+    may_renew: bool,
     /// Locks that it got, and rows that it has to do without.
     got: BTreeSet<Bytes>,
     refused: BTreeSet<Bytes>,
@@ -73,7 +75,7 @@ impl SharedLocks {
         self.refused.clear();
         self.unasked.clear();
         self.passed = 0;
-        self.is_unknown = false;
+        (self.is_unknown, self.failure) = (false, None);
         self.statement += 1;
         self.can_unwind = true;
     }
@@ -83,9 +85,11 @@ impl SharedLocks {
         self.unused.remove(key);
     }
 
-    fn is_known(&self, key: &Bytes, strength: Strength) -> bool {
-        let is_enough = |taken: &Taken| taken.is_exclusive || strength == Strength::Shared;
-        self.refused.contains(key) || self.taken.get(key).is_some_and(is_enough)
+    fn has(&self, key: &Bytes, mode: LockMode) -> bool {
+        let is_enough = |taken: &Taken| taken.is_exclusive || !mode.is_exclusive();
+        self.taken.get(key).is_some_and(is_enough)
+            && (mode != LockMode::WithKeys
+                || self.has(&LockName::KeysOf(key).key(), LockMode::Exclusive))
     }
 }
 
@@ -95,18 +99,27 @@ impl Context {
     pub(crate) fn claim_all(
         &mut self,
         keys: &[Bytes],
-        strength: Strength,
+        mode: LockMode,
         patience: Patience,
         enough: usize,
     ) -> Result<()> {
-        if let Some(failure) = self.shared_locks.failure.take() {
-            return Err(failure.into());
-        }
+        self.raise_lock_failure()?;
         let locks = &mut self.shared_locks;
         if locks.is_unknown || !self.locks.are_shared() {
             return Ok(());
         }
-        let is_unknown = |key: &&Bytes| !is_key(key) && !locks.is_known(key, strength);
+        let are_delegated = self.locks.are_delegated();
+        let is_given_here = |key: &Bytes| {
+            are_delegated
+                && Scope::of(key).is_some()
+                && !self.locks.needs_leader(self.owner, key, mode)
+        };
+        let is_unknown = |key: &&Bytes| {
+            !is_key(key)
+                && !locks.refused.contains(*key)
+                && !locks.has(key, mode)
+                && !is_given_here(key)
+        };
         let unknown = keys.iter().filter(is_unknown);
         let unknown: Vec<Bytes> = unknown.cloned().collect();
         // Locks of earlier statements count as far as no other key could come before them.
@@ -124,29 +137,54 @@ impl Context {
             locks.refused.extend(unknown);
             return Ok(());
         }
-        if self.transaction.held.len() > crate::limits::LOCKED_ROWS && !is_table_lock(&unknown[0]) {
+        if self.transaction.held.len() > LOCKED_ROWS && !is_of_table(&unknown[0]) {
             return Ok(());
         }
         if let Some(refusal) = self.write_refusal().filter(|_| !is_advisory(&unknown[0])) {
             return Err(refusal.clone().into());
         }
-        // An advisory lock needs no row.
-        let seen = self.transaction.rows.as_ref().map(|transaction| transaction.timestamp());
         // More each time, or many such rows would take a request each.
         let enough = enough.saturating_sub(has).saturating_add(self.shared_locks.passed);
-        let request = LockRequest {
-            strength,
-            patience,
-            enough,
-            seen: seen.unwrap_or_default(),
-            keys: unknown,
-        };
-        Err(self.ask_leader(request))
+        let locks = unknown.into_iter().map(|key| WantedLock { key, mode }).collect();
+        Err(self.ask_leader(LockRequest { enough, ..self.request(locks, patience) }))
+    }
+
+    /// Whether the statement has to ask the leader before it takes this lock at its node.
+    pub(super) fn lacks_claim(&self, key: &Bytes, mode: LockMode) -> bool {
+        self.locks.needs_leader(self.owner, key, mode) && !self.may_lock_here(key, mode)
+    }
+
+    /// For a lock that is not delegated: whether the leader has given it, or is not asked.
+    pub(super) fn may_lock_here(&self, key: &Bytes, mode: LockMode) -> bool {
+        self.shared_locks.has(key, mode)
+            || self.shared_locks.is_unknown
+            || (!self.locks_single_rows() && !is_of_table(key))
+    }
+
+    /// For the rest of the statement, the locks of this node and the check at commit have to do.
+    pub(super) fn go_on_without_leader(&mut self) {
+        self.shared_locks.is_unknown = true;
+    }
+
+    /// Fails if the last request has.
+    pub(super) fn raise_lock_failure(&mut self) -> Result<()> {
+        self.shared_locks.failure.take().map_or(Ok(()), |failure| Err(failure.into()))
+    }
+
+    /// When the rows were read. An advisory lock needs no row.
+    pub(super) fn seen(&self) -> Timestamp {
+        self.transaction.rows.as_ref().map(|rows| rows.timestamp()).unwrap_or_default()
+    }
+
+    /// For all of these locks.
+    pub(super) fn request(&self, locks: Vec<WantedLock>, patience: Patience) -> LockRequest {
+        LockRequest { patience, enough: usize::MAX, seen: self.seen(), locks }
     }
 
     /// Has the statement run again with the answer.
     pub(super) fn ask_leader(&mut self, request: LockRequest) -> Fail {
         self.shared_locks.asked = Some(request.clone());
+        self.shared_locks.may_renew = self.statement.assumed.are_allowed;
         self.shared_locks.has_waited = true;
         Need::ClusterLocks(Box::new(request)).into()
     }
@@ -193,15 +231,15 @@ impl Context {
     /// Takes one lock. Returns whether the session has it.
     pub(super) fn claim(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
         let patience = if waits { Patience::Waits } else { Patience::Refuses };
-        self.claim_all(std::slice::from_ref(key), strength, patience, 1)?;
+        self.claim_all(std::slice::from_ref(key), strength.into(), patience, 1)?;
         Ok(self.claimed(key)? != Claim::Others)
     }
 
     pub(crate) fn note_locks(&mut self, answer: LockAnswer) {
         let locks = &mut self.shared_locks;
-        let Some(LockRequest { strength, patience, keys, .. }) = locks.asked.take() else { return };
-        let (taken, examined, held, guard) = match answer {
-            LockAnswer::Given { taken, examined, held, guard } => (taken, examined, held, guard),
+        let Some(request) = locks.asked.take() else { return };
+        let given = match answer {
+            LockAnswer::Given(given) => given,
             LockAnswer::Unknown => return locks.is_unknown = true,
             LockAnswer::Refused(error) => return locks.failure = Some(error),
             LockAnswer::Deadlock => {
@@ -209,24 +247,53 @@ impl Context {
                 return locks.failure = Some(error);
             }
         };
-        if taken.iter().any(|(key, _)| is_advisory(key)) {
-            // What was taken first is lost first.
-            locks.guard.get_or_insert(guard);
+        self.renew_stale_view(&request, &given);
+        let (locks, GivenLocks { taken, examined, held, guard, .. }) =
+            (&mut self.shared_locks, given);
+        // What was taken first is lost first.
+        if locks.guard.is_none() && taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
+            locks.guard = guard;
         }
-        for (key, written) in taken {
-            let is_exclusive = strength == Strength::Exclusive;
-            if locks.taken.insert(key.clone(), Taken { is_exclusive, written }).is_none() {
-                locks.unused.insert(key.clone());
+        for (lock, written) in taken {
+            for key in lock.names() {
+                let is_exclusive = lock.mode.is_exclusive() || locks.has(&key, LockMode::Exclusive);
+                locks.refused.remove(&key);
+                if locks.taken.insert(key.clone(), Taken { is_exclusive, written }).is_none() {
+                    locks.unused.insert(key);
+                }
             }
-            locks.got.insert(key);
+            locks.got.insert(lock.key);
         }
-        match patience {
-            Patience::Waits if held.is_some() => self.renew_view(),
+        match request.patience {
             Patience::Waits => {}
             Patience::Refuses => locks.refused.extend(held),
             Patience::Skips => {
-                let examined = keys.into_iter().take(examined);
+                let examined = request.locks.into_iter().take(examined).map(|lock| lock.key);
                 locks.refused.extend(examined.filter(|key| !locks.got.contains(key)));
+            }
+        }
+    }
+
+    /// Has a newer view taken if the last holder of a lock may have committed after this one.
+    fn renew_stale_view(&mut self, request: &LockRequest, given: &GivenLocks) {
+        if given.has_waited {
+            self.renew_view();
+        }
+        if !self.shared_locks.may_renew || request.patience == Patience::Skips {
+            return;
+        }
+        // The leader sees no change of rows that refer to a row, or that lie in a gap. A statement
+        // that found new rows in each view would never end.
+        let is_young = self.statement.postponed_claims.restarts <= ROW_LOCK_RESTARTS;
+        for (WantedLock { key, mode }, written) in &given.taken {
+            match LockName::of(key) {
+                LockName::Writers(_) | LockName::Referrers(_) => _ = self.renew_unused_view(),
+                LockName::GapBehind(_) if is_young => self.renew_view(),
+                LockName::Row(_) if is_young && *mode == LockMode::WithKeys => self.renew_view(),
+                LockName::Row(_) | LockName::KeysOf(_) if *written > request.seen => {
+                    self.renew_view()
+                }
+                _ => {}
             }
         }
     }
@@ -266,21 +333,34 @@ impl Context {
         }
     }
 
+    /// Whether the leader has given this lock, and no run has come to it since.
+    pub(super) fn is_unused_claim(&self, key: &Bytes) -> bool {
+        self.shared_locks.unused.contains(key)
+    }
+
     /// Frees the rows that the statement has asked for and has not returned.
     pub(super) fn free_unused_claims(&mut self) {
         self.shared_locks.can_unwind = false;
-        let unused = self.shared_locks.unused.iter();
-        let unused =
-            unused.filter(|key| !is_advisory(key) && !self.transaction.held.contains_key(*key));
-        let unused: Vec<Bytes> = unused.cloned().collect();
-        if !unused.is_empty() {
+        let unused = self.unused_claims();
+        // It may not need the lock that it has waited for, and others are behind it in line.
+        if std::mem::take(&mut self.shared_locks.has_waited) || !unused.is_empty() {
             self.unlock(&unused);
         }
+    }
+
+    fn unused_claims(&self) -> Vec<Bytes> {
+        let is_free = |key: &&Bytes| !is_advisory(key) && !self.transaction.held.contains_key(*key);
+        self.shared_locks.unused.iter().filter(is_free).cloned().collect()
     }
 
     /// Has the statement run again once the lock may be free.
     pub(super) fn wait_for(&mut self, key: &Bytes) -> Fail {
         self.shared_locks.has_waited = true;
+        // They come later in the statement's order, and the holder may need them.
+        let unused = self.unused_claims();
+        if !unused.is_empty() && self.locks.are_delegated() {
+            self.unlock(&unused);
+        }
         Need::LocalLock(key.clone()).into()
     }
 
@@ -333,4 +413,8 @@ impl Context {
         let message = "terminating connection: it has lost its advisory locks";
         Err(Error::new(state::ADMIN_SHUTDOWN, message).into())
     }
+}
+
+fn is_of_table(key: &[u8]) -> bool {
+    matches!(LockName::of(key), LockName::Table(_) | LockName::Writers(_) | LockName::Referrers(_))
 }

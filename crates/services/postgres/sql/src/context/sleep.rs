@@ -30,6 +30,7 @@ impl Context {
         }
         let micros = *asked - *slept;
         *slept = *asked;
+        self.statement.activity = None;
         Err(Need::Sleep { micros }.into())
     }
 }

@@ -1,14 +1,18 @@
 //! What a session keeps while one statement runs. After a wait it runs again, as another attempt.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use sql_types::error::Error;
 use transactions::{KeySet, ReadMark, Savepoint};
 
 use super::Run;
+use super::assumed_locks::AssumedLocks;
 use super::postponed_claims::PostponedClaims;
 use super::sleep::Sleep;
 use super::tables_in_use::TablesInUse;
 use super::waiting::Waiting;
+use crate::activity::ClusterActivity;
 use crate::plpgsql::cursors::Cursors;
 use crate::statistics::Gathered;
 use crate::write::{AfterTriggers, DeferredCheck, Queue};
@@ -35,6 +39,9 @@ pub(crate) struct StatementState {
     pub(super) overtaken: Vec<Bytes>,
     pub(super) tables_in_use: TablesInUse,
     pub(super) postponed_claims: PostponedClaims,
+    pub(super) assumed: AssumedLocks,
+    /// What it knows of the sessions of all nodes.
+    pub(super) activity: Option<Arc<ClusterActivity>>,
     pub(super) waiting: Waiting,
     pub(super) sleep: Sleep,
     /// Each attempt begins with these.
@@ -46,6 +53,7 @@ impl StatementState {
         self.start = now;
         self.gathered = Gathered::default();
         self.postponed_claims = PostponedClaims::default();
+        (self.assumed, self.activity) = (AssumedLocks::default(), None);
         self.waiting = Waiting::default();
         self.sleep = Sleep::default();
         self.cursors_before = cursors.clone();

@@ -6,8 +6,9 @@
 //! wait:
 //!
 //! 1. The leader's lock keeps away other holders.
-//! 2. The locks of this node keep away its writers, which share them.
-//! 3. A reservation of the rows keeps away the commits of other nodes.
+//! 2. Two further locks keep away writers, which share them. Below feature level 6, only the
+//!    writers of this node meet them.
+//! 3. A reservation of the rows keeps away the commits of writers that have not met these.
 //!
 //! A sequence that is altered is locked as a table with one row, which `nextval` writes.
 //!
@@ -22,11 +23,11 @@ use bytes::Bytes;
 use mutants::{Bug, planted};
 use rows::{Span, Timestamp};
 use sql_types::error::{Error, state};
-use transactions::{Check, Patience, is_advisory};
+use transactions::{Check, LockMode, LockName, Patience, is_advisory};
 
 pub(crate) use self::changed_rows::ChangedRows;
 use super::{Claim, Context, Isolation};
-use crate::catalog::{Relation, RelationKind, SEQUENCE_STORAGE, descriptor_key, storage_prefix};
+use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
@@ -166,7 +167,7 @@ impl Context {
         let wanted = each_once(wanted);
         let keys: Vec<Bytes> = wanted.iter().map(|lock| leader_lock(lock.table.oid)).collect();
         let patience = if waits { Patience::Waits } else { Patience::Refuses };
-        self.claim_all(&keys, Strength::Exclusive, patience, usize::MAX)?;
+        self.claim_all(&keys, LockMode::Exclusive, patience, usize::MAX)?;
         let mut taken = Vec::new();
         for (lock, key) in wanted.iter().zip(keys) {
             if self.claim_of(&key) == Claim::Others {
@@ -175,21 +176,31 @@ impl Context {
             self.hold(&key);
             taken.push(key);
         }
-        taken.extend(self.take_node_locks(&wanted, waits)?);
+        taken.extend(self.exclude_users(&wanted, waits)?);
         taken.into_iter().for_each(|key| self.hold_to_the_end(key));
         self.reserve_rows(&wanted)?;
         wanted.iter().try_for_each(|lock| self.begin_relying(&lock.table))
     }
 
-    /// Waits for the writers of this node. Returns the keys of the locks.
-    fn take_node_locks(&mut self, wanted: &[TableLock], waits: bool) -> Result<Vec<Bytes>> {
+    /// Waits for the writers of these tables. Returns the keys of the locks.
+    fn exclude_users(&mut self, wanted: &[TableLock], waits: bool) -> Result<Vec<Bytes>> {
         // A session that shares the second lock never asks for the first one.
         let uses = [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
+        if self.locks.are_delegated() {
+            // One request for all that is free, up to the first lock that is not.
+            let keys = wanted.iter().flat_map(|lock| {
+                let uses = uses.into_iter().filter(|(least, _)| lock.mode >= *least);
+                uses.map(|(_, usage)| users_lock(lock.table.oid, usage))
+            });
+            let keys: Vec<Bytes> =
+                keys.take_while(|key| self.claim_of(key) != Claim::Others).collect();
+            self.claim_all(&keys, LockMode::Exclusive, Patience::Refuses, usize::MAX)?;
+        }
         let mut taken = Vec::new();
         for TableLock { table, mode } in wanted {
             let earlier = taken.len();
             for (_, usage) in uses.into_iter().filter(|(least, _)| mode >= least) {
-                let key = self.node_lock(table.oid, usage);
+                let key = users_lock(table.oid, usage);
                 if !self.lock_here(&key, Strength::Exclusive, false)? {
                     if !waits {
                         return Err(not_available(table));
@@ -241,7 +252,8 @@ impl Context {
     fn begin_relying(&mut self, table: &Relation) -> Result<()> {
         let grant = self.transaction.table_locks.granted.get(&table.oid);
         let Some(Grant { rows, since: None, .. }) = grant else { return Ok(()) };
-        let (rows, descriptor) = (rows.clone(), self.node_lock(table.oid, TableUse::Write));
+        let (rows, descriptor) =
+            (rows.clone(), descriptor_key(self.known_catalog.database, table.oid));
         let transaction = self.transaction()?;
         transaction.get(&descriptor, Check::Never)?;
         if let Some(rows) = rows {
@@ -285,24 +297,32 @@ impl Context {
         Ok(())
     }
 
-    /// Waits for a holder at this node, and has the commit refused if one of another node comes
-    /// first.
+    /// Waits for a holder, and has the commit refused if one comes first all the same.
     pub(crate) fn use_table(&mut self, table: u32, usage: TableUse) -> Result<()> {
         self.share_table(table, usage, true)?;
         self.rely_on_descriptor(table)
     }
 
-    /// Keeps holders at this node away until the transaction ends. Returns whether it does.
+    /// Keeps holders away until the transaction ends. Returns whether it does.
     pub(crate) fn share_table(&mut self, table: u32, usage: TableUse, waits: bool) -> Result<bool> {
-        let writers = self.node_lock(table, TableUse::Write);
+        let writers = users_lock(table, TableUse::Write);
         if temporary::is_number(table) || self.transaction.held.contains_key(&writers) {
             return Ok(true);
         }
-        let key = if usage == TableUse::Write { writers } else { self.node_lock(table, usage) };
+        let key = if usage == TableUse::Write { writers } else { users_lock(table, usage) };
         if self.transaction.held.contains_key(&key) {
             return Ok(true);
         }
-        if !self.lock_here(&key, Strength::Shared, false)? {
+        // Otherwise a program that uses n tables for the first time would run n times.
+        if waits
+            && (self.postpones() || self.has_assumed_rows())
+            && self.assume(&key, LockMode::Shared)?
+        {
+            return Ok(true);
+        }
+        let is_free = self.lock_here(&key, Strength::Shared, false);
+        self.statement.postponed_claims.restarts += u32::from(is_free.is_err());
+        if !is_free? {
             if !waits {
                 return Ok(false);
             }
@@ -314,14 +334,15 @@ impl Context {
         }
         self.transaction.table_locks.used.insert(table);
         // A holder has committed since the statement got its view.
-        if self.is_overtaken(&key)? && self.renew_unused_view() {
+        let descriptor = descriptor_key(self.known_catalog.database, table);
+        if usage == TableUse::Write && self.is_overtaken(&descriptor)? && self.renew_unused_view() {
             return Err(Need::View.into());
         }
         Ok(true)
     }
 
     /// Has a newer view taken, unless the isolation keeps the one that the client knows.
-    fn renew_unused_view(&mut self) -> bool {
+    pub(super) fn renew_unused_view(&mut self) -> bool {
         let may_renew = self.may_renew_view();
         if may_renew {
             self.transaction.view_is_current = false;
@@ -350,24 +371,19 @@ impl Context {
         let is_held = |oid: &u32| granted.contains_key(oid) || reserved.contains_key(oid);
         used.iter().filter(|oid| !is_held(oid)).map(|oid| leader_lock(*oid)).collect()
     }
-
-    /// The lock that sessions of this node share for this use. That of writers is named after the
-    /// descriptor, so they learn when it has changed.
-    fn node_lock(&self, table: u32, usage: TableUse) -> Bytes {
-        match usage {
-            TableUse::Write => descriptor_key(self.known_catalog.database, table),
-            TableUse::Refer => [&leader_lock(table)[..], b"r"].concat().into(),
-        }
-    }
 }
 
-/// Where a sequence with the table's number would be.
+/// It has the name of the row of a sequence with the table's number.
 fn leader_lock(table: u32) -> Bytes {
-    sequence_key(table)
+    LockName::Table(table).key()
 }
 
-pub(super) fn is_table_lock(key: &[u8]) -> bool {
-    key.len() == 8 && key.starts_with(&SEQUENCE_STORAGE.to_be_bytes())
+/// The lock that sessions share for this use.
+fn users_lock(table: u32, usage: TableUse) -> Bytes {
+    match usage {
+        TableUse::Write => LockName::Writers(table).key(),
+        TableUse::Refer => LockName::Referrers(table).key(),
+    }
 }
 
 /// Each table as it came first, with its strongest mode.

@@ -94,7 +94,7 @@ impl Context {
         if self.statement.waiting.seen.contains(&reading) {
             self.statement.waiting.patience =
                 self.statement.waiting.patience.saturating_mul(GROWTH);
-            self.transaction.view_is_current = false;
+            (self.transaction.view_is_current, self.statement.activity) = (false, None);
             return Err(Need::View.into());
         }
         if self.statement.waiting.seen.len() >= WATCHED {

@@ -1,28 +1,26 @@
 //! SELECT … FOR UPDATE and FOR SHARE.
 //!
-//! The leader is asked for many rows at once, so the cursor reads ahead. It keeps two locks for a
-//! row, which give PostgreSQL's conflicts between the four modes:
+//! The leader is asked for many rows at once, so the cursor reads ahead. Two locks for a row give
+//! PostgreSQL's conflicts between the four modes, and with writers. Below feature level 6, the leader
+//! keeps two others, and writers of other nodes meet only what `locked_rows` adds to the commit.
 //!
-//! | Mode              | The row's lock | Its second lock |
-//! |-------------------|----------------|-----------------|
-//! | FOR KEY SHARE     | shared         |                 |
-//! | FOR SHARE         | shared         | shared          |
-//! | FOR NO KEY UPDATE | shared         | exclusive       |
-//! | FOR UPDATE        | exclusive      |                 |
-//!
-//! So the most common mode takes one request. Plain writers do not ask the leader: those of this
-//! node meet its row and key locks, and those of others what `locked_rows` adds to the commit.
+//! | Mode              | The row   | Its keys  | Below level 6: the row | Its second lock |
+//! |-------------------|-----------|-----------|------------------------|-----------------|
+//! | FOR KEY SHARE     |           | shared    | shared                 |                 |
+//! | FOR SHARE         | shared    |           | shared                 | shared          |
+//! | FOR NO KEY UPDATE | exclusive |           | shared                 | exclusive       |
+//! | FOR UPDATE        | exclusive | exclusive | exclusive              |                 |
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::Patience;
+use transactions::{LockMode, LockName, Patience};
 
 use super::locked_rows::LockedRows;
 use super::{Cursor, Demand, open_for};
-use crate::context::{Claim, Context, second_lock};
+use crate::context::{Claim, Context};
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Node, RowLock, Waiting};
@@ -37,6 +35,7 @@ struct Lock {
     /// The columns that hold keys of rows.
     keys: Vec<usize>,
     mode: RowLock,
+    is_delegated: bool,
     /// The tables that rows have come from.
     tables: Vec<LockedRows>,
     wait: Waiting,
@@ -53,6 +52,7 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
         input: open_for(input, Demand::About(rows_ahead(*wait, wanted)), context)?,
         keys: keys.clone(),
         mode: *mode,
+        is_delegated: context.has_delegated_locks(),
         tables: Vec::new(),
         wait: *wait,
         wanted,
@@ -64,6 +64,10 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
 fn rows_ahead(wait: Waiting, wanted: usize) -> usize {
     let each = if wait == Waiting::Skip { SKIPPED } else { 1 };
     wanted.saturating_mul(each).min(AHEAD_MAX)
+}
+
+fn second_lock(row: &[u8]) -> Bytes {
+    LockName::SecondOf(row).key()
 }
 
 fn key_of(row: &Row, column: usize) -> Option<Bytes> {
@@ -90,21 +94,31 @@ impl Lock {
         let keys: Vec<Bytes> = keys.flatten().collect();
         // A joined row takes several locks, and skipping some of them would not do.
         let enough = if self.keys.len() == 1 { self.wanted } else { usize::MAX };
+        if self.is_delegated {
+            let mode = match self.mode {
+                RowLock::KeyShare | RowLock::Share => LockMode::Shared,
+                RowLock::NoKeyUpdate => LockMode::Exclusive,
+                RowLock::Update => LockMode::WithKeys,
+            };
+            let stored = keys.iter().filter(|key| !crate::temporary::is_key(key));
+            let names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
+            return context.claim_rows(&names, mode, patience, enough);
+        }
         let second = match self.mode {
             RowLock::Update => {
-                return context.claim_rows(&keys, Strength::Exclusive, patience, enough);
+                return context.claim_rows(&keys, LockMode::Exclusive, patience, enough);
             }
             RowLock::KeyShare => {
-                return context.claim_rows(&keys, Strength::Shared, patience, enough);
+                return context.claim_rows(&keys, LockMode::Shared, patience, enough);
             }
-            RowLock::Share => Strength::Shared,
-            RowLock::NoKeyUpdate => Strength::Exclusive,
+            RowLock::Share => LockMode::Shared,
+            RowLock::NoKeyUpdate => LockMode::Exclusive,
         };
         // The second locks decide which rows are taken. If the row's own one is refused then,
         // another row takes its place.
         let is_chosen = |key: &&Bytes| context.claim_of(&second_lock(key)) == Claim::Ours;
         let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
-        context.claim_rows(&chosen, Strength::Shared, patience, usize::MAX)?;
+        context.claim_rows(&chosen, LockMode::Shared, patience, usize::MAX)?;
         let is_open = |key: &&Bytes| {
             let is_done = context.has_claimed_alone(key) && patience != Patience::Skips;
             !is_done && context.claim_of(key) != Claim::Others && !crate::temporary::is_key(key)
@@ -113,13 +127,24 @@ impl Lock {
         context.claim_rows(&open, second, patience, enough)
     }
 
+    /// The names by which the leader is asked for a row.
+    fn claims(&self, key: &Bytes) -> Vec<Bytes> {
+        match (self.is_delegated, self.mode) {
+            (true, RowLock::KeyShare) => vec![LockName::KeysOf(key).key()],
+            (false, RowLock::Share | RowLock::NoKeyUpdate) => vec![second_lock(key), key.clone()],
+            _ => vec![key.clone()],
+        }
+    }
+
     /// Whether the session has the row now.
     fn take(&mut self, key: &Bytes, context: &mut Context) -> Result<bool> {
-        let has_second = matches!(self.mode, RowLock::Share | RowLock::NoKeyUpdate);
-        let claims: Vec<Bytes> =
-            has_second.then(|| second_lock(key)).into_iter().chain([key.clone()]).collect();
+        let claims = self.claims(key);
+        // A change of other columns does not matter to the lock of the keys.
+        let ignores_changes = self.is_delegated && self.mode == RowLock::KeyShare;
         for claim in &claims {
-            if context.claimed(claim)? == Claim::Others {
+            let claim =
+                if ignores_changes { context.claim_of(claim) } else { context.claimed(claim)? };
+            if claim == Claim::Others {
                 return Ok(false);
             }
         }

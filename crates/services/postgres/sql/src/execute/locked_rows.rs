@@ -1,4 +1,4 @@
-//! Locked rows: what a row lock adds to the commit, since writers of other nodes do not ask for it.
+//! Locked rows: what a row lock adds to the commit, for the case that the lock is lost.
 //!
 //! The holder relies on what the excluded transactions write, and writes what they rely on:
 //!

@@ -28,7 +28,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
         rows.add(row, context)?;
     }
     drop(source);
-    context.lock_changed(changed)?;
+    context.lock_changed(changed, transactions::LockMode::Exclusive)?;
     for (number, row) in rows.into_items().enumerate() {
         let row = row?;
         context.burn(4)?;

@@ -10,7 +10,7 @@ use mutants::Threshold;
 use sql_types::error::state;
 use sql_types::value::datum::Datum;
 use sql_types::work::footprint;
-use transactions::{Check, KeySet, Phase};
+use transactions::{Check, KeySet, LockMode, Phase};
 
 use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node, stored_row};
 use crate::catalog::TriggerEvent;
@@ -185,7 +185,7 @@ fn upsert(
     }
     changed.add(&key, context);
     context.reserve_ahead(changed)?;
-    context.lock_all(std::iter::once(&key))?;
+    context.lock_all(std::slice::from_ref(&key), LockMode::Exclusive)?;
     // Before WHERE, which must not see a hidden row.
     check_policies(&checks.before_update, &old, context)?;
     let mut both = old.clone();
@@ -228,6 +228,7 @@ fn targets(
     source: &std::sync::Arc<Node>,
     width: usize,
     mut room: Option<usize>,
+    mode: LockMode,
     context: &mut Context,
 ) -> Result<Queue<Target>> {
     let mut rows = open_node(source, context)?;
@@ -251,7 +252,7 @@ fn targets(
         room = room.map(|room| room.saturating_sub(footprint(&row)));
         targets.add((key, if room == Some(0) { Row::new() } else { row }), context)?;
     }
-    context.lock_changed(changed)?;
+    context.lock_changed(changed, mode)?;
     Ok(targets)
 }
 
@@ -264,7 +265,8 @@ struct Updated {
 
 fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("UPDATE")?;
-    let targets = targets(&update.source, update.table.columns.len(), None, context)?;
+    let targets =
+        targets(&update.source, update.table.columns.len(), None, LockMode::Exclusive, context)?;
     let mut updated = Updated::default();
     match context.statement.run.collects_first {
         true => {
@@ -328,7 +330,7 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
         && !context.statement.run.collects_first
         && delete.writer.is_plain();
     let room = may_read_again.then(|| Threshold::SpooledBytes.of(KEPT_TARGET_BYTES));
-    let targets = targets(&delete.source, width, room, context)?;
+    let targets = targets(&delete.source, width, room, LockMode::WithKeys, context)?;
     let (mut rows, mut count) = (RowSpool::default(), 0_usize);
     for (number, target) in targets.into_items().enumerate() {
         let (key, mut row) = target?;

@@ -8,6 +8,7 @@ use sql_types::value::text_form::input;
 
 use super::definition::for_session;
 use super::{Function, function};
+use crate::activity::Activity;
 use crate::catalog::PG_CATALOG;
 use crate::catalog::definition::{self, Form};
 use crate::catalog::extensions::installed;
@@ -156,7 +157,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_tablespace_location", &[OID], TEXT, |_, _, _| Ok(Datum::text(""))).stable(),
     function("pg_isolation_test_session_is_blocked", &[INT4, 1007], BOOL, |c, a, _| {
-        Ok(Datum::Bool(c.is_blocked(a[0].as_int().unwrap_or(0))))
+        Ok(Datum::Bool(!c.blocking_processes(a[0].as_int().unwrap_or(0))?.is_empty()))
     })
     .stable(),
     function("pg_cancel_backend", &[INT4], BOOL, |c, a, _| stop(c, &a[0], false)).volatile(),
@@ -205,15 +206,20 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
     })?;
     context.claim_assumed()?;
     let process = process.as_int().and_then(|id| i32::try_from(id).ok()).unwrap_or(0);
-    let (principal, sessions) = (context.principal()?, context.outside.activity(Reach::All));
-    let may_stop = sessions.iter().find(|one| one.process_id == process).is_some_and(|session| {
+    let is_meant = |session: &Activity| session.process_id == process;
+    let session = match context.outside.activity(Reach::All).into_iter().find(is_meant) {
+        Some(session) => Some(session),
+        None => context.cluster_activity()?.sessions.iter().find(|one| is_meant(one)).cloned(),
+    };
+    let principal = context.principal()?;
+    let stop = |session: Activity| {
         let is_plain = !context.roles.principal(&session.user).attributes.superuser;
         let may_signal =
             principal.inherits(&session.user) || principal.inherits("pg_signal_backend");
-        principal.attributes.superuser || (is_plain && may_signal)
-    });
-    let reach = if may_stop { Reach::All } else { Reach::Own };
-    let is_there = context.outside.stop(process, ends_session, reach)?;
+        let may_stop = principal.attributes.superuser || (is_plain && may_signal);
+        context.outside.stop(&session, ends_session, if may_stop { Reach::All } else { Reach::Own })
+    };
+    let is_there = session.map_or(Ok(false), stop)?;
     if !is_there {
         let message = format!("PID {process} is not a PostgreSQL server process");
         context.notice("WARNING", Error::new(state::WARNING, message));

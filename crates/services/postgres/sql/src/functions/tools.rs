@@ -29,10 +29,9 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("parse_ident", &[TEXT, BOOL], TEXTS, |_, a, _| {
         parts_of_name(a[0].as_text(), a[1].is_true())
     }),
-    // 0 stands for a session that PostgreSQL cannot name either.
     function("pg_blocking_pids", &[INT4], INTEGERS, |c, a, _| {
-        let waits = c.is_blocked(a[0].as_int().unwrap_or(0));
-        Ok(Datum::array(INT4, waits.then_some(Datum::Int(0)).into_iter().collect()))
+        let blockers = c.blocking_processes(a[0].as_int().unwrap_or(0))?;
+        Ok(Datum::array(INT4, blockers.into_iter().map(|id| Datum::Int(id.into())).collect()))
     })
     .volatile(),
     function("pg_is_wal_replay_paused", &[], BOOL, |_, _, _| {

@@ -454,6 +454,7 @@ impl Session {
                 self.context.statement.run.parameters = portal.parameters.clone();
                 let running = self.execute(&portal.statement.clone());
                 self.context.claim_postponed(running).and_then(|running| {
+                    self.context.secrets.keep_sequences();
                     portal.open(running, std::mem::take(&mut self.context.statement.run));
                     self.settle(&mut portal)
                 })

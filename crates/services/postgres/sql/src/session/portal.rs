@@ -272,9 +272,13 @@ impl Session {
         let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
+        let (random, was_assuming) =
+            (self.context.random_mark(), self.context.allow_assuming(true));
         let result = work(self);
         let result = self.context.lock_postponed(result);
-        match self.context.claim_postponed(result) {
+        let result = self.context.claim_postponed(result);
+        self.context.allow_assuming(was_assuming);
+        match result {
             Ok(done) => {
                 let changed = std::mem::take(&mut self.context.changed_settings);
                 if !changed.is_empty() {
@@ -299,6 +303,7 @@ impl Session {
                     if !self.committing {
                         self.context.notices.truncate(notices);
                         self.context.tally.forget_attempt();
+                        self.context.repeat_random(&random);
                     }
                     self.context.forget_reliance_since(&reliance);
                 }

@@ -12,7 +12,7 @@ use sql_types::value::data_type::is_integer;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
-use transactions::{Check, KeySet};
+use transactions::{Check, KeySet, LockMode};
 
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
@@ -478,7 +478,9 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
         });
     }
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
-    let found = referring_rows(&first, &checks, context)?;
+    let removes = deletes && action == ReferentialAction::Cascade;
+    let mode = if removes { LockMode::WithKeys } else { LockMode::Exclusive };
+    let found = referring_rows(&first, &checks, mode, context)?;
     if found.is_empty() {
         return Ok(());
     }
@@ -525,10 +527,11 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
 /// A referring row with its key, and the new values of the row that it refers to.
 type ReferringRow = ((Bytes, Row), Option<Row>);
 
-/// The rows that some checks of one constraint concern, each once.
+/// The rows that some checks of one constraint concern, each once. They are locked or reserved.
 fn referring_rows(
     first: &DeferredCheck,
     checks: &Queue<DeferredCheck>,
+    mode: LockMode,
     context: &mut Context,
 ) -> Result<Queue<ReferringRow>> {
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
@@ -548,7 +551,7 @@ fn referring_rows(
             Ok(ControlFlow::Continue(()))
         })?;
     }
-    context.reserve_if_many(changed)?;
+    context.lock_changed(changed, mode)?;
     Ok(found)
 }
 

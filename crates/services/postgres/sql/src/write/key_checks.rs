@@ -24,7 +24,7 @@ use super::event::Event;
 use super::{Queued, TableWriter, named_columns};
 use crate::bind::{bind_over, typed_over};
 use crate::catalog::{Index, Relation, Structure, storage_prefix};
-use crate::context::{Context, second_lock};
+use crate::context::Context;
 use crate::execute::evaluate::is_true;
 use crate::execute::{row_key, stored_row};
 use crate::locks::Strength;
@@ -230,9 +230,13 @@ impl KeyCheck {
         };
         let before = self.neighbour(Direction::Descending, check, context)?;
         if check == Check::AtCommit && context.locks_single_rows() && !table.is_temporary() {
-            // Writers of this node wait for each other, and so get the constraint's own error.
+            // Writers wait for each other, and so get the constraint's own error.
             let gap = before.as_ref().map_or(&self.group, |(entry, _)| entry);
-            context.lock(&second_lock(gap), Strength::Exclusive, true)?;
+            context.lock(
+                &transactions::LockName::GapBehind(gap).key(),
+                Strength::Exclusive,
+                true,
+            )?;
         }
         if self.key.comparison.range.is_some() {
             let after = self.neighbour(Direction::Ascending, check, context)?;

@@ -36,3 +36,4 @@ mod temporary;
 mod transactions;
 mod validation;
 mod witnesses;
+mod writers_across_nodes;

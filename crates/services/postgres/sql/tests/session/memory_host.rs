@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use rows::{Commit, Read, RowCount, Span, Timestamp};
 use sql::{
-    Activity, Attempt, DataRow, Error, Guard, Interrupt, LockAnswer, LockRequest, Locks, Login,
-    Need, Outcome, Outside, Owner, Request, Session, StatementCost, Step, Strength, WorkflowStart,
-    state,
+    Activity, Attempt, DataRow, Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest,
+    Locks, Login, Need, Outcome, Outside, Owner, Request, Session, StatementCost, Step, Strength,
+    WorkflowStart, state,
 };
 use transactions::{
-    Bulk, Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockTable, Patience, Row, RowView,
-    Unready, Wakes, guard_key,
+    Bulk, Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable,
+    Patience, Row, RowView, Scope, Unready, Wakes, WantedLock, guard_key,
 };
 
 /// Versions of each row, the oldest first.
@@ -191,6 +191,8 @@ struct SharedLocks {
     table: Mutex<LockTable>,
     store: Arc<Mutex<Store>>,
     keeper: Option<Keeper>,
+    /// As from feature level 6, for tables that other nodes use too: nothing is delegated.
+    asks_for_writes: bool,
     catalogs: Arc<sql::SharedCatalogs>,
 }
 
@@ -203,28 +205,32 @@ impl SharedLocks {
             member: Default::default(),
             session,
             turn: keeper.1,
-            is_exclusive: request.strength == Strength::Exclusive,
+            delegates: self.asks_for_writes,
             patience: request.patience,
             enough: 0,
             seen: request.seen,
             waits: Vec::new(),
-            keys: request.keys.clone(),
+            locks: request.locks.clone(),
         };
-        let locked = keeper.0.ask(&ask, 0, request.enough).expect("calls come in their order");
+        let locked = keeper.0.ask(&ask, (0, request.enough), &mut Wakes::new());
+        let locked = locked.expect("calls come in their order");
         let store = self.store.lock().unwrap();
         let taken = |place: &usize| {
-            let key = &request.keys[*place];
-            let last = store.rows.get(key).and_then(|versions| versions.last());
-            (key.clone(), last.map_or(Timestamp(0), |(written, _)| *written))
+            let lock = &request.locks[*place];
+            let row =
+                if let LockName::KeysOf(row) = LockName::of(&lock.key) { row } else { &lock.key };
+            let last = store.rows.get(row).and_then(|versions| versions.last());
+            (lock.clone(), last.map_or(Timestamp(0), |(written, _)| *written))
         };
         let held = match locked.end {
             GivenEnd::Deadlock(_) => return LockAnswer::Deadlock,
-            GivenEnd::Held(place) => Some(request.keys[place as usize].clone()),
+            GivenEnd::Held(place) => Some(request.locks[place as usize].key.clone()),
             GivenEnd::Whole => None,
         };
-        let guard = Guard { key: guard_key(Default::default()), value: None };
+        let guard = Some(Guard { key: guard_key(Default::default()), value: None });
         let taken = locked.taken.iter().map(taken).collect();
-        LockAnswer::Given { taken, examined: locked.examined, held, guard }
+        let has_waited = held.is_some() && request.patience == Patience::Waits;
+        LockAnswer::Given(GivenLocks { taken, examined: locked.examined, held, has_waited, guard })
     }
 }
 
@@ -258,8 +264,25 @@ impl Locks for SharedLocks {
         self.keeper.is_some()
     }
 
-    fn is_waiting(&self, process_id: i64) -> bool {
-        self.table.lock().unwrap().is_waiting(process_id.cast_unsigned())
+    fn are_delegated(&self) -> bool {
+        self.asks_for_writes
+    }
+
+    fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {
+        let has = |name| self.table.lock().unwrap().has(owner.0, &name, mode.is_exclusive());
+        let mut names = WantedLock { key: key.clone(), mode }.names();
+        self.asks_for_writes && Scope::of(key).is_some() && !names.all(has)
+    }
+
+    fn lock_if_delegated(
+        &self,
+        owner: Owner,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Option<Attempt> {
+        (!self.needs_leader(owner, key, strength.into()))
+            .then(|| self.lock(owner, key, strength, waits))
     }
 }
 
@@ -293,7 +316,7 @@ impl Outside for OneTopic {
         Vec::new()
     }
 
-    fn stop(&self, _: i32, _: bool, _: sql::Reach) -> Result<bool, Error> {
+    fn stop(&self, _: &Activity, _: bool, _: sql::Reach) -> Result<bool, Error> {
         Ok(false)
     }
 }
@@ -329,6 +352,8 @@ pub(crate) struct Client {
     pub(crate) rival_delay: usize,
     /// How often it has asked for one.
     pub(crate) reservations: usize,
+    /// How often it has asked the leader for locks.
+    pub(crate) lock_requests: usize,
     /// How often a statement has given way.
     pub(crate) threads: usize,
     /// How many of its transactions were staged.
@@ -350,10 +375,18 @@ impl MemoryHost {
         MemoryHost { locks: Arc::new(locks), ..MemoryHost::default() }
     }
 
-    /// Another node of the same database. It does not know the locks of this one's writers.
+    /// All nodes know the locks of writers too.
+    pub(crate) fn with_leader_for_writes() -> MemoryHost {
+        let keeper = Some(Arc::default());
+        let locks = SharedLocks { keeper, asks_for_writes: true, ..SharedLocks::default() };
+        MemoryHost { locks: Arc::new(locks), ..MemoryHost::default() }
+    }
+
+    /// Another node of the same database. It knows only those locks of this one that the leader has.
     pub(crate) fn another_node(&self) -> MemoryHost {
         let (store, keeper) = (self.locks.store.clone(), self.locks.keeper.clone());
-        let locks = SharedLocks { store, keeper, ..SharedLocks::default() };
+        let asks_for_writes = self.locks.asks_for_writes;
+        let locks = SharedLocks { store, keeper, asks_for_writes, ..SharedLocks::default() };
         MemoryHost { locks: Arc::new(locks), sessions: self.sessions + 100, ..*self }
     }
 
@@ -439,6 +472,7 @@ impl MemoryHost {
             rival: None,
             rival_delay: 0,
             reservations: 0,
+            lock_requests: 0,
             threads: 0,
             stages: 0,
             while_staging: None,
@@ -506,10 +540,13 @@ impl Client {
                 Step::Need(Need::Reserve(spans)) => {
                     (self.reservations, self.reserved) = (self.reservations + 1, spans);
                 }
+                Step::Need(Need::Activity) => self.session.provide_activity(Default::default()),
                 Step::Need(Need::LocalLock(_)) => return None,
                 Step::Need(Need::ClusterLocks(request)) => {
                     let answer = self.locks.ask(self.number, &request);
-                    let is_held = matches!(&answer, LockAnswer::Given { held: Some(_), .. });
+                    let is_held =
+                        matches!(&answer, LockAnswer::Given(given) if given.held.is_some());
+                    self.lock_requests += 1;
                     self.session.provide_locks(answer);
                     if is_held && request.patience == Patience::Waits {
                         return None;

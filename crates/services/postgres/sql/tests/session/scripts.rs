@@ -58,6 +58,12 @@ fn answers_are_the_same_if_every_read_has_to_wait() {
     });
 }
 
+/// Trap: a run that has assumed locks is undone, and must leave nothing behind.
+#[test]
+fn answers_are_the_same_if_every_lock_comes_from_the_leader() {
+    check_all(MemoryHost::with_leader_for_writes);
+}
+
 /// Trap: a statement that leaves its thread begins again, and must not do anything twice.
 /// Queries and writes also spill here: at their first row, or after a few.
 #[test]

@@ -1,7 +1,7 @@
 //! Commits: sends a session's transactions, and has them wait for tables that others have locked.
 //!
-//! A plain writer asks for no lock at another node. Only if its commit meets a reservation, it asks
-//! the leader to share the locks of its tables. That wait finds deadlocks, and ends as other waits
+//! A writer can come to its commit while a table is reserved: for a large statement, or below feature
+//! level 6. Only then it asks the leader to share the locks of its tables. That wait finds deadlocks, and ends as other waits
 //! for locks do. The writer keeps these locks while it is repeated, so the next holder comes later.
 
 use super::SessionRunner;
@@ -18,7 +18,7 @@ use table_tasks::{
     Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging, is_notification,
 };
 use tasks::SharedHost;
-use transactions::Patience;
+use transactions::{LockMode, Patience, WantedLock};
 
 pub(super) struct Commits {
     /// Of the request that is being answered, or of a transaction that has locked tables.
@@ -236,7 +236,7 @@ impl SessionRunner {
                     self.wait(client, Limits::of(session, since), freed).await;
                 }
                 Some(LockEnding::Given { .. }) if wanted != all => wanted.clone_from(&all),
-                Some(LockEnding::Deadlock) => {
+                Some(LockEnding::Deadlock { .. }) => {
                     self.unshare_tables();
                     return Err(NotShared::Deadlock);
                 }
@@ -260,14 +260,13 @@ impl SessionRunner {
     ) -> Option<LockEnding> {
         let wish = LockWish {
             session: self.number,
-            is_exclusive: false,
             patience: Patience::Waits,
             enough: usize::MAX,
             seen: Timestamp::default(),
             waits: self.locks.waits(),
-            keys,
+            locks: keys.into_iter().map(|key| WantedLock { key, mode: LockMode::Shared }).collect(),
         };
-        self.wait(client, limits, self.tables.lock(&*self.host, &wish)).await
+        self.wait(client, limits, self.tables.lock(&self.host, &wish)).await
     }
 
     fn unshare_tables(&mut self) {

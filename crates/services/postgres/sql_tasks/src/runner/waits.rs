@@ -2,18 +2,20 @@
 
 use super::SessionRunner;
 use crate::client::Client;
-use crate::limits::LOCK_WAIT;
+use crate::limits::{ASKS_IN_A_ROW, LOCK_WAIT};
 use bytes::Bytes;
 use clocks::Monotonic;
 use sql::{
-    Error, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState, Strength,
+    Error, GivenLocks, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState,
     Timeout,
 };
 use std::pin::pin;
 use std::time::Duration;
+use table_tasks::limits::LOCK_CALL;
 use table_tasks::{LockEnding, LockWish};
 use tasks::Host;
 use tasks::join::first_of;
+use tokio::sync::oneshot;
 use transactions::{Patience, guard_key};
 
 const NO_LEADER: SqlState = SqlState("53000");
@@ -58,57 +60,114 @@ impl SessionRunner {
 
     pub(super) async fn sleep(&self, client: &mut impl Client, session: &mut Session, micros: u64) {
         let limits = Limits::of_work(session);
-        self.wait(client, limits, self.host.pause(Duration::from_micros(micros))).await;
+        self.wait_unseen(client, limits, self.host.pause(Duration::from_micros(micros))).await;
     }
 
-    /// Has the leader asked for locks. If the session waits for one, this ends once it is free, or
-    /// after a while.
+    /// Has the leader asked for locks. If the session waits for one, this ends once it has them all,
+    /// or after a while.
     pub(super) async fn lock(
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
         request: LockRequest,
     ) {
-        let LockRequest { strength, patience, enough, seen, keys } = request;
-        let wish = LockWish {
-            session: self.number,
-            is_exclusive: strength == Strength::Exclusive,
-            patience,
-            enough,
-            seen,
-            waits: if patience == Patience::Waits { self.locks.waits() } else { Vec::new() },
-            keys,
-        };
-        let woken = self.locks.expect(self.number);
-        let limits = self.continued_limits(session);
-        let ending = self.wait(client, limits, self.tables.lock(&*self.host, &wish)).await;
-        let is_held = matches!(&ending, Some(LockEnding::Given { held: Some(_), .. }));
-        if is_held && patience == Patience::Waits {
-            // The holder may have to write there before the lock is free.
-            self.tables.give_back(&self.host, &self.commits.attempts).await;
-            let limits = self.continued_limits(session);
-            self.wait(client, limits, self.host.within(LOCK_WAIT, woken)).await;
+        let LockRequest { patience, enough, seen, locks } = request;
+        let waits = Vec::new();
+        let mut wish = LockWish { session: self.number, patience, enough, seen, waits, locks };
+        let mut given = GivenLocks::default();
+        self.locks.leave_line(self.number);
+        // A lock that the leader still counts as the session's could look like a deadlock.
+        self.freed_locks().await;
+        let mut refusal = None;
+        for _ in 0..ASKS_IN_A_ROW {
+            let woken = self.locks.expect(self.number);
+            match self.ask_leader(client, session, &mut wish).await {
+                Some(LockEnding::Given { taken, examined, held, guard }) => {
+                    given.taken.extend(taken);
+                    (given.examined, given.held) = (given.examined + examined, held);
+                    given.guard = Some(self.guard(guard));
+                    wish.locks.drain(..examined.min(wish.locks.len()));
+                }
+                Some(LockEnding::Deadlock { taken }) => {
+                    given.taken.extend(taken.into_iter().map(|lock| (lock, seen)));
+                    refusal = Some(LockAnswer::Deadlock);
+                }
+                Some(LockEnding::Unknown) => refusal = Some(LockAnswer::Unknown),
+                Some(LockEnding::Refused(why)) => {
+                    refusal = Some(LockAnswer::Refused(Error::new(NO_LEADER, why)));
+                }
+                // Without an answer, the session ends or asks again.
+                None => break,
+            }
+            if refusal.is_some() || given.held.is_none() {
+                self.running.waiting_since = None;
+            }
+            if refusal.is_some() || patience != Patience::Waits || wish.locks.is_empty() {
+                break;
+            }
+            given.has_waited |= given.held.is_some();
+            if given.held.is_some() && !self.await_turn(client, session, woken).await {
+                break;
+            }
         }
         self.locks.expect_nothing(self.number);
-        if ending.is_some() && !is_held {
-            self.running.waiting_since = None;
+        if refusal.is_some() {
+            let names = given.taken.iter().flat_map(|(lock, _)| lock.names());
+            let new: Vec<Bytes> = names.filter(|key| !self.locks.has(self.number, key)).collect();
+            self.tables.unlock(self.number, &new);
         }
-        // Without an answer, the session ends or asks again.
-        let nothing = LockEnding::Given { taken: Vec::new(), examined: 0, held: None, guard: 0 };
-        session.provide_locks(match ending.unwrap_or(nothing) {
-            LockEnding::Given { taken, examined, held, guard } => {
-                let value = (guard > 0).then(|| guard.to_be_bytes().to_vec().into());
-                let guard = Guard { key: guard_key(self.host.member()), value };
-                LockAnswer::Given { taken, examined, held, guard }
-            }
-            LockEnding::Deadlock => LockAnswer::Deadlock,
-            LockEnding::Unknown => LockAnswer::Unknown,
-            LockEnding::Refused(why) => LockAnswer::Refused(Error::new(NO_LEADER, why)),
-        });
+        session.provide_locks(refusal.unwrap_or(LockAnswer::Given(given)));
+    }
+
+    /// The call itself is no wait for a lock, and may take its time whatever `lock_timeout` is.
+    async fn ask_leader(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+        wish: &mut LockWish,
+    ) -> Option<LockEnding> {
+        if wish.patience == Patience::Waits {
+            wish.waits = self.locks.waits();
+        }
+        let mut limits = self.continued_limits(session);
+        limits.gives_up_at =
+            limits.gives_up_at.map(|end| end.max(self.host.now().after(LOCK_CALL)));
+        self.wait_unseen(client, limits, self.tables.lock(&self.host, wish)).await
+    }
+
+    /// Returns whether the leader has said that the session can ask again.
+    async fn await_turn(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+        woken: oneshot::Receiver<()>,
+    ) -> bool {
+        // The holder may have to write there before the lock is free.
+        self.tables.give_back(&self.host, &self.commits.attempts).await;
+        let limits = self.continued_limits(session);
+        matches!(self.wait(client, limits, self.host.within(LOCK_WAIT, woken)).await, Some(Some(_)))
+    }
+
+    fn guard(&self, value: u64) -> Guard {
+        let value = (value > 0).then(|| value.to_be_bytes().to_vec().into());
+        Guard { key: guard_key(self.host.member()), value }
     }
 
     /// Waits for something, but no longer than the session may. `None`: it was interrupted.
     pub(super) async fn wait<T>(
+        &self,
+        client: &mut impl Client,
+        limits: Limits,
+        future: impl Future<Output = T>,
+    ) -> Option<T> {
+        client.show_waiting(true);
+        let ended = self.wait_unseen(client, limits, future).await;
+        client.show_waiting(false);
+        ended
+    }
+
+    /// The same, while others see the session as active.
+    pub(super) async fn wait_unseen<T>(
         &self,
         client: &mut impl Client,
         Limits { interrupter, gives_up_at }: Limits,
@@ -116,13 +175,11 @@ impl SessionRunner {
     ) -> Option<T> {
         let end = [self.running.ends_at, gives_up_at].into_iter().flatten().min();
         let future = pin!(future);
-        client.show_waiting(true);
         let stopped = async {
             first_of(passed(&*self.host, end), client.interrupted(&interrupter)).await;
             None
         };
         let ended = first_of(async { Some(future.await) }, stopped).await;
-        client.show_waiting(false);
         if gives_up_at.is_some_and(|end| end <= self.host.now()) {
             interrupter.interrupt(Interrupt::LockTimedOut);
         }

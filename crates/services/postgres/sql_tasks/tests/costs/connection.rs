@@ -155,9 +155,5 @@ impl Client for LastTag {
 }
 
 impl SessionList for NoOtherSessions {
-    fn number(&self, _: i32) -> Option<u64> {
-        None
-    }
-
     fn end(&self, _: u64) {}
 }

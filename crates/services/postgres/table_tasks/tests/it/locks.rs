@@ -3,24 +3,34 @@
 use crate::client::{Client, row};
 use crate::cluster::{Cluster, SECOND};
 use bytes::Bytes;
+use clocks::Term;
 use rows::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use table_tasks::{LockEnding, LockOwners, LockWish};
-use transactions::{Patience, RowView, guard_key};
+use transactions::{
+    Grant, LockMode, Patience, Recall, RowView, SessionLock, WantedLock, guard_key,
+};
 
 const STORAGE: u32 = 20;
 /// No row has this key.
 const ADVISORY: Bytes = Bytes::from_static(&[0, 0, 0, 0, 1]);
 
+/// The sessions that were ended, and the locks that the member has given by itself.
 #[derive(Default)]
-struct Ended(Mutex<BTreeSet<u64>>);
+struct Ended(Mutex<BTreeSet<u64>>, Mutex<Vec<SessionLock>>);
 
 impl LockOwners for Ended {
     fn wake(&self, _: u64) {}
 
     fn end(&self, session: u64) {
         self.0.lock().expect("no test panics").insert(session);
+    }
+
+    fn accept(&self, _: Term, _: &Grant) {}
+
+    fn hand_over(&self, _: Term, _: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
+        note(self.1.lock().expect("no test panics").clone());
     }
 }
 
@@ -46,11 +56,14 @@ fn lock(
 ) -> (Vec<Bytes>, LockEnding) {
     let seen = cluster.run(client.view()).0.timestamp();
     let (enough, waits) = (1, Vec::new());
-    let keys = keys.to_vec();
-    let wish = LockWish { session, is_exclusive: true, patience, enough, seen, waits, keys };
-    let ending = cluster.run(client.tables.lock(&*client.host, &wish));
+    let wish = LockWish { session, patience, enough, seen, waits, locks: exclusive(keys) };
+    let ending = cluster.run(client.tables.lock(&client.host, &wish));
     let LockEnding::Given { taken, .. } = &ending else { panic!("there are locks: {ending:?}") };
-    (taken.iter().map(|(key, _)| key.clone()).collect(), ending)
+    (taken.iter().map(|(lock, _)| lock.key.clone()).collect(), ending)
+}
+
+fn exclusive(keys: &[Bytes]) -> Vec<WantedLock> {
+    keys.iter().map(|key| WantedLock { key: key.clone(), mode: LockMode::Exclusive }).collect()
 }
 
 fn is_held(ending: &LockEnding) -> bool {
@@ -80,19 +93,19 @@ fn a_row_that_was_changed_since_it_was_read_is_skipped() {
     cluster.run(clients[2].add(&rows[..2]));
     let wish = LockWish {
         session: 1,
-        is_exclusive: true,
         patience: Patience::Skips,
         enough: 1,
         seen,
         waits: Vec::new(),
-        keys: rows.clone(),
+        locks: exclusive(&rows),
     };
-    let ending = cluster.run(clients[1].tables.lock(&*clients[1].host, &wish));
+    let ending = cluster.run(clients[1].tables.lock(&clients[1].host, &wish));
     let LockEnding::Given { taken, examined, .. } = ending else { panic!("{ending:?}") };
-    assert_eq!((taken.len(), &taken[0].0, examined), (1, &rows[2], 3));
+    assert_eq!((taken.len(), &taken[0].0.key, examined), (1, &rows[2], 3));
     // The others are free, and a session that waits learns that they have changed.
-    let wish = LockWish { session: 2, patience: Patience::Waits, keys: rows[..2].to_vec(), ..wish };
-    let ending = cluster.run(clients[1].tables.lock(&*clients[1].host, &wish));
+    let wish =
+        LockWish { session: 2, patience: Patience::Waits, locks: exclusive(&rows[..2]), ..wish };
+    let ending = cluster.run(clients[1].tables.lock(&clients[1].host, &wish));
     let LockEnding::Given { taken, held: None, .. } = ending else { panic!("{ending:?}") };
     assert!(taken.iter().all(|(_, changed)| *changed > seen), "{taken:?}");
 }
@@ -136,4 +149,45 @@ fn a_silent_member_loses_its_locks_once_its_guard_has_changed() {
     let (_, ending) = lock(&mut cluster, &clients[2], (1, Patience::Refuses), &[ADVISORY]);
     assert!(is_held(&ending));
     assert_eq!(*ended.0.lock().expect("no test panics"), BTreeSet::from([1]));
+}
+
+/// Member 2 is the only user of the rows, and has given the second one to its session 7.
+fn delegate(cluster: &mut Cluster, client: &Client, rows: &[Bytes]) {
+    let owners = Arc::new(Ended::default());
+    client.tables.set_lock_owners(Arc::clone(&owners) as Arc<dyn LockOwners>);
+    lock(cluster, client, (1, Patience::Waits), &rows[..1]);
+    client.tables.end_locks(1);
+    let given =
+        SessionLock { session: 7, key: rows[1].clone(), is_exclusive: true, is_granted: true };
+    owners.1.lock().expect("no test panics").push(given);
+}
+
+#[test]
+fn a_delegate_hands_its_locks_over_to_the_leader_or_to_a_new_one() {
+    for changes_leader in [false, true] {
+        let (mut cluster, clients, rows) = members();
+        delegate(&mut cluster, &clients[2], &rows);
+        if changes_leader {
+            cluster.hand_over(1);
+        }
+        cluster.pass(10 * SECOND);
+        assert!(is_held(&lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).1));
+        clients[2].tables.unlock(7, &rows[1..2]);
+        cluster.pass(SECOND / 10);
+        assert_eq!(
+            lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).0,
+            rows[1..2]
+        );
+    }
+}
+
+#[test]
+fn a_silent_delegate_is_given_up_and_hands_over_once_it_is_back() {
+    let (mut cluster, clients, rows) = members();
+    delegate(&mut cluster, &clients[2], &rows);
+    cluster.cut_off(2, true);
+    assert_eq!(lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[2..]).0, rows[2..]);
+    cluster.cut_off(2, false);
+    cluster.pass(3 * SECOND);
+    assert!(is_held(&lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).1));
 }

@@ -1,20 +1,23 @@
-//! What the sessions of the node do, and what statements have cost there.
+//! What the sessions do, and what statements have cost.
 
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 
 use super::{Table, number};
-use crate::catalog::Catalog;
+use crate::catalog::databases::Databases;
 use crate::context::Context;
-use crate::locks::Strength;
+use crate::outcome::Result;
 
-fn time(since_1970: i64) -> Datum {
+pub(super) fn time(since_1970: i64) -> Datum {
     Datum::Int(since_1970 - UNIX_EPOCH_DAYS * MICROS_PER_DAY)
 }
 
 /// Of `pg_stat_activity`.
-pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) {
-    for session in context.activity() {
+pub(super) fn sessions(context: &mut Context, table: &mut Table) -> Result<()> {
+    let activity = context.cluster_activity()?;
+    let databases = Databases::load(context.transaction()?, transactions::Check::Never)?;
+    let waits: Vec<_> = activity.locks.iter().filter(|lock| !lock.is_granted).collect();
+    for session in context.concealed(activity.sessions.clone()) {
         let mut values = vec![
             ("datname", Datum::text(&session.database)),
             ("pid", Datum::Int(i64::from(session.process_id))),
@@ -26,9 +29,7 @@ pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) 
             ("query", Datum::text(&*session.text)),
             ("backend_type", Datum::text("client backend")),
         ];
-        if session.database == context.database {
-            values.push(("datid", number(catalog.database)));
-        }
+        values.extend(databases.named(&session.database).map(|oid| ("datid", number(oid))));
         values.push(("usesysid", number(context.roles.known.oid(&session.user))));
         if let Some(client) = session.client {
             values.push(("client_addr", Datum::text(client.ip().to_string())));
@@ -36,11 +37,15 @@ pub(super) fn sessions(context: &Context, catalog: &Catalog, table: &mut Table) 
         }
         values.extend(session.transaction_since.map(|since| ("xact_start", time(since))));
         values.extend(session.statement_since.map(|since| ("query_start", time(since))));
-        if session.waits {
+        let wanted = waits.iter().find(|lock| lock.session == session.number);
+        if session.waits || wanted.is_some() {
+            let event = wanted.map_or("relation", |lock| super::locks::wait_event(lock));
             values.push(("wait_event_type", Datum::text("Lock")));
+            values.push(("wait_event", Datum::text(event)));
         }
         table.add(&values);
     }
+    Ok(())
 }
 
 /// Of `quorate_progress`: the sessions that are in a long phase, or have temporary files.
@@ -55,35 +60,6 @@ pub(super) fn progress(context: &Context, table: &mut Table) {
                 ("rows_done", count(progress.rows())),
                 ("scratch_bytes", count(bytes)),
             ]);
-        }
-    }
-}
-
-/// Of `pg_locks`: the advisory locks that the sessions of this node hold.
-pub(super) fn locks(context: &Context, catalog: &Catalog, table: &mut Table) {
-    for session in context.activity() {
-        for (numbers, strength) in context.advisory_locks_of(session.process_id, &session.database)
-        {
-            let (high, low, kind) = match numbers[..] {
-                [whole] => (whole >> 32, whole, 1),
-                [first, second] => (first, second, 2),
-                _ => continue,
-            };
-            let mode = if strength == Strength::Exclusive { "ExclusiveLock" } else { "ShareLock" };
-            let mut values = vec![
-                ("locktype", Datum::text("advisory")),
-                ("classid", number(high as u32)),
-                ("objid", number(low as u32)),
-                ("objsubid", Datum::Int(kind)),
-                ("pid", Datum::Int(i64::from(session.process_id))),
-                ("mode", Datum::text(mode)),
-                ("granted", Datum::Bool(true)),
-                ("fastpath", Datum::Bool(false)),
-            ];
-            if session.database == context.database {
-                values.push(("database", number(catalog.database)));
-            }
-            table.add(&values);
         }
     }
 }

@@ -21,8 +21,6 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
                 ]);
             }
         }
-        "pg_stat_activity" => activity::sessions(context, catalog, table),
-        "pg_locks" => activity::locks(context, catalog, table),
         "quorate_progress" => activity::progress(context, table),
         "quorate_statements" => activity::statements(context, table),
         "pg_prepared_statements" => prepared_statements(context, table),

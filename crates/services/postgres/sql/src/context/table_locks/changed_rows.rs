@@ -11,12 +11,11 @@ use bytes::Bytes;
 use mutants::Threshold;
 use rows::Span;
 use sql_types::error::state;
-use transactions::Patience;
+use transactions::{LockMode, Patience};
 
 use super::leader_lock;
 use crate::context::Context;
 use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
-use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
 
@@ -60,9 +59,9 @@ fn widen(span: &mut Span, other: Span) {
 
 impl Context {
     /// Locks or reserves rows that the statement is about to change.
-    pub(crate) fn lock_changed(&mut self, rows: ChangedRows) -> Result<()> {
+    pub(crate) fn lock_changed(&mut self, rows: ChangedRows, mode: LockMode) -> Result<()> {
         let keys = self.reserve_if_many(rows)?;
-        self.lock_all(keys.iter())
+        self.lock_all(&keys, mode)
     }
 
     /// For a statement that finds its rows while it writes. Once they are many, it reserves their
@@ -115,7 +114,7 @@ impl Context {
         }
         let tables = self.transaction.table_locks.wanted.keys();
         let keys: Vec<Bytes> = tables.map(|table| leader_lock(*table)).collect();
-        match self.claim_all(&keys, Strength::Exclusive, Patience::Waits, usize::MAX) {
+        match self.claim_all(&keys, LockMode::Exclusive, Patience::Waits, usize::MAX) {
             // The holder waits for this transaction, so it goes without.
             Err(Fail::Error(error)) if error.code == state::DEADLOCK_DETECTED => {
                 self.transaction.table_locks.wanted.clear();

@@ -1,0 +1,126 @@
+//! Row locks: a statement locks a row before it writes it, and begins anew if the row has changed.
+//!
+//! A session holds each of its locks in the table of its node. It has the leader's consent first,
+//! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
+
+use bytes::Bytes;
+use sql_types::error::{Error, state};
+use transactions::{LockMode, Patience, WantedLock};
+
+use super::{Claim, Context, Isolation};
+use crate::limits::LOCKED_ROWS;
+use crate::locks::{Attempt, Strength};
+use crate::outcome::{Fail, Result, refuse};
+use crate::step::Need;
+use crate::temporary;
+
+impl Context {
+    /// Locks a row that is about to be written. Returns false if `waits` is false and others hold it.
+    pub(crate) fn lock(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
+        self.lock_row(key, strength.into(), waits)
+    }
+
+    /// Locks all rows that a statement writes, unless there are very many.
+    pub(crate) fn lock_all(&mut self, keys: &[Bytes], mode: LockMode) -> Result<()> {
+        if self.transaction.held.len() + keys.len() > LOCKED_ROWS {
+            return Ok(());
+        }
+        for key in keys {
+            if let Err(fail) = self.lock_row(key, mode, true) {
+                if !self.statement.overtaken.is_empty() {
+                    self.statement.overtaken = keys.to_vec();
+                }
+                return Err(fail);
+            }
+        }
+        self.claim_assumed_rows_early()
+    }
+
+    /// The leader is asked in this mode. At this node, the keys of the row are locked later.
+    fn lock_row(&mut self, key: &Bytes, mode: LockMode, waits: bool) -> Result<bool> {
+        if temporary::is_key(key) {
+            return Ok(true);
+        }
+        if let Some(refusal) = self.write_refusal() {
+            return Err(refusal.clone().into());
+        }
+        if waits && self.assume(key, mode)? {
+            return Ok(true);
+        }
+        let strength = if mode.is_exclusive() { Strength::Exclusive } else { Strength::Shared };
+        if !self.lock_here(key, strength, waits)? {
+            return Ok(false);
+        }
+        // This node may not have applied the change that the leader has seen.
+        self.claimed(key)?;
+        if self.is_overtaken(key)? {
+            return Err(self.overtaken(key));
+        }
+        Ok(true)
+    }
+
+    /// Takes a lock of this node, and asks the leader first if it has to. Returns false if `waits` is
+    /// false and others hold it.
+    pub(super) fn lock_here(
+        &mut self,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Result<bool> {
+        self.claim_assumed_rows()?;
+        let attempt = match self.locks.lock_if_delegated(self.owner, key, strength, waits) {
+            Some(attempt) => attempt,
+            None if self.may_lock_here(key, strength.into()) => {
+                self.locks.lock(self.owner, key, strength, waits)
+            }
+            None if !waits && self.claim_of(key) == Claim::Others => return Ok(false),
+            None => {
+                self.raise_lock_failure()?;
+                let locks = vec![WantedLock { key: key.clone(), mode: strength.into() }];
+                let patience = if waits { Patience::Waits } else { Patience::Refuses };
+                return Err(self.ask_leader(self.request(locks, patience)));
+            }
+        };
+        match attempt {
+            Attempt::Taken => {
+                self.hold(key);
+                Ok(true)
+            }
+            Attempt::Held if waits => Err(self.wait_for(key)),
+            Attempt::Held => Ok(false),
+            Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
+        }
+    }
+
+    /// Whether the row with this key was written since the transaction got its view.
+    pub(super) fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
+        let seen = self.transaction()?.timestamp();
+        Ok(self.locks.is_written_after(key, seen))
+    }
+
+    /// Has the statement begin anew, because a row that it locks was changed since it was read.
+    pub(super) fn overtaken(&mut self, key: &Bytes) -> Fail {
+        self.statement.overtaken.push(key.clone());
+        if self.transaction.isolation == Isolation::ReadCommitted {
+            self.transaction.view_is_current = false;
+            return Need::View.into();
+        }
+        let message = "could not serialize access due to concurrent update";
+        Error::new(state::SERIALIZATION_FAILURE, message).into()
+    }
+
+    /// Tells once what kept a statement from writing, so that the host can keep others away.
+    pub(crate) fn take_overtaken(&mut self) -> Vec<Bytes> {
+        std::mem::take(&mut self.statement.overtaken)
+    }
+
+    /// Beyond that, reservations and the check at commit keep others away.
+    pub(crate) fn locks_single_rows(&self) -> bool {
+        self.transaction.held.len() < LOCKED_ROWS
+    }
+
+    /// Whether the leader's locks are those of the nodes, as from feature level 6.
+    pub(crate) fn has_delegated_locks(&self) -> bool {
+        self.locks.are_delegated()
+    }
+}
