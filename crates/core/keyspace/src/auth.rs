@@ -20,7 +20,7 @@ mod records;
 mod resources;
 
 pub use access_check::Standing;
-pub use access_keys::AccessKey;
+pub use access_keys::{AccessKey, KeySecret};
 pub use records::{Role, User};
 pub(crate) use resources::feature_level_of;
 pub use resources::{Grants, RESOURCE_KINDS, is_resource_name};

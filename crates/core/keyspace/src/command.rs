@@ -191,7 +191,8 @@ impl AuthCommand {
             AuthCommand::RoleGrantResource { resource, .. }
             | AuthCommand::RoleRevokeResource { resource, .. } => feature_level_of(resource),
             AuthCommand::UserSetVerifiers { .. } => 3,
-            AuthCommand::AccessKeyAdd { .. } | AuthCommand::AccessKeyRemove { .. } => 5,
+            AuthCommand::AccessKeyAdd { key, .. } => key.feature_level(),
+            AuthCommand::AccessKeyRemove { .. } => 5,
             _ => 2,
         }
     }

@@ -32,7 +32,8 @@ mod state_watch;
 mod txn;
 
 pub use auth::{
-    AccessKey, Accounts, Grants, RESOURCE_KINDS, ROOT, Role, Standing, User, is_resource_name,
+    AccessKey, Accounts, Grants, KeySecret, RESOURCE_KINDS, ROOT, Role, Standing, User,
+    is_resource_name,
 };
 pub use delivery::Delivery;
 pub use event::{Event, EventKind, RevisionEvents};

@@ -4,7 +4,7 @@ use etcd_api::quorate::access_keys_client::AccessKeysClient;
 use etcd_api::quorate::buckets_client::BucketsClient;
 use etcd_api::quorate::{
     AddKeyRequest, AddKeyResponse, BucketUsage, CheckBucketRequest, CheckBucketResponse,
-    ListBucketsRequest, ListKeysRequest, RemoveKeyRequest, SetQuotaRequest,
+    ImportKeyRequest, ListBucketsRequest, ListKeysRequest, RemoveKeyRequest, SetQuotaRequest,
 };
 
 use crate::command_error::CommandError;
@@ -67,6 +67,17 @@ pub async fn add_key(
 ) -> Result<AddKeyResponse, CommandError> {
     let mut client = AccessKeysClient::new(cluster.channel().await?);
     Ok(client.add_key(AddKeyRequest { user: user.to_owned() }).await?.into_inner())
+}
+
+pub async fn import_key(
+    cluster: TargetCluster<'_>,
+    user: &str,
+    id: &str,
+    secret: String,
+) -> Result<(), CommandError> {
+    let request = ImportKeyRequest { user: user.to_owned(), id: id.to_owned(), secret };
+    AccessKeysClient::new(cluster.channel().await?).import_key(request).await?;
+    Ok(())
 }
 
 pub async fn remove_key(cluster: TargetCluster<'_>, id: &str) -> Result<(), CommandError> {

@@ -33,6 +33,11 @@ pub fn new_for(user: &str) -> Result<String, UsageError> {
     Ok(password)
 }
 
+/// The secret of an access key: typed at a terminal, or else the first line of standard input.
+pub(crate) fn secret_of(id: &str) -> Result<String, UsageError> {
+    if std::io::stdin().is_terminal() { ask(&format!("Secret of {id}: ")) } else { line() }
+}
+
 fn ask(question: &str) -> Result<String, UsageError> {
     let before = stty("-g")?;
     stty("-echo")?;

@@ -55,6 +55,14 @@ pub enum AccessKeyTask {
         /// The user.
         name: String,
     },
+    /// Add an access key that clients already use with S3 or MinIO. Its secret is read from the
+    /// terminal or from standard input.
+    Import {
+        /// The user whose permissions the key gets.
+        name: String,
+        /// The access key id.
+        id: String,
+    },
     /// List the access key ids and their users.
     List,
     /// Delete an access key.

@@ -5,6 +5,7 @@ use admin::target_cluster::TargetCluster;
 
 use super::{Failure, at_cluster, say};
 use crate::arguments::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
+use crate::password_input;
 
 pub(super) fn run(options: &BucketOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
@@ -42,6 +43,10 @@ pub(super) fn access_key(options: &AccessKeyOptions) -> Result<(), Failure> {
             AccessKeyTask::Add { name } => {
                 let key = buckets::add_key(cluster, name).await?;
                 say(format!("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}", key.id, key.secret));
+            }
+            AccessKeyTask::Import { name, id } => {
+                buckets::import_key(cluster, name, id, password_input::secret_of(id)?).await?;
+                say(format!("{name} has the access key {id}"));
             }
             AccessKeyTask::List => say(buckets::keys(cluster).await?.trim_end()),
             AccessKeyTask::Remove { id } => {

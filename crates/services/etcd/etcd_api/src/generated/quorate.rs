@@ -561,6 +561,17 @@ pub struct AddKeyResponse {
     pub secret: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportKeyRequest {
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub secret: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportKeyResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveKeyRequest {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -1126,6 +1137,31 @@ pub mod access_keys_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.AccessKeys", "AddKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Adds a key that clients know from another server.
+        pub async fn import_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.AccessKeys/ImportKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.AccessKeys", "ImportKey"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn remove_key(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveKeyRequest>,
@@ -1194,6 +1230,14 @@ pub mod access_keys_server {
             &self,
             request: tonic::Request<super::AddKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::AddKeyResponse>, tonic::Status>;
+        /// Adds a key that clients know from another server.
+        async fn import_key(
+            &self,
+            request: tonic::Request<super::ImportKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportKeyResponse>,
+            tonic::Status,
+        >;
         async fn remove_key(
             &self,
             request: tonic::Request<super::RemoveKeyRequest>,
@@ -1314,6 +1358,51 @@ pub mod access_keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AddKeySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.AccessKeys/ImportKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportKeySvc<T: AccessKeys>(pub Arc<T>);
+                    impl<
+                        T: AccessKeys,
+                    > tonic::server::UnaryService<super::ImportKeyRequest>
+                    for ImportKeySvc<T> {
+                        type Response = super::ImportKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessKeys>::import_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportKeySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

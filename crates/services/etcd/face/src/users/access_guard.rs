@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 76] = [
+pub(crate) const GUARDS: [(&str, Guard); 77] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -70,6 +70,7 @@ pub(crate) const GUARDS: [(&str, Guard); 76] = [
     ("/quorate.Grants/Revoke", Guard::User),
     ("/quorate.Grants/List", Guard::User),
     ("/quorate.AccessKeys/AddKey", Guard::Root),
+    ("/quorate.AccessKeys/ImportKey", Guard::Root),
     ("/quorate.AccessKeys/RemoveKey", Guard::Root),
     ("/quorate.AccessKeys/ListKeys", Guard::User),
     ("/quorate.Archive/ArchiveStatus", Guard::Root),
