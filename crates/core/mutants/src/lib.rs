@@ -246,6 +246,8 @@ pub enum Bug {
     ChunkIdsWithoutTerm,
     /// A backup opens the chunks before the names.
     BackupChunksFirst,
+    /// A file that a scan has found expired is deleted although it has changed since.
+    ExpiryUntested,
     /// An edit of a document is called saved before it is synced.
     SavedBeforeSync,
     /// Compaction of a document removes updates that it has not read.
@@ -309,7 +311,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 117] = [
+    pub const ALL: [Bug; 118] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -413,6 +415,7 @@ impl Bug {
         Bug::SweepWithoutBarrier,
         Bug::ChunkIdsWithoutTerm,
         Bug::BackupChunksFirst,
+        Bug::ExpiryUntested,
         Bug::SavedBeforeSync,
         Bug::UnreadFieldsRemoved,
         Bug::OwnResultRemoved,

@@ -100,7 +100,7 @@ thresholds! {
     TrimmedEntries,
     /// Written fields of a hash that listeners are told by name.
     NamedFields,
-    /// Garbage or parts of files that one decision collects.
+    /// Garbage, parts or expired files that one decision removes.
     CollectedContents,
     /// Chunks of files in one step of a sweep.
     SweptChunks,

@@ -93,7 +93,7 @@ pub struct Settings {
     pub web_skip_client_cert: Option<bool>,
     /// What the web port serves: `console`, `documents` or both, separated by commas.
     pub web_serves: Option<String>,
-    /// Origins whose pages may open documents without authentication, separated by commas.
+    /// Origins whose pages may use documents and S3 without authentication, separated by commas.
     pub web_origins: Option<String>,
     /// The URL of Temporal's own web UI, to which the console links.
     pub temporal_ui: Option<String>,

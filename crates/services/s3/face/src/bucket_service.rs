@@ -1,4 +1,4 @@
-//! Calls on buckets. Not here: listings of their files (`listing_service`).
+//! Calls on buckets. Not here: their listings (`listing_service`) and settings (`setting_service`).
 
 use crate::call::Call;
 use crate::download_service::MEMBER;
@@ -7,9 +7,10 @@ use crate::login::{Permission, Scope};
 use crate::operations::Right;
 use crate::outgoing::Reply;
 use crate::refusal::{Result, refuse};
-use crate::wire::dates;
+use crate::setting_service::set_bucket_acl;
 use crate::wire::head::escape;
 use crate::wire::xml::Element;
+use crate::wire::{acl, dates};
 use files::{Bucket, Reader, exchange};
 use hyper::StatusCode;
 
@@ -51,7 +52,14 @@ pub(crate) async fn create(call: &mut Call<'_>) -> Result<Reply> {
     });
     configured.await?;
     call.check_again()?;
+    let is_public = acl::is_public(&call.head);
+    if is_public {
+        call.check_may_publish()?;
+    }
     call.store().create_bucket(&call.head.bucket).await?;
+    if is_public {
+        set_bucket_acl(call, true).await?;
+    }
     Ok(Reply::empty().with("location", format!("/{}", call.head.bucket)))
 }
 
@@ -67,13 +75,13 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
     Ok(Reply::empty().status(StatusCode::NO_CONTENT))
 }
 
-/// A setting that no bucket has.
-pub(crate) async fn unset(call: &Call<'_>, setting: &str) -> Result<Reply> {
+/// The empty one stands for `us-east-1`.
+pub(crate) async fn location(call: &Call<'_>) -> Result<Reply> {
     find(call).await?;
-    Reply::xml(call.connection, setting, |_| {})
+    Reply::xml(call.connection, "LocationConstraint", |_| {})
 }
 
-async fn find(call: &Call<'_>) -> Result<Bucket> {
+pub(crate) async fn find(call: &Call<'_>) -> Result<Bucket> {
     let name = call.head.bucket.clone();
     call.read(move |names| names.bucket(&name)).await
 }

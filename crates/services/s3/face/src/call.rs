@@ -1,5 +1,6 @@
 //! Call: one admitted request, with what all services read from it.
 
+use crate::form_service::Form;
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::{FILE_HEADER_BYTES_MAX, METADATA_BYTES_MAX};
@@ -7,13 +8,13 @@ use crate::login::{Login, Permission};
 use crate::operations::{COPY_SOURCE, Right, check_version};
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::dates;
-use crate::wire::head::{Head, decode};
+use crate::wire::head::{Head, decode, escape_path};
 use crate::wire::signature::ChunkSigner;
 use clocks::WallTime;
 use file_tasks::FileStore;
 use files::exchange::{self, Answer, Path};
 use files::limits::NAME_BYTES_MAX;
-use files::{Bucket, Failure, Header, ReadCondition, Reader, WriteCondition};
+use files::{Bucket, Failure, Header, PublicRead, ReadCondition, Reader, WriteCondition};
 
 /// The headers that a file keeps, beside the user's metadata.
 pub(crate) const FILE_HEADERS: [&str; 6] = [
@@ -33,6 +34,17 @@ pub(crate) struct Call<'a> {
     /// What the call was admitted with.
     pub(crate) permission: Permission,
     pub(crate) signer: Option<ChunkSigner>,
+    /// If the caller lacks that permission.
+    pub(crate) visit: Option<Visit>,
+    /// Of PostObject.
+    pub(crate) form: Option<Form>,
+}
+
+/// A call without its permission. It gets only what [`Call::read`] finds to be public.
+pub(crate) struct Visit {
+    pub(crate) read: PublicRead,
+    /// The answer otherwise. It does not reveal what exists.
+    pub(crate) denial: Refusal,
 }
 
 impl Call<'_> {
@@ -53,6 +65,11 @@ impl Call<'_> {
         self.check(&self.permission)
     }
 
+    /// Fails unless the user may also read what the call writes.
+    pub(crate) fn check_may_publish(&self) -> Result<()> {
+        self.check(&Permission { right: Right::Both, ..self.permission.clone() })
+    }
+
     /// Has the leader decide a write. The right is checked again, since a body can take long.
     pub(crate) async fn decide(&self, call: exchange::Call) -> Result<Answer> {
         self.check_again()?;
@@ -69,7 +86,25 @@ impl Call<'_> {
         &self,
         read: impl FnOnce(&Reader) -> std::result::Result<T, Failure> + Send + 'static,
     ) -> Result<T> {
-        Ok(self.store().read(&self.head.bucket, read).await?)
+        let Some(Visit { read: wanted, denial }) = &self.visit else {
+            return Ok(self.store().read(&self.head.bucket, read).await?);
+        };
+        let (bucket, wanted) = (self.head.bucket.clone(), wanted.clone());
+        let reading = self.store().read_all(move |names| {
+            names.is_public(&bucket, &wanted)?.then(|| read(names)).transpose()
+        });
+        reading.await?.flatten().ok_or_else(|| denial.clone())
+    }
+
+    /// The URL of the call's file, as its client reaches it.
+    pub(crate) fn location(&self) -> String {
+        let Head { bucket, name, is_virtual_hosted, .. } = &self.head;
+        let forwarded = self.head.header("x-forwarded-proto");
+        let is_secure = forwarded.map_or(self.connection.has_tls, |list| list.starts_with("https"));
+        let scheme = if is_secure { "https" } else { "http" };
+        let folder = if *is_virtual_hosted { String::new() } else { format!("/{bucket}") };
+        let site = self.head.header("host").map(|host| format!("{scheme}://{host}"));
+        format!("{}{folder}/{}", site.unwrap_or_default(), escape_path(name))
     }
 
     pub(crate) fn write_condition(&self) -> WriteCondition {
@@ -85,7 +120,8 @@ impl Call<'_> {
         let date = |name: &str| dates::parse_http(&header(name)?);
         ReadCondition {
             if_match: header("match"),
-            if_none_match: header("none-match"),
+            // A proxy that compresses makes ETags weak (RFC 9110, section 13.1.2).
+            if_none_match: header("none-match").map(|tags| tags.replace("W/", "")),
             if_modified_since: date("modified-since"),
             if_unmodified_since: date("unmodified-since"),
         }

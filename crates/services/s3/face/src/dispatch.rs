@@ -1,25 +1,45 @@
 //! Dispatch: admits a request, passes it to its service, and counts it.
 
-use crate::call::{Call, check_path};
+use crate::browsers::{self, CrossOrigin};
+use crate::call::{Call, Visit, check_path};
+use crate::form_service::{self, Form};
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::ACCOUNTS_TIMEOUT;
 use crate::login::{Login, Permission, warn_of_failed_login};
 use crate::operations::{Operation, Row};
 use crate::outgoing::{Reply, ReplyBody};
-use crate::refusal::{Result, refuse};
+use crate::refusal::{Refusal, Result, refuse};
 use crate::virtual_host::{Addressing, check_undeclared};
 use crate::wire::head::Head;
 use crate::wire::signature::{ChunkSigner, Claim};
-use crate::{bucket_service, download_service, listing_service, object_service, upload_service};
+use crate::{
+    bucket_service, download_service, health, listing_service, object_service, setting_service,
+    unset_settings, upload_service,
+};
 use clocks::GroupId;
+use files::SettingKind;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use hyper::{Request, Response, Version};
-use node::{Access, CallSummary, Surroundings, TraceParent, foreign_page_objection, wall_now};
+use hyper::{Method, Request, Response, Version};
+use node::{CallSummary, TraceParent, wall_now};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+
+/// What is known of a request even if it is refused.
+struct Seen {
+    name: &'static str,
+    page: Option<CrossOrigin>,
+}
+
+/// Who calls.
+struct Caller {
+    login: Login,
+    signer: Option<ChunkSigner>,
+    /// If the caller lacks the call's permission.
+    denial: Option<Refusal>,
+}
 
 pub(crate) async fn answer(
     connection: Connection,
@@ -28,11 +48,11 @@ pub(crate) async fn answer(
     let (begun, node, (parts, body)) = (Instant::now(), &connection.node, request.into_parts());
     let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
     let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
-    let (mut body, mut name) = (RequestBody::new(body, expects), "other");
-    let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut name))).await;
-    // A file that is absent or has changed is an answer, and no failure.
-    let is_answer = |code: &&str| ["NoSuchKey", "PreconditionFailed"].contains(code);
-    let failure = served.as_ref().err().map(|refusal| refusal.code).filter(|code| !is_answer(code));
+    let (mut body, mut seen) =
+        (RequestBody::new(body, expects), Seen { name: "other", page: None });
+    let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut seen))).await;
+    let Seen { name, page } = seen;
+    let failure = served.as_ref().err().filter(|it| it.is_failure()).map(|refusal| refusal.code);
     connection.shared.calls.add(name, begun.elapsed(), failure.is_some());
     trace.end(|| {
         let summary = CallSummary::new(format!("S3.{name}")).text("rpc.system", "aws-api");
@@ -46,42 +66,56 @@ pub(crate) async fn answer(
     if !body.settle().await && version < Version::HTTP_2 {
         reply = reply.with("connection", "close");
     }
-    // A stored page must not run with the origin of this port.
-    reply = reply.with("content-security-policy", "sandbox");
-    reply.with("x-amz-request-id", id).with("x-content-type-options", "nosniff").0
+    if let Some(page) = page {
+        reply = page.share(&connection, reply).await;
+    }
+    browsers::confine(reply).with("x-amz-request-id", id).0
 }
 
 async fn serve(
     connection: &Connection,
     parts: Parts,
     body: &mut RequestBody,
-    name: &mut &'static str,
+    seen: &mut Seen,
 ) -> Result<Reply> {
     let mut head = Head::of(parts)?;
     let addressing = connection.shared.hosts.resolve(&mut head)?;
-    let claim = Claim::take(&mut head, wall_now().0 / 1000)?;
-    let row = Row::of(&head)?;
-    *name = row.name;
-    let permission = row.permission(&head);
-    let admit = || admit(connection, &head, &addressing, claim.as_ref(), &permission);
-    let (login, signer) = match admit() {
-        // The key or the right may be newer than what this member has applied.
-        Err(refusal) if claim.is_some() && refusal.code != "SignatureDoesNotMatch" => {
-            let _ = connection.node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await;
-            admit()
-        }
-        admitted => admitted,
+    browsers::admit(connection, &head, &addressing)?;
+    if head.method == Method::OPTIONS {
+        return browsers::preflight(connection, &head).await;
     }
-    .inspect_err(|refusal| warn_of_failed_login(refusal, claim.as_ref(), connection.from))?;
+    seen.page = CrossOrigin::of(&head);
+    let mut claim = Claim::take(&mut head, wall_now().0 / 1000)?;
+    if claim.is_none()
+        && let Some(answer) = health::answer(connection, &head).await
+    {
+        return answer;
+    }
+    let (row, mut form) = (Row::of(&head)?, None);
+    seen.name = row.name;
+    if row.operation == Operation::PostObject {
+        // A signature of the request itself does not cover the fields, so it counts for nothing.
+        claim = Claim::of_form(&form.insert(Form::read(&mut head, body).await?).fields)?;
+    }
+    let permission = row.permission(&head);
+    let Caller { login, signer, denial } =
+        identify(connection, &head, &addressing, claim.as_ref(), &permission).await?;
+    let visit = match (denial, row.public_read(&head)) {
+        (None, _) => None,
+        (Some(denial), Some(read)) => Some(Visit { read, denial }),
+        (Some(denial), None) => return Err(denial),
+    };
     if let Addressing::Undeclared(host) = &addressing {
-        check_undeclared(connection, host, &head.bucket).await?;
+        // The refusal names a bucket that exists.
+        let hidden = |refusal| visit.as_ref().map_or(refusal, |visit| visit.denial.clone());
+        check_undeclared(connection, host, &head.bucket).await.map_err(hidden)?;
     }
     row.check(&head)?;
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
         check_path(&head.bucket, &head.name)?;
     }
     check_service_budget(connection, row.operation, &head)?;
-    let mut call = Call { connection, head, body, login, permission, signer };
+    let mut call = Call { connection, head, body, login, permission, signer, visit, form };
     let served = run(row.operation, &mut call).await;
     if served.as_ref().is_err_and(|refusal| refusal.code == "QuotaExceeded") {
         connection.node.count_budget_rejection(&format!("bucket:{}", call.head.bucket));
@@ -89,10 +123,35 @@ async fn serve(
     served
 }
 
+/// Fails if the signature is wrong.
+async fn identify(
+    connection: &Connection,
+    head: &Head,
+    addressing: &Addressing,
+    claim: Option<&Claim>,
+    permission: &Permission,
+) -> Result<Caller> {
+    let node = &connection.node;
+    let attempt = || -> Result<Caller> {
+        // Authentication may have been turned off since the request began.
+        browsers::admit(connection, head, addressing)?;
+        let (login, signer) = Login::of(node, claim)?;
+        Ok(Caller { denial: login.check(node, permission).err(), login, signer })
+    };
+    let mut caller = attempt();
+    let refusal = caller.as_ref().map_or_else(Some, |caller| caller.denial.as_ref());
+    // The key or the right may be newer than what this member has applied.
+    if claim.is_some() && refusal.is_some_and(|refusal| refusal.code != "SignatureDoesNotMatch") {
+        let _ = node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await;
+        caller = attempt();
+    }
+    caller.inspect_err(|refusal| warn_of_failed_login(refusal, claim, connection.from))
+}
+
 /// The budget of a bucket is not checked here: the leader does so exactly.
 fn check_service_budget(connection: &Connection, operation: Operation, head: &Head) -> Result<()> {
-    use Operation::{CopyObject, PutObject, UploadPart, UploadPartCopy};
-    if !matches!(operation, PutObject | CopyObject | UploadPart | UploadPartCopy) {
+    use Operation::{CopyObject, PostObject, PutObject, UploadPart, UploadPartCopy};
+    if !matches!(operation, PutObject | PostObject | CopyObject | UploadPart | UploadPartCopy) {
         return Ok(());
     }
     let length = head.header("x-amz-decoded-content-length").or(head.header("content-length"));
@@ -101,61 +160,55 @@ fn check_service_budget(connection: &Connection, operation: Operation, head: &He
     fits.or_else(|exceeded| refuse("QuotaExceeded", exceeded.to_string()))
 }
 
-fn admit(
-    connection: &Connection,
-    head: &Head,
-    addressing: &Addressing,
-    claim: Option<&Claim>,
-    permission: &Permission,
-) -> Result<(Login, Option<ChunkSigner>)> {
-    let node = &connection.node;
-    // With authentication on, a page needs a signature like any other client.
-    if !node.is_guarded() {
-        // Links and frames name no origin, and a browser elsewhere can be misled like one here.
-        let site = head.header("sec-fetch-site");
-        if site.is_some_and(|site| !["none", "same-origin"].contains(&site)) {
-            return refuse("AccessDenied", "pages of other origins may not call this server");
-        }
-        let is_browser = site.is_some()
-            || head.headers.contains_key("origin")
-            || head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
-        let is_local = is_browser || connection.from.ip().is_loopback();
-        let advertised = match addressing {
-            Addressing::Host(host) => Some(format!("http://{host}")),
-            _ => connection.shared.advertised.clone(),
-        };
-        let around =
-            Surroundings { is_local, is_guarded: false, advertised: advertised.as_slice() };
-        if let Some(objection) = foreign_page_objection(&head.headers, &head.uri, &around) {
-            return refuse("AccessDenied", objection);
-        }
-    }
-    let (login, signer) = Login::of(node, claim)?;
-    login.check(node, permission)?;
-    Ok((login, signer))
-}
-
 async fn run(operation: Operation, call: &mut Call<'_>) -> Result<Reply> {
+    use SettingKind::{Cors, Lifecycle, Policy, PublicAccessBlock, Tags};
+    use setting_service::{delete, get};
     match operation {
         Operation::ListBuckets => bucket_service::list(call).await,
         Operation::CreateBucket => bucket_service::create(call).await,
         Operation::HeadBucket => bucket_service::head(call).await,
         Operation::DeleteBucket => bucket_service::delete(call).await,
-        Operation::GetBucketLocation => bucket_service::unset(call, "LocationConstraint").await,
-        Operation::GetBucketVersioning => {
-            bucket_service::unset(call, "VersioningConfiguration").await
-        }
+        Operation::GetBucketLocation => bucket_service::location(call).await,
+        Operation::GetBucketAcl => setting_service::bucket_acl(call).await,
+        Operation::PutBucketAcl => setting_service::put_bucket_acl(call).await,
+        Operation::GetBucketCors => get(call, Cors).await,
+        Operation::PutBucketCors => setting_service::put_cors(call).await,
+        Operation::DeleteBucketCors => delete(call, Cors).await,
+        Operation::GetBucketLifecycle => get(call, Lifecycle).await,
+        Operation::PutBucketLifecycle => setting_service::put_lifecycle(call).await,
+        Operation::DeleteBucketLifecycle => delete(call, Lifecycle).await,
+        Operation::GetBucketPolicy => get(call, Policy).await,
+        Operation::GetBucketPolicyStatus => setting_service::policy_status(call).await,
+        Operation::PutBucketPolicy => setting_service::put_policy(call).await,
+        Operation::DeleteBucketPolicy => delete(call, Policy).await,
+        Operation::GetBucketTagging => get(call, Tags).await,
+        Operation::PutBucketTagging => setting_service::put_bucket_tags(call).await,
+        Operation::DeleteBucketTagging => delete(call, Tags).await,
+        Operation::GetPublicAccessBlock => get(call, PublicAccessBlock).await,
+        Operation::PutPublicAccessBlock => setting_service::put_public_access_block(call).await,
+        Operation::DeletePublicAccessBlock => delete(call, PublicAccessBlock).await,
+        Operation::GetBucketSetting => unset_settings::get(call).await,
+        Operation::PutBucketSetting => unset_settings::put(call).await,
+        Operation::DeleteBucketSetting => unset_settings::delete(call).await,
         Operation::ListObjects => listing_service::objects(call).await,
         Operation::ListObjectsV2 => listing_service::objects_v2(call).await,
         Operation::ListObjectVersions => listing_service::versions(call).await,
         Operation::ListMultipartUploads => listing_service::uploads(call).await,
         Operation::ListParts => listing_service::parts(call).await,
         Operation::PutObject => object_service::put(call).await,
+        Operation::PostObject => form_service::post(call).await,
         Operation::CopyObject => object_service::copy(call).await,
         Operation::DeleteObject => object_service::delete(call).await,
         Operation::DeleteObjects => object_service::delete_many(call).await,
         Operation::GetObject | Operation::HeadObject => download_service::get(call).await,
-        Operation::GetObjectTagging => download_service::tags(call).await,
+        Operation::GetObjectAcl => setting_service::file_acl(call).await,
+        Operation::PutObjectAcl => setting_service::put_file_acl(call).await,
+        Operation::GetObjectTagging => setting_service::file_tags(call).await,
+        Operation::PutObjectTagging => setting_service::put_file_tags(call).await,
+        Operation::DeleteObjectTagging => setting_service::delete_file_tags(call).await,
+        Operation::GetObjectRetention | Operation::GetObjectLegalHold => {
+            unset_settings::object_lock(call).await
+        }
         Operation::GetObjectAttributes => download_service::attributes(call).await,
         Operation::CreateMultipartUpload => upload_service::create(call).await,
         Operation::UploadPart => upload_service::put_part(call).await,

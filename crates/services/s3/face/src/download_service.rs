@@ -1,9 +1,9 @@
 //! Calls that read a file, or what is known about it.
 
 use crate::call::{Call, FILE_HEADERS};
-use crate::limits::{DOWNLOAD_BYTES, SMALL_REPLY_BYTES};
+use crate::download_body;
 use crate::listing_service::page_length;
-use crate::outgoing::{Outflow, Reply, ReplyBody};
+use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::dates;
 use crate::wire::head::{Head, escape};
@@ -24,23 +24,22 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Reply> {
     let (head, path) = (&call.head, call.path());
     let number: Option<usize> = head.number("partNumber")?;
     let reading = call.read(move |names| {
-        let file = names.file(&path)?;
+        let (file, expiry) = names.file_with_expiry(&path)?;
         let skipped = number.and_then(|number| number.checked_sub(1));
         let part = skipped.and_then(|skipped| parts(names, &file).nth(skipped)).transpose()?;
-        Ok((file, part))
+        Ok((file, part, expiry))
     });
-    let (file, part) = reading.await?;
+    let (file, part, expiry) = reading.await?;
+    let mut reply = describe(call, &file)?.expiration(expiry.as_ref());
     let condition = call.read_condition("");
     if condition.test(&file) == Err(Unmet::NotModified) {
-        let reply = Reply::empty().status(StatusCode::NOT_MODIFIED);
-        return Ok(reply.etag(&file.etag).with("last-modified", dates::http(file.date_ms)));
+        return Ok(not_modified(&reply));
     }
     condition.require(&file)?;
     let (range, checksum) = selection(head, &file, number, part)?;
     let bytes = range.clone().unwrap_or(0..file.bytes);
     let is_head = head.method == Method::HEAD;
-    let mut reply = describe(Reply::empty(), head, &file)?;
-    if head.headers.contains_key(COPIES) {
+    if head.headers.contains_key(COPIES) && call.visit.is_none() {
         reply = reply.with(COPIES, copies(call, &file, bytes.clone()).await?);
         reply = reply.with(MEMBER, escape(&call.connection.node.identity().name));
     }
@@ -56,7 +55,7 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Reply> {
     }
     reply = reply.with("content-length", (bytes.end - bytes.start).to_string());
     if !is_head {
-        *reply.0.body_mut() = body(call, &file, bytes).await?;
+        *reply.0.body_mut() = download_body::begin(call, &file, bytes).await?;
     }
     Ok(reply)
 }
@@ -70,7 +69,7 @@ fn selection(
 ) -> Result<(Option<Range<u64>>, Option<Checksum>)> {
     let is_current = |known: &str| known.trim_matches('"') == file.etag;
     let range = head.header("range").filter(|_| head.header("if-range").is_none_or(is_current));
-    match (number, part, range) {
+    match (number, part, range.and_then(parse_range)) {
         (Some(_), _, Some(_)) => refuse("InvalidRequest", "ask for a range or a part, not both"),
         (Some(_), Some(part), None) => {
             Ok((Some(part.offset..part.offset + part.bytes), part.checksum))
@@ -78,83 +77,59 @@ fn selection(
         (Some(number), None, None) if number != 1 || file.parts > 0 => {
             refuse("InvalidPart", format!("the file has no part {number}"))
         }
-        (None, _, Some(text)) => Ok((Some(parse_range(text, file.bytes)?), None)),
+        (None, _, Some(ends)) => Ok((Some(cut_range(ends, file.bytes)?), None)),
         _ => Ok((None, file.checksum.clone())),
     }
 }
 
-/// One range of RFC 9110, section 14.1.2, cut to the file.
-fn parse_range(text: &str, bytes: u64) -> Result<Range<u64>> {
-    if text.contains(',') {
-        return Err(Refusal::unbuilt("several ranges in one request"));
-    }
-    let ends = text.strip_prefix("bytes=").and_then(|ends| ends.trim().split_once('-'));
-    let range =
-        match ends.map(|(first, last)| (first, first.parse::<u64>(), last, last.parse::<u64>())) {
-            Some(("", _, _, Ok(length))) => bytes.saturating_sub(length)..bytes,
-            Some((_, Ok(first), "", _)) => first..bytes,
-            Some((_, Ok(first), _, Ok(last))) => first..bytes.min(last.saturating_add(1)),
-            _ => return Err(Refusal::invalid("Range", text)),
-        };
+/// The numbers before and after the hyphen of a range (RFC 9110, section 14.1.2).
+type RangeEnds = (Option<u64>, Option<u64>);
+
+/// As at S3, a request for several ranges or an unreadable one gets the whole file.
+fn parse_range(text: &str) -> Option<RangeEnds> {
+    let (first, last) = text.strip_prefix("bytes=")?.trim().split_once('-')?;
+    let number =
+        |text: &str| if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) };
+    Some((number(first)?, number(last)?)).filter(|ends| *ends != (None, None))
+}
+
+fn cut_range(ends: RangeEnds, bytes: u64) -> Result<Range<u64>> {
+    let range = match ends {
+        (None, length) => bytes.saturating_sub(length.unwrap_or(0))..bytes,
+        (Some(first), last) => first..last.map_or(bytes, |last| bytes.min(last.saturating_add(1))),
+    };
     if range.is_empty() {
-        return refuse("InvalidRange", format!("{text:.100} has none of the file's {bytes} bytes"));
+        return refuse("InvalidRange", format!("the range has none of the file's {bytes} bytes"));
     }
     Ok(range)
 }
 
-fn describe(reply: Reply, head: &Head, file: &File) -> Result<Reply> {
-    let reply = reply.etag(&file.etag).with("last-modified", dates::http(file.date_ms));
+fn describe(call: &Call<'_>, file: &File) -> Result<Reply> {
+    let reply = Reply::empty().etag(&file.etag).with("last-modified", dates::http(file.date_ms));
     let reply = reply.with("accept-ranges", "bytes").with("content-type", "binary/octet-stream");
     let mut reply = file.headers.iter().fold(reply, |reply, one| reply.with(&one.name, &one.value));
-    for (parameter, value) in &head.query {
+    if !file.tags.is_empty() && call.visit.is_none() {
+        reply = reply.with("x-amz-tagging-count", file.tags.len().to_string());
+    }
+    for (parameter, value) in &call.head.query {
         let Some(name) = parameter.strip_prefix("response-") else { continue };
         if !FILE_HEADERS.contains(&name) || HeaderValue::try_from(value).is_err() {
             return Err(Refusal::invalid("a parameter", &format!("{parameter}={value}")));
+        }
+        // Otherwise anybody's link could show a public image as a page.
+        if call.visit.is_some() && name != "content-disposition" {
+            return refuse("InvalidRequest", format!("{parameter} needs a permission to read"));
         }
         reply = reply.with(name, value);
     }
     Ok(reply)
 }
 
-/// Reads the first blocks before the answer begins, so that most failures get a status.
-async fn body(call: &Call<'_>, file: &File, range: Range<u64>) -> Result<ReplyBody> {
-    let (connection, bytes) = (call.connection.clone(), range.end - range.start);
-    // A short range keeps the whole blocks that it lies in.
-    let block_bytes = u64::from(call.store().limits().shape.block_bytes);
-    let memory =
-        connection.reserve(file.bytes.min(bytes + 2 * block_bytes).min(DOWNLOAD_BYTES) as usize)?;
-    let mut download = call.store().download(file, range);
-    let Some(mut blocks) = download.next().await? else {
-        return Ok(ReplyBody::whole(Vec::new().into()));
-    };
-    if download.is_done() && bytes < SMALL_REPLY_BYTES as u64 {
-        connection.shared.meters.count_read(&blocks);
-        return Ok(ReplyBody::whole(blocks.bytes.concat().into()));
-    }
-    let (outflow, body) = Outflow::new(&connection, bytes, memory);
-    let (login, permission) = (call.login.clone(), call.permission.clone());
-    tokio::spawn(async move {
-        loop {
-            connection.shared.meters.count_read(&blocks);
-            if !outflow.send(blocks.bytes).await {
-                return;
-            }
-            if login.check(&connection.node, &permission).is_err() {
-                break;
-            }
-            blocks = match download.next().await {
-                Ok(Some(blocks)) => blocks,
-                Ok(None) => break,
-                Err(error) => {
-                    let bucket = &permission.bucket;
-                    tracing::warn!(%bucket, %error, "a download was broken off");
-                    break;
-                }
-            };
-        }
-        outflow.finish().await;
-    });
-    Ok(body)
+/// Repeats the headers by which a cache renews its copy (RFC 9110, section 15.4.5).
+fn not_modified(whole: &Reply) -> Reply {
+    let names = ["etag", "last-modified", "cache-control", "expires"].into_iter();
+    let reply = Reply::empty().status(StatusCode::NOT_MODIFIED);
+    names.fold(reply, |reply, name| reply.optional(name, whole.0.headers().get(name)))
 }
 
 /// The names of the members that keep a range, escaped and joined by commas.
@@ -174,13 +149,6 @@ fn parts<'a>(
 ) -> impl Iterator<Item = std::result::Result<Part, Failure>> + use<'a> {
     let joined = file.content.filter(|_| file.parts > 0);
     joined.into_iter().flat_map(|content| names.joined_parts(content, 0))
-}
-
-/// No file has tags.
-pub(crate) async fn tags(call: &Call<'_>) -> Result<Reply> {
-    let path = call.path();
-    call.read(move |names| names.file(&path)).await?;
-    Reply::xml(call.connection, "Tagging", |xml| _ = xml.group("TagSet", |_| {}))
 }
 
 pub(crate) async fn attributes(call: &Call<'_>) -> Result<Reply> {

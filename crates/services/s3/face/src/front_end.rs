@@ -2,9 +2,12 @@
 //! (`node::ClientPort`).
 
 use crate::file_metrics::{self, FileMeters};
-use crate::limits::{CLOSING_TIME, CONNECTION_BUFFER_BYTES, MEMORY_PARTS, SILENCE, STREAMS_MAX};
+use crate::limits::{
+    CLOSING_TIME, CONNECTION_BUFFER_BYTES, MEMORY_INTERVAL, MEMORY_PARTS, MEMORY_WAIT, SILENCE,
+    SOCKET_UNSENT_BYTES, STREAMS_MAX,
+};
 use crate::operations::OPERATIONS;
-use crate::refusal::{Refusal, Result};
+use crate::refusal::{Refusal, Result, refuse};
 use crate::virtual_host::VirtualHosts;
 use crate::{console, dispatch};
 use file_tasks::{FileStore, Limits, SharedStore};
@@ -13,15 +16,16 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use memory::{Pool, Share};
 use node::{
-    CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting,
-    SecureStream, Serving,
+    CallMeters, ClientConnection, ClientPort, Face, NodeConfig, NodeHandle, Pending, Question,
+    Reporting, SecureStream, Serving, WebConfig,
 };
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use store::{Caller, Shortage};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const FACE: &str = "s3";
 
@@ -34,6 +38,8 @@ pub(crate) struct Shared {
     /// The URL of `advertise-s3`.
     pub(crate) advertised: Option<String>,
     pub(crate) hosts: VirtualHosts,
+    /// For `web-origins`.
+    pub(crate) web: WebConfig,
     store: SharedStore,
     /// This face's part of the clients' memory.
     memory: OnceLock<Arc<Pool>>,
@@ -48,6 +54,7 @@ pub(crate) struct Connection {
     pub(crate) store: FileStore,
     pub(crate) shared: Arc<Shared>,
     pub(crate) from: SocketAddr,
+    pub(crate) has_tls: bool,
     /// Ends the connection. Each clone of it stands for a call that is under way.
     pub(crate) disconnect: Arc<Notify>,
 }
@@ -58,10 +65,11 @@ pub(crate) struct Memory {
 }
 
 impl S3Face {
-    pub(crate) fn new(limits: Limits, advertised: Option<&str>, domains: &[String]) -> S3Face {
+    pub(crate) fn new(limits: Limits, advertised: Option<&str>, config: &NodeConfig) -> S3Face {
         let shared = Shared {
             advertised: advertised.map(|address| format!("http://{address}")),
-            hosts: VirtualHosts::new(advertised, domains),
+            hosts: VirtualHosts::new(advertised, &config.files.domains),
+            web: config.web.clone(),
             store: SharedStore::new(limits),
             memory: OnceLock::new(),
             calls: Arc::new(CallMeters::new(FACE, OPERATIONS.iter().map(|row| row.name))),
@@ -91,8 +99,13 @@ impl Face for S3Face {
             let delivering = tokio::spawn(delivering);
             let (handle, store) = (node.clone(), shared.store(&node));
             let served = port.serve(&node, move |ClientConnection { stream, from, .. }| {
-                let disconnect = Arc::default();
-                converse(Connection { node: handle, store, shared, from, disconnect }, stream)
+                let (disconnect, has_tls) =
+                    (Arc::default(), matches!(stream, SecureStream::Tls(_)));
+                stream.limit_unsent(SOCKET_UNSENT_BYTES);
+                converse(
+                    Connection { node: handle, store, shared, from, has_tls, disconnect },
+                    stream,
+                )
             });
             let served = served.await;
             delivering.abort();
@@ -101,9 +114,10 @@ impl Face for S3Face {
     }
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
-        let (store, handle) = (self.shared.store(&node), node.clone());
+        let (store, handle, clone) = (self.shared.store(&node), node.clone(), node.clone());
         vec![
             Box::pin(store.clone().collect_garbage(move || handle.own_shortage() > Shortage::None)),
+            Box::pin(store.clone().expire(move || clone.is_frozen())),
             Box::pin(store.sweep_chunks()),
             Box::pin(file_metrics::follow(node, Arc::clone(&self.shared))),
         ]
@@ -121,13 +135,45 @@ impl Face for S3Face {
 
 impl Connection {
     pub(crate) fn reserve(&self, bytes: usize) -> Result<Memory> {
-        let clients = self.node.memory();
-        let own =
-            self.shared.memory.get_or_init(|| Arc::new(Pool::new(clients.most() / MEMORY_PARTS)));
         let reserve = |pool: &Arc<Pool>| {
             pool.reserve(bytes).map_err(|shortage| Refusal::new("SlowDown", shortage.to_string()))
         };
-        Ok(Memory { _shares: [reserve(own)?, reserve(clients)?] })
+        Ok(Memory { _shares: [reserve(self.pool())?, reserve(self.node.memory())?] })
+    }
+
+    /// Waits a while for memory, since browsers do not repeat a request after `SlowDown`.
+    pub(crate) async fn reserve_soon(&self, bytes: u64) -> Result<Memory> {
+        self.reserve_within(bytes, usize::MAX, MEMORY_WAIT).await
+    }
+
+    /// Waits so long until the bytes fit, and less than so many eighths of the memory are taken.
+    pub(crate) async fn reserve_within(
+        &self,
+        bytes: u64,
+        eighths: usize,
+        patience: Duration,
+    ) -> Result<Memory> {
+        let give_up = Instant::now() + patience;
+        loop {
+            let reserved = match bytes == 0 || self.eighths_taken() < eighths {
+                true => self.reserve(bytes as usize),
+                false => refuse("SlowDown", "there are too many transfers for clients-mib"),
+            };
+            if reserved.is_ok() || Instant::now() >= give_up {
+                return reserved;
+            }
+            sleep(MEMORY_INTERVAL).await;
+        }
+    }
+
+    /// Of this face's memory, rounded down.
+    pub(crate) fn eighths_taken(&self) -> usize {
+        self.pool().taken() / (self.pool().most() / 8).max(1)
+    }
+
+    fn pool(&self) -> &Arc<Pool> {
+        let most = self.node.memory().most() / MEMORY_PARTS;
+        self.shared.memory.get_or_init(|| Arc::new(Pool::new(most)))
     }
 }
 

@@ -47,6 +47,11 @@ impl RequestBody {
         timeout(DRAIN_TIME, drained).await == Ok(Ok(()))
     }
 
+    /// The next bytes; `None` at the end.
+    pub(crate) async fn next_by(&mut self, give_up: Instant) -> Result<Option<Bytes>> {
+        timeout_at(give_up, self.next()).await.map_err(|_| slow())?
+    }
+
     async fn next(&mut self) -> Result<Option<Bytes>> {
         while !self.has_ended {
             self.is_held_back = false;
@@ -67,6 +72,25 @@ impl RequestBody {
 pub(crate) struct Digests {
     pub(crate) md5: Bytes,
     pub(crate) checksum: Option<Checksum>,
+}
+
+impl Digests {
+    /// Fails unless they are those that the client has sent.
+    pub(crate) fn require<'a>(
+        &self,
+        md5: Option<&[u8]>,
+        mut checksums: impl Iterator<Item = &'a Checksum>,
+    ) -> Result<()> {
+        if md5.is_some_and(|md5| md5 != self.md5)
+            || checksums.any(|sum| Some(sum) != self.checksum.as_ref())
+        {
+            return refuse(
+                "BadDigest",
+                "the body does not have the checksum that was sent with it",
+            );
+        }
+        Ok(())
+    }
 }
 
 /// Hashes the bytes of a file, and takes them out of their framing.
@@ -205,7 +229,7 @@ impl Payload {
         );
         let mut last = None;
         let give_up = Instant::now() + SILENCE;
-        while let Some(bytes) = timeout_at(give_up, body.next()).await.map_err(|_| slow())?? {
+        while let Some(bytes) = body.next_by(give_up).await? {
             self.allowance = self.allowance.checked_sub(bytes.len() as u64).ok_or_else(long)?;
             if input.len() + bytes.len() >= HASHED_AT_ONCE {
                 last = Some(bytes);
@@ -242,15 +266,7 @@ impl Payload {
             return refuse("XAmzContentSHA256Mismatch", "the body has another SHA-256");
         }
         let digests = self.digester.finish();
-        let mut sent = self.checksum.iter().chain(&trailer);
-        if self.md5.is_some_and(|md5| md5 != digests.md5)
-            || sent.any(|sum| Some(sum) != digests.checksum.as_ref())
-        {
-            return refuse(
-                "BadDigest",
-                "the body does not have the checksum that was sent with it",
-            );
-        }
+        digests.require(self.md5.as_deref(), self.checksum.iter().chain(&trailer))?;
         Ok(digests)
     }
 

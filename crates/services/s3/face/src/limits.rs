@@ -18,13 +18,32 @@ pub(crate) const FILE_HEADER_BYTES_MAX: usize = 8 << 10;
 /// An XML body. A completion of 10,000 parts with checksums has 2 MiB and 40,000 elements.
 pub(crate) const XML_BYTES_MAX: u64 = 4 << 20;
 pub(crate) const XML_ELEMENTS_MAX: usize = 50_000;
-pub(crate) const XML_DEPTH_MAX: usize = 4;
+pub(crate) const XML_DEPTH_MAX: usize = 6;
 
 /// A parsed XML body takes at most this many times its length.
 pub(crate) const XML_GROWTH: usize = 8;
 
-/// What one entry of a listing may take while the page is read.
+/// What one entry of a listing may take while the page is read, also with its headers and tags.
 pub(crate) const ENTRY_BYTES: usize = 2 << 10;
+pub(crate) const WHOLE_ENTRY_BYTES: usize = 16 << 10;
+
+/// S3's limits of tags, policies and rules.
+pub(crate) const FILE_TAGS_MAX: usize = 10;
+pub(crate) const BUCKET_TAGS_MAX: usize = 50;
+pub(crate) const TAG_KEY_CHARS_MAX: usize = 128;
+pub(crate) const TAG_VALUE_CHARS_MAX: usize = 256;
+pub(crate) const POLICY_BYTES_MAX: usize = 20 << 10;
+pub(crate) const CORS_RULES_MAX: usize = 100;
+pub(crate) const CORS_BYTES_MAX: usize = 64 << 10;
+pub(crate) const LIFECYCLE_RULES_MAX: usize = 1000;
+pub(crate) const RULE_ID_CHARS_MAX: usize = 255;
+
+/// Headers that a preflight may ask for, and how long its answer holds in a bucket without rules.
+pub(crate) const PREFLIGHT_HEADERS_MAX: usize = 100;
+pub(crate) const PREFLIGHT_SECONDS: u32 = 600;
+
+/// A form before its file, and after it. Like a request's head, it is read before the login.
+pub(crate) const FORM_FIELDS_BYTES_MAX: u64 = 32 << 10;
 
 /// A line of the framing of a chunked body, and its trailers.
 pub(crate) const FRAMING_LINE_BYTES: usize = 512;
@@ -40,9 +59,24 @@ pub(crate) const INLINE_BYTES: usize = 16 << 10;
 /// Memory of a write, beside the window: what is being hashed, and the block that is being filled.
 pub(crate) const UPLOAD_BYTES: u64 = 768 << 10;
 
-/// A download may be so many reads ahead of its client, and takes so much memory for that.
-pub(crate) const READS_AHEAD: u32 = 2;
-pub(crate) const DOWNLOAD_BYTES: u64 = 3 << 20;
+/// Memory of a copy that reads its source.
+pub(crate) const COPY_BYTES: u64 = 3 << 20;
+
+/// What a download reads at once while memory is plentiful, and while it is short.
+pub(crate) const LONG_READ_BYTES: u64 = 1 << 20;
+pub(crate) const SHORT_READ_BYTES: u64 = 64 << 10;
+
+/// Downloads wait while so many eighths of this face's memory are taken: before they keep more
+/// bytes for their clients, and before they read a block. The rest is for uploads and listings.
+pub(crate) const UNSENT_EIGHTHS: usize = 6;
+pub(crate) const READ_EIGHTHS: usize = 7;
+
+/// How long a transfer waits for memory before it is refused, and how often it looks.
+pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// What the kernel keeps for a connection beyond the bytes in flight.
+pub(crate) const SOCKET_UNSENT_BYTES: u32 = 128 << 10;
 
 /// Smaller replies are not counted.
 pub(crate) const SMALL_REPLY_BYTES: usize = 16 << 10;
@@ -65,6 +99,9 @@ pub(crate) const PRESIGNED_SECONDS_MAX: u64 = 7 * 24 * 60 * 60;
 
 /// How long a member tries to catch up with the accounts before it refuses a client.
 pub(crate) const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a health check waits for a majority.
+pub(crate) const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often the metrics of buckets are read, and for how many buckets by name.
 pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,25 +2,27 @@
 
 use crate::call::Call;
 use crate::front_end::Memory;
-use crate::limits::ENTRY_BYTES;
+use crate::limits::{ENTRY_BYTES, WHOLE_ENTRY_BYTES};
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result};
 use crate::upload_service::upload_path;
 use crate::wire::head::escape_path;
 use crate::wire::xml::Xml;
-use crate::wire::{checksums, dates};
+use crate::wire::{checksums, dates, tags};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use files::checksum::{Scheme, hex};
 use files::limits::PAGE_ENTRIES_MAX;
 use files::listing::{Page, Query};
-use files::{File, Id, Part};
+use files::{File, Header, Id, Lifecycle, Part, Reader};
 
 /// What all listings of a bucket take.
 struct Listing {
     query: Query,
     /// Whether names are escaped as in URLs, since XML cannot carry all of them.
     is_escaped: bool,
+    /// Whether files come with their headers and tags, as MinIO's `metadata=true` asks.
+    is_whole: bool,
     _memory: Memory,
 }
 
@@ -40,13 +42,17 @@ impl Listing {
             after: after.unwrap_or_default().to_owned(),
             count: page_length(call.head.number(count)?),
         };
-        let memory = call.connection.reserve(query.count * ENTRY_BYTES)?;
-        Ok(Listing { query, is_escaped, _memory: memory })
+        // A public listing does not make the files' metadata public.
+        let is_whole = call.head.parameter("metadata") == Some("true") && call.visit.is_none();
+        let entry_bytes = if is_whole { WHOLE_ENTRY_BYTES } else { ENTRY_BYTES };
+        let memory = call.connection.reserve(query.count * entry_bytes)?;
+        Ok(Listing { query, is_escaped, is_whole, _memory: memory })
     }
 
     async fn files(&self, call: &Call<'_>) -> Result<Page<File>> {
         let query = self.query.clone();
-        call.read(move |names| names.list_files(&query)).await
+        let list = if self.is_whole { Reader::list_whole_files } else { Reader::list_files };
+        call.read(move |names| list(names, &query)).await
     }
 
     fn shown(&self, name: &str) -> String {
@@ -91,7 +97,26 @@ fn describe<'a>(xml: &'a mut Xml, file: &File) -> &'a mut Xml {
         .optional("ChecksumAlgorithm", checksum.map(|sum| sum.algorithm().name()))
         .checksum_type(checksum)
         .text("Size", file.bytes)
-        .text("StorageClass", "STANDARD")
+        .text("StorageClass", "STANDARD");
+    if !file.headers.is_empty() {
+        xml.group("UserMetadata", |xml| {
+            file.headers.iter().for_each(|one| describe_header(xml, one))
+        });
+    }
+    xml.optional("UserTags", Some(tags::text(&file.tags)).filter(|text| !text.is_empty()))
+}
+
+/// As MinIO writes it. A name that XML cannot carry is left out.
+fn describe_header(xml: &mut Xml, Header { name, value }: &Header) {
+    let capital = |word: &str| {
+        let (first, rest) = word.split_at(word.len().min(1));
+        first.to_ascii_uppercase() + rest
+    };
+    if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
+        let own = name.starts_with("x-amz-meta-").then(|| name.split('-').map(capital));
+        let shown = own.map_or_else(|| name.clone(), |words| words.collect::<Vec<_>>().join("-"));
+        xml.text(&shown, String::from_utf8_lossy(value));
+    }
 }
 
 fn describe_scheme(xml: &mut Xml, scheme: Option<Scheme>) {
@@ -188,11 +213,14 @@ pub(crate) async fn parts(call: &Call<'_>) -> Result<Reply> {
     let after = call.head.number("part-number-marker")?.unwrap_or(0);
     let reading = call.read(move |names| {
         let parts = names.parts(path.id, after).take(count + 1);
-        Ok((names.upload(&path)?, parts.collect::<std::result::Result<Vec<Part>, _>>()?))
+        let upload = names.upload(&path)?;
+        let lifecycle = names.setting::<Lifecycle>(&names.bucket(&path.path.bucket)?)?;
+        let expiry = lifecycle.and_then(|rules| rules.of_upload(&upload.name, upload.date_ms));
+        Ok((upload, expiry, parts.collect::<std::result::Result<Vec<Part>, _>>()?))
     });
-    let (upload, parts) = reading.await?;
+    let (upload, expiry, parts) = reading.await?;
     let shown = &parts[..parts.len().min(count)];
-    Reply::xml(call.connection, "ListPartsResult", |xml| {
+    let reply = Reply::xml(call.connection, "ListPartsResult", |xml| {
         xml.text("Bucket", &call.head.bucket).text("Key", &upload.name).text("UploadId", upload.id);
         xml.text("PartNumberMarker", after)
             .text("NextPartNumberMarker", shown.last().map_or(after, |part| part.number))
@@ -205,5 +233,6 @@ pub(crate) async fn parts(call: &Call<'_>) -> Result<Reply> {
                 xml.etag(&hex(&part.md5)).text("Size", part.bytes).checksum(part.checksum.as_ref());
             });
         }
-    })
+    });
+    Ok(reply?.abort_date(expiry.as_ref()))
 }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 /// transfers too.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
-    /// The access key that signed the request. `None` if authentication was off.
+    /// The access key that signed the request. `None` if it has none, or authentication was off.
     key_id: Option<String>,
 }
 
@@ -42,16 +42,15 @@ impl Permission {
 }
 
 impl Login {
-    /// Checks the signature.
+    /// Checks the signature. A request without one has no permission.
     pub(crate) fn of(
         node: &NodeHandle,
         claim: Option<&Claim>,
     ) -> Result<(Login, Option<ChunkSigner>)> {
         let accounts = node.accounts();
-        if !accounts.is_enabled() {
+        let Some(claim) = claim.filter(|_| accounts.is_enabled()) else {
             return Ok((Login::default(), None));
-        }
-        let claim = claim.ok_or_else(unsigned)?;
+        };
         let key = accounts.access_key(&claim.key_id).ok_or_else(unknown_key)?;
         let signer = claim.verify(&key.secret_text())?;
         Ok((Login { key_id: Some(claim.key_id.clone()) }, signer))
@@ -90,6 +89,9 @@ impl Login {
             Right::Either => (may(PermissionKind::Read) || may(PermissionKind::Write), "use"),
             Right::Read => (may(PermissionKind::Read), "read"),
             Right::Write => (may(PermissionKind::Write), "write"),
+            Right::Both => {
+                (may(PermissionKind::Read) && may(PermissionKind::Write), "read and write")
+            }
         };
         if is_allowed {
             return Ok(());
@@ -108,7 +110,7 @@ pub(crate) fn warn_of_failed_login(refusal: &Refusal, claim: Option<&Claim>, fro
 }
 
 fn unsigned() -> Refusal {
-    Refusal::new("AccessDenied", "authentication is on: sign with a key of quorate access-key add")
+    Refusal::new("AccessDenied", "this is not public: sign with a key of quorate access-key add")
 }
 
 fn unknown_key() -> Refusal {

@@ -2,46 +2,59 @@
 
 use crate::call::Call;
 use crate::incoming::{Digester, Digests, Payload};
-use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
+use crate::limits::{COPY_BYTES, UPLOAD_BYTES};
 use crate::login::Permission;
 use crate::operations::{Right, check_version};
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::xml::{Element, malformed};
-use crate::wire::{checksums, dates};
-use files::File;
+use crate::wire::{acl, checksums, dates, tags};
 use files::checksum::hex;
 use files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
 use files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+use files::{File, Id};
 use hyper::StatusCode;
 use node::archive::Archive;
 
-pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
-    if Archive::begins_with(call.connection.node.cluster_id(), &call.head.name) {
-        let why = "a cluster cannot archive into itself: give --archive a store outside it";
-        return refuse("InvalidRequest", why);
+/// What a request says about the file that it writes at once.
+pub(crate) struct NewFile(Put);
+
+impl NewFile {
+    pub(crate) fn of(call: &Call<'_>) -> Result<NewFile> {
+        if Archive::begins_with(call.connection.node.cluster_id(), &call.head.name) {
+            let why = "a cluster cannot archive into itself: give --archive a store outside it";
+            return refuse("InvalidRequest", why);
+        }
+        let (headers, tags) = (call.file_headers()?, tags::in_header(&call.head)?);
+        let file = File { headers, tags, is_public: acl::is_public(&call.head), ..File::default() };
+        Ok(NewFile(Put { path: call.path(), condition: call.write_condition(), file }))
     }
-    let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
-    let payload = Payload::of(call)?;
-    let purpose =
-        Purpose { path: path.clone(), condition: condition.clone(), ..Purpose::default() };
-    let commit = |content, Digests { md5, checksum }| {
-        let file = File { content, etag: hex(&md5), checksum, headers, ..File::default() };
-        exchange::Call::Put(Put { path, condition, file })
-    };
+
+    pub(crate) fn purpose(&self) -> Purpose {
+        let Put { path, condition, .. } = &self.0;
+        Purpose { path: path.clone(), condition: condition.clone(), ..Purpose::default() }
+    }
+
+    pub(crate) fn commit(self, content: Option<Id>, digests: Digests) -> exchange::Call {
+        let (etag, checksum) = (hex(&digests.md5), digests.checksum);
+        exchange::Call::Put(Put { file: File { content, etag, checksum, ..self.0.file }, ..self.0 })
+    }
+}
+
+pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
+    let (file, payload) = (NewFile::of(call)?, Payload::of(call)?);
     let answer = if payload.bytes == 0 {
         let digests = payload.parse(call, |_, digests| Ok(digests)).await?;
-        call.decide(commit(None, digests)).await?
+        call.decide(file.commit(None, digests)).await?
     } else {
-        let _memory =
-            call.connection.reserve(payload.bytes.saturating_mul(2).min(UPLOAD_BYTES) as usize)?;
-        let mut writer = call.store().open(purpose, payload.bytes).await?;
+        let bytes = payload.bytes.saturating_mul(2).min(UPLOAD_BYTES);
+        let _memory = call.connection.reserve_soon(bytes).await?;
+        let mut writer = call.store().open(file.purpose(), payload.bytes).await?;
         let digests = payload.store(call, &mut writer).await?;
         let content = Some(writer.content());
-        writer.commit(commit(content, digests)).await?
+        writer.commit(file.commit(content, digests)).await?
     };
-    let File { etag, checksum, .. } = answer.file.unwrap_or_default();
-    Ok(Reply::empty().etag(&etag).checksum(checksum.as_ref()).checksum_type(checksum.as_ref()))
+    Ok(Reply::empty().written(&answer))
 }
 
 /// Moves no bytes. They are read only if the copy is to have another checksum.
@@ -52,10 +65,12 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         Some("REPLACE") => true,
         Some(other) => return Err(Refusal::invalid("x-amz-metadata-directive", other)),
     };
+    let directive = call.head.header("x-amz-tagging-directive");
+    let replaces_tags = directive.is_some_and(|it| it.eq_ignore_ascii_case("REPLACE"));
     let algorithm =
         call.head.header("x-amz-checksum-algorithm").map(checksums::named).transpose()?;
     let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
-    if source == path && !replaces_headers && algorithm.is_none() {
+    if source == path && !replaces_headers && !replaces_tags && algorithm.is_none() {
         return refuse("InvalidRequest", "a copy of a file onto itself must replace its metadata");
     }
     let (mut checksum, mut summed) = (None, None);
@@ -66,7 +81,7 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
             if file.bytes > CONTENT_BYTES_MAX {
                 return refuse("InvalidRequest", "a copy with another checksum has at most 5 GiB");
             }
-            let _memory = call.connection.reserve(file.bytes.min(DOWNLOAD_BYTES) as usize)?;
+            let _memory = call.connection.reserve_soon(file.bytes.min(COPY_BYTES)).await?;
             let mut digester = Digester::with(Some(algorithm));
             let mut download = call.store().download(&file, 0..file.bytes);
             while let Some(blocks) = download.next().await? {
@@ -85,12 +100,17 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         headers,
         checksum,
         summed,
+        replaces_tags,
+        tags: if replaces_tags { tags::in_header(&call.head)? } else { Vec::new() },
+        is_public: acl::is_public(&call.head),
     };
-    let file = call.decide(exchange::Call::Copy(copy)).await?.file.unwrap_or_default();
-    Reply::xml(call.connection, "CopyObjectResult", |xml| {
+    let answer = call.decide(exchange::Call::Copy(copy)).await?;
+    let file = answer.file.unwrap_or_default();
+    let reply = Reply::xml(call.connection, "CopyObjectResult", |xml| {
         xml.text("LastModified", dates::iso(file.date_ms)).etag(&file.etag);
         xml.checksum(file.checksum.as_ref()).checksum_type(file.checksum.as_ref());
-    })
+    });
+    Ok(reply?.expiration(answer.expiry.as_ref()))
 }
 
 pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {

@@ -2,10 +2,12 @@
 
 use crate::login::{Permission, Scope};
 use crate::refusal::{Refusal, Result, refuse};
+use crate::unset_settings;
 use crate::wire::checksums;
 use crate::wire::head::Head;
 use Level::{Bucket, Object, Service};
-use Right::{Either, Login, Read, Write};
+use Right::{Both, Either, Login, Read, Write};
+use files::PublicRead;
 
 macro_rules! operations {
     ($($name:ident: $method:literal $level:ident $selectors:expr, $right:ident, $takes:expr;)*) => {
@@ -30,7 +32,7 @@ pub(crate) struct Row {
     pub(crate) name: &'static str,
     method: &'static str,
     level: Level,
-    /// Parameters, or [`COPY_SOURCE`].
+    /// Parameters, [`COPY_SOURCE`] or [`UNSET`].
     selectors: &'static [&'static str],
     right: Right,
     /// Its other parameters, and its `x-amz-` and `if-` headers. A final `*` matches the rest.
@@ -52,18 +54,31 @@ pub(crate) enum Right {
     Either,
     Read,
     Write,
+    /// The call can publish files that are there, so a writer could otherwise read them.
+    Both,
 }
 
 pub(crate) const COPY_SOURCE: &str = "x-amz-copy-source";
 
-/// `x-id` repeats the call's name. S3 has one version, and a user agent asks for nothing.
-const ALWAYS: &[&str] =
-    &["x-id", "x-amz-date", "x-amz-content-sha256", "x-amz-user-agent", "x-amz-api-version"];
+/// Stands for the parameter of each of the `unset_settings`.
+const UNSET: &str = "UNSET SETTING";
+
+/// `x-id` repeats the call's name. S3 has one version, a user agent asks for nothing, and no
+/// request is billed.
+const ALWAYS: &[&str] = &[
+    "x-id",
+    "x-amz-date",
+    "x-amz-content-sha256",
+    "x-amz-user-agent",
+    "x-amz-api-version",
+    "x-amz-request-payer",
+];
 const BODY: &[&str] =
     &["x-amz-decoded-content-length", "x-amz-trailer", "x-amz-sdk-checksum-algorithm", SUM];
 /// Stands for the header of each algorithm.
 const SUM: &str = "x-amz-checksum-ALGORITHM";
-const NEW_FILE: &[&str] = &["x-amz-meta-*", "x-amz-acl", "x-amz-storage-class"];
+const NEW_FILE: &[&str] = &["x-amz-meta-*", "x-amz-acl", "x-amz-storage-class", "x-amz-tagging"];
+const VERSION: &[&str] = &["versionId"];
 const ON_WRITE: &[&str] = &["if-match", "if-none-match"];
 const ON_READ: &[&str] =
     &["if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "versionId"];
@@ -81,23 +96,46 @@ const COPY: &[&str] = &[
     "x-amz-object-annotation-directive",
     "x-amz-checksum-algorithm",
 ];
-const LIST: &[&str] = &["prefix", "delimiter", "encoding-type"];
+const LIST: &[&str] = &["prefix", "delimiter", "encoding-type", "x-amz-optional-object-attributes"];
 
 operations! {
     ListBuckets: "GET" Service [], Login, [&["prefix", "max-buckets", "continuation-token"]];
+    GetBucketAcl: "GET" Bucket ["acl"], Read, [];
+    PutBucketAcl: "PUT" Bucket ["acl"], Write, [BODY, &["x-amz-acl"]];
+    GetBucketCors: "GET" Bucket ["cors"], Read, [];
+    PutBucketCors: "PUT" Bucket ["cors"], Write, [BODY];
+    DeleteBucketCors: "DELETE" Bucket ["cors"], Write, [];
+    GetBucketLifecycle: "GET" Bucket ["lifecycle"], Read, [];
+    PutBucketLifecycle: "PUT" Bucket ["lifecycle"], Write,
+        [BODY, &["x-amz-transition-default-minimum-object-size"]];
+    DeleteBucketLifecycle: "DELETE" Bucket ["lifecycle"], Write, [];
+    GetBucketPolicy: "GET" Bucket ["policy"], Read, [];
+    GetBucketPolicyStatus: "GET" Bucket ["policyStatus"], Read, [];
+    PutBucketPolicy: "PUT" Bucket ["policy"], Both,
+        [BODY, &["x-amz-confirm-remove-self-bucket-access"]];
+    DeleteBucketPolicy: "DELETE" Bucket ["policy"], Write, [];
+    GetBucketTagging: "GET" Bucket ["tagging"], Read, [];
+    PutBucketTagging: "PUT" Bucket ["tagging"], Write, [BODY];
+    DeleteBucketTagging: "DELETE" Bucket ["tagging"], Write, [];
+    GetPublicAccessBlock: "GET" Bucket ["publicAccessBlock"], Read, [];
+    PutPublicAccessBlock: "PUT" Bucket ["publicAccessBlock"], Both, [BODY];
+    DeletePublicAccessBlock: "DELETE" Bucket ["publicAccessBlock"], Both, [];
+    GetBucketSetting: "GET" Bucket [UNSET], Either, [&["id", "continuation-token"]];
+    PutBucketSetting: "PUT" Bucket [UNSET], Write, [BODY, &["x-amz-skip-destination-validation"]];
+    DeleteBucketSetting: "DELETE" Bucket [UNSET], Write, [&["id"]];
     CreateBucket: "PUT" Bucket [], Write,
         [BODY, &["x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]];
     HeadBucket: "HEAD" Bucket [], Either, [];
     DeleteBucket: "DELETE" Bucket [], Write, [];
     DeleteObjects: "POST" Bucket ["delete"], Write, [BODY, &["x-amz-bypass-governance-retention"]];
+    PostObject: "POST" Bucket [], Write, [NEW_FILE, &[SUM, "x-amz-checksum-algorithm"]];
     GetBucketLocation: "GET" Bucket ["location"], Either, [];
-    GetBucketVersioning: "GET" Bucket ["versioning"], Either, [];
     ListMultipartUploads: "GET" Bucket ["uploads"], Read,
         [LIST, &["key-marker", "upload-id-marker", "max-uploads"]];
     ListObjectVersions: "GET" Bucket ["versions"], Read,
-        [LIST, &["key-marker", "version-id-marker", "max-keys"]];
+        [LIST, &["key-marker", "version-id-marker", "max-keys", "metadata"]];
     ListObjectsV2: "GET" Bucket ["list-type"], Read,
-        [LIST, &["continuation-token", "start-after", "fetch-owner", "max-keys"]];
+        [LIST, &["continuation-token", "start-after", "fetch-owner", "max-keys", "metadata"]];
     ListObjects: "GET" Bucket [], Read, [LIST, &["marker", "max-keys"]];
     CreateMultipartUpload: "POST" Object ["uploads"], Write,
         [NEW_FILE, &["x-amz-checksum-algorithm", "x-amz-checksum-type"]];
@@ -108,22 +146,32 @@ operations! {
         [ON_WRITE, &[SUM, "x-amz-checksum-type", "x-amz-mp-object-size"]];
     AbortMultipartUpload: "DELETE" Object ["uploadId"], Write, [];
     ListParts: "GET" Object ["uploadId"], Either, [&["max-parts", "part-number-marker"]];
+    GetObjectAcl: "GET" Object ["acl"], Read, [VERSION];
+    PutObjectAcl: "PUT" Object ["acl"], Write, [BODY, VERSION, &["x-amz-acl"]];
+    GetObjectTagging: "GET" Object ["tagging"], Read, [VERSION];
+    PutObjectTagging: "PUT" Object ["tagging"], Write, [BODY, VERSION];
+    DeleteObjectTagging: "DELETE" Object ["tagging"], Write, [VERSION];
+    GetObjectRetention: "GET" Object ["retention"], Read, [VERSION];
+    GetObjectLegalHold: "GET" Object ["legal-hold"], Read, [VERSION];
     CopyObject: "PUT" Object [COPY_SOURCE], Write, [NEW_FILE, ON_WRITE, SOURCE, COPY];
     PutObject: "PUT" Object [], Write, [BODY, NEW_FILE, ON_WRITE];
-    GetObjectTagging: "GET" Object ["tagging"], Read, [&["versionId"]];
     GetObjectAttributes: "GET" Object ["attributes"], Read,
         [&["versionId", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"]];
     GetObject: "GET" Object [], Read, [ON_READ, DOWNLOAD];
     HeadObject: "HEAD" Object [], Read, [ON_READ, DOWNLOAD];
-    DeleteObject: "DELETE" Object [], Write, [&["if-match", "versionId"]];
+    DeleteObject: "DELETE" Object [], Write, [&["if-match", "versionId", "x-amz-bypass-governance-retention"]];
 }
+
+/// Parameters that select calls of S3 or MinIO which are not built.
+const OTHER_CALLS: [&str; 8] =
+    ["annotation", "append", "events", "lambdaArn", "renameObject", "restore", "select", "torrent"];
 
 /// Headers of which only some values ask for nothing that is missing here.
 const PLAIN_VALUES: [(&str, &[&str]); 8] = [
-    ("x-amz-acl", &["private", "bucket-owner-full-control"]),
+    ("x-amz-acl", &["private", "public-read", "bucket-owner-read", "bucket-owner-full-control"]),
     ("x-amz-storage-class", &["STANDARD"]),
     ("x-amz-bucket-object-lock-enabled", &["false"]),
-    ("x-amz-object-ownership", &["BucketOwnerEnforced"]),
+    ("x-amz-object-ownership", &["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"]),
     ("x-amz-tagging-directive", &["COPY", "REPLACE"]),
     ("x-amz-object-annotation-directive", &["COPY", "EXCLUDE"]),
     // It would replace the whole file by a part.
@@ -132,9 +180,10 @@ const PLAIN_VALUES: [(&str, &[&str]); 8] = [
 ];
 
 /// MinIO's headers that give a call another meaning unless they are `false`.
-const MINIO_SWITCHES: [(Operation, &str); 7] = [
+const MINIO_SWITCHES: [(Operation, &str); 8] = [
     // Stores the files in an archive, and not the archive.
     (Operation::PutObject, SNOWBALL),
+    (Operation::PostObject, SNOWBALL),
     (Operation::CreateMultipartUpload, SNOWBALL),
     // Reads within a zip file.
     (Operation::GetObject, EXTRACT),
@@ -156,14 +205,15 @@ impl Row {
         };
         let has = |name: &&str| match *name {
             COPY_SOURCE => head.headers.contains_key(COPY_SOURCE),
+            UNSET => head.query.keys().any(|name| unset_settings::is_selector(name)),
             name => head.query.contains_key(name),
         };
         let mut rows =
             OPERATIONS.iter().filter(|row| row.level == level && head.method == row.method);
         match rows.find(|row| row.selectors.iter().all(has)) {
             Some(row) => Ok(row),
-            None if head.method == "POST" || head.method == "OPTIONS" => {
-                Err(Refusal::unbuilt("forms, CORS, Select or restores"))
+            None if head.method == "POST" && OTHER_CALLS.iter().any(has) => {
+                Err(Refusal::unbuilt("Select or restores"))
             }
             None => refuse(
                 "MethodNotAllowed",
@@ -175,23 +225,38 @@ impl Row {
     /// What a user needs for this call.
     pub(crate) fn permission(&self, head: &Head) -> Permission {
         let scope = match (self.level, self.operation, self.right) {
-            (Object, ..) => Scope::File(head.name.clone()),
+            (Object, ..) | (_, Operation::PostObject, _) => Scope::File(head.name.clone()),
             (_, Operation::DeleteObjects, _) | (_, _, Either) => Scope::AnyFiles,
-            (_, _, Read) => Scope::Prefix(head.parameter("prefix").unwrap_or_default().to_owned()),
+            (_, _, Read) if self.knows("prefix") => Scope::Prefix(prefix(head)),
             _ => Scope::Bucket,
         };
         Permission { bucket: head.bucket.clone(), scope, right: self.right }
     }
 
-    /// Refuses what the call would ignore. It runs before the call, since an unknown parameter may
-    /// select another one: `PUT ?acl` must not replace a file.
+    /// What must be public for a caller without that permission. Other calls always need it.
+    pub(crate) fn public_read(&self, head: &Head) -> Option<PublicRead> {
+        use Operation::{GetObject, HeadObject, ListObjects, ListObjectsV2};
+        match self.operation {
+            GetObject | HeadObject => Some(PublicRead::File(head.name.clone())),
+            ListObjects | ListObjectsV2 => Some(PublicRead::Listing(prefix(head))),
+            Operation::HeadBucket => Some(PublicRead::Listing(String::new())),
+            Operation::GetBucketLocation => Some(PublicRead::Location),
+            _ => None,
+        }
+    }
+
+    /// Refuses what the call must not ignore. It runs before the call, since an unknown parameter
+    /// may select another one: `PUT ?retention` must not replace a file.
     pub(crate) fn check(&self, head: &Head) -> Result<()> {
         // No parameter stands for a header here: signatures have moved those.
         let is_parameter = |name: &str| !name.starts_with("x-amz-") && !name.starts_with("if-");
-        if let Some(name) = head.query.keys().find(|name| !is_parameter(name) || !self.knows(name))
-        {
-            return Err(Refusal::unbuilt(&match head.parameter(name) {
-                Some("") => format!("the call {} ?{name}", head.method),
+        let passes = |name: &str, value: &str| {
+            is_parameter(&name.to_ascii_lowercase())
+                && (self.knows(name) || self.ignores(name, value))
+        };
+        if let Some((name, value)) = head.query.iter().find(|(name, value)| !passes(name, value)) {
+            return Err(Refusal::unbuilt(&match value.as_str() {
+                "" => format!("the call {} ?{name}", head.method),
                 _ => format!("the parameter {name} in {}", self.name),
             }));
         }
@@ -217,14 +282,36 @@ impl Row {
         check_version(head.parameter("versionId"))
     }
 
+    /// Applications add their own parameters, such as `?v=3`. Outside downloads, one without a value
+    /// is taken for a call that S3 has gained, unless another call takes it.
+    fn ignores(&self, name: &str, value: &str) -> bool {
+        if [Operation::GetObject, Operation::HeadObject].contains(&self.operation) {
+            return !OTHER_CALLS.contains(&name);
+        }
+        !is_subresource(name) && (!value.is_empty() || OPERATIONS.iter().any(|row| row.knows(name)))
+    }
+
     fn knows(&self, name: &str) -> bool {
         let lists = [ALWAYS, self.selectors].into_iter().chain(self.takes.iter().copied());
         lists.flatten().any(|known| match known.strip_suffix('*') {
             Some(prefix) => name.starts_with(prefix),
+            None if *known == UNSET => unset_settings::is_selector(name),
             None if *known == SUM => checksums::of_header_name(name).is_some(),
             None => name == *known,
         })
     }
+}
+
+fn prefix(head: &Head) -> String {
+    head.parameter("prefix").unwrap_or_default().to_owned()
+}
+
+/// Whether a parameter selects a call, or a part or a version of a file.
+pub(crate) fn is_subresource(name: &str) -> bool {
+    OPERATIONS.iter().any(|row| row.selectors.contains(&name))
+        || unset_settings::is_selector(name)
+        || OTHER_CALLS.contains(&name)
+        || ["partNumber", "versionId"].contains(&name)
 }
 
 /// Every file has the one version `null`.
@@ -232,5 +319,50 @@ pub(crate) fn check_version(version: Option<&str>) -> Result<()> {
     match version {
         None | Some("null") => Ok(()),
         Some(_) => Err(Refusal::unbuilt("versions")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn head(request: &str) -> Head {
+        let (method, target) = request.split_once(' ').expect("it has two parts");
+        let request = hyper::Request::builder().method(method).uri(target).body(());
+        Head::of(request.expect("it is sound").into_parts().0).expect("it is sound")
+    }
+
+    #[test]
+    fn a_parameter_is_ignored_only_if_it_cannot_mean_another_call() {
+        for (request, name) in [
+            ("GET /web/a.css?v=3&12345&location=berlin", Some("GetObject")),
+            ("PUT /web/a?x-user=7", Some("PutObject")),
+            ("GET /web?list-type=2&allow-unordered=true&marker=", Some("ListObjectsV2")),
+            ("GET /web?website", Some("GetBucketSetting")),
+            ("DELETE /web?website", Some("DeleteBucketSetting")),
+            ("GET /web/a?torrent", None),
+            ("GET /web?events=s3:ObjectCreated:*", None),
+            ("PUT /web/a?retention", None),
+            ("PUT /web/a?partNumber=1", None),
+            ("PUT /web/a?X-Amz-Acl=public-read", None),
+            ("PUT /web/a?newCall", None),
+            ("DELETE /web/a?acl=x", None),
+            ("DELETE /web?acl", None),
+        ] {
+            let head = head(request);
+            let row = Row::of(&head).and_then(|row| row.check(&head).map(|()| row.name));
+            assert_eq!(row.ok(), name, "{request}");
+        }
+    }
+
+    #[test]
+    fn only_reads_can_be_public_and_only_listings_follow_a_prefix() {
+        let head = head("GET /web?prefix=up/");
+        for row in OPERATIONS {
+            let is_public = row.public_read(&head).is_some();
+            assert!(!is_public || ["GET", "HEAD"].contains(&row.method), "{}", row.name);
+            let follows = matches!(row.permission(&head).scope, Scope::Prefix(_));
+            assert!(!follows || row.name.starts_with("List"), "{}", row.name);
+        }
     }
 }

@@ -5,12 +5,15 @@
 //! client that does not read it is disconnected.
 
 use crate::front_end::{Connection, Memory};
-use crate::limits::{READS_AHEAD, SILENCE, SMALL_REPLY_BYTES};
+use crate::limits::{SILENCE, SMALL_REPLY_BYTES};
 use crate::refusal::{Refusal, Result};
-use crate::wire::checksums;
+use crate::wire::head::escape;
 use crate::wire::xml::Xml;
+use crate::wire::{checksums, dates};
 use bytes::Bytes;
+use files::Expiry;
 use files::checksum::Checksum;
+use files::exchange::Answer;
 use http_body::{Body, Frame, SizeHint};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -18,7 +21,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 pub(crate) struct Reply(pub(crate) Response<ReplyBody>);
@@ -37,17 +40,18 @@ impl Reply {
         root: &str,
         fill: impl FnOnce(&mut Xml),
     ) -> Result<Reply> {
-        let text = Bytes::from(Xml::document(root, fill));
+        Reply::document(connection, Xml::document(root, fill).into())
+    }
+
+    /// With XML that is written already.
+    pub(crate) fn document(connection: &Connection, text: Bytes) -> Result<Reply> {
         let body = if text.len() < SMALL_REPLY_BYTES {
             ReplyBody::whole(text)
         } else {
-            let (outflow, body) =
-                Outflow::new(connection, text.len() as u64, connection.reserve(text.len())?);
-            tokio::spawn(async move {
-                if outflow.send(vec![text]).await {
-                    outflow.finish().await;
-                }
-            });
+            let memory = connection.reserve(text.len())?;
+            let (outflow, body) = Outflow::new(connection, text.len() as u64);
+            outflow.send(vec![text], memory);
+            tokio::spawn(outflow.finish());
             body
         };
         Ok(Reply::of(body).with("content-type", "application/xml"))
@@ -76,6 +80,33 @@ impl Reply {
             self.0.headers_mut().insert(name, value);
         }
         self
+    }
+
+    pub(crate) fn optional(self, name: &str, value: Option<impl AsRef<[u8]>>) -> Reply {
+        match value {
+            Some(value) => self.with(name, value),
+            None => self,
+        }
+    }
+
+    /// Describes the file that a decision has written.
+    pub(crate) fn written(self, answer: &Answer) -> Reply {
+        let Some(file) = &answer.file else { return self };
+        let reply = self.etag(&file.etag).expiration(answer.expiry.as_ref());
+        reply.checksum(file.checksum.as_ref()).checksum_type(file.checksum.as_ref())
+    }
+
+    /// Of a file.
+    pub(crate) fn expiration(self, expiry: Option<&Expiry>) -> Reply {
+        let Some(Expiry { date_ms, rule }) = expiry else { return self };
+        let (date, rule) = (dates::http(*date_ms), escape(rule));
+        self.with("x-amz-expiration", format!("expiry-date=\"{date}\", rule-id=\"{rule}\""))
+    }
+
+    /// Of an upload.
+    pub(crate) fn abort_date(self, expiry: Option<&Expiry>) -> Reply {
+        let Some(Expiry { date_ms, rule }) = expiry else { return self };
+        self.with("x-amz-abort-date", dates::http(*date_ms)).with("x-amz-abort-rule-id", rule)
     }
 
     pub(crate) fn etag(self, etag: &str) -> Reply {
@@ -137,50 +168,74 @@ impl Body for ReplyBody {
 /// Feeds a [`ReplyBody`]. If it is dropped before all bytes are sent, the body fails.
 pub(crate) struct Outflow {
     connection: Connection,
-    /// Bounded by `room`.
+    /// Bounded by the memory that each piece brings.
     sender: UnboundedSender<Bytes>,
-    room: Arc<Semaphore>,
+    /// The reads that hyper has not written yet. Each written piece wakes its receivers.
+    unwritten: watch::Sender<usize>,
+}
+
+/// The pieces of one read keep its memory until the last one is written.
+struct Read {
     _memory: Memory,
+    unwritten: watch::Sender<usize>,
 }
 
-/// Bytes that keep their room until hyper has written them.
-struct Held {
+struct Piece {
     bytes: Bytes,
-    _room: Arc<OwnedSemaphorePermit>,
+    read: Arc<Read>,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for Piece {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
+impl Drop for Piece {
+    fn drop(&mut self) {
+        self.read.unwritten.send_modify(|_| {});
+    }
+}
+
+impl Drop for Read {
+    fn drop(&mut self) {
+        self.unwritten.send_modify(|reads| *reads -= 1);
+    }
+}
+
 impl Outflow {
-    pub(crate) fn new(connection: &Connection, bytes: u64, memory: Memory) -> (Outflow, ReplyBody) {
+    pub(crate) fn new(connection: &Connection, bytes: u64) -> (Outflow, ReplyBody) {
         let (sender, later) = unbounded_channel();
-        let room = Arc::new(Semaphore::new(READS_AHEAD as usize));
-        let outflow = Outflow { connection: connection.clone(), sender, room, _memory: memory };
+        let unwritten = watch::Sender::default();
+        let outflow = Outflow { connection: connection.clone(), sender, unwritten };
         (outflow, ReplyBody { left: bytes, first: None, later: Some(later) })
     }
 
-    /// Returns whether the client is still there.
-    pub(crate) async fn send(&self, pieces: Vec<Bytes>) -> bool {
-        let Some(room) = self.room(1).await.map(Arc::new) else { return false };
-        let held = |bytes| Bytes::from_owner(Held { bytes, _room: Arc::clone(&room) });
-        pieces.into_iter().all(|bytes| self.sender.send(held(bytes)).is_ok())
+    /// Sends the pieces of one read. Returns whether the client is still there.
+    pub(crate) fn send(&self, pieces: Vec<Bytes>, memory: Memory) -> bool {
+        self.unwritten.send_modify(|reads| *reads += 1);
+        let read = Arc::new(Read { _memory: memory, unwritten: self.unwritten.clone() });
+        pieces.into_iter().all(|bytes| {
+            self.sender.send(Bytes::from_owner(Piece { bytes, read: Arc::clone(&read) })).is_ok()
+        })
     }
 
-    /// Keeps the memory until all that was sent is written. A body that is incomplete fails first.
+    /// Waits until at most so many reads are unwritten. Disconnects a client that takes no piece for
+    /// too long, and then returns `false`.
+    pub(crate) async fn wait_for(&self, reads: usize) -> bool {
+        let mut unwritten = self.unwritten.subscribe();
+        while *unwritten.borrow_and_update() > reads {
+            if timeout(SILENCE, unwritten.changed()).await.is_err() {
+                self.connection.disconnect.notify_one();
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Watches the client until all that was sent is written. A body that is incomplete fails first.
     pub(crate) async fn finish(mut self) {
         self.sender = unbounded_channel().0;
-        self.room(READS_AHEAD).await;
-    }
-
-    async fn room(&self, reads: u32) -> Option<OwnedSemaphorePermit> {
-        let room = timeout(SILENCE, Arc::clone(&self.room).acquire_many_owned(reads)).await;
-        if room.is_err() {
-            self.connection.disconnect.notify_one();
-        }
-        room.ok()?.ok()
+        self.wait_for(0).await;
     }
 }

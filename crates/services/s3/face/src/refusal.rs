@@ -30,14 +30,22 @@ impl Refusal {
         Refusal::new("NotImplemented", format!("Quorate does not support {what:.100}"))
     }
 
+    /// A file that is absent or has changed is an answer, and so is a setting that is not set.
+    pub(crate) fn is_failure(&self) -> bool {
+        let is_absent = self.status() == StatusCode::NOT_FOUND;
+        ["NoSuchBucket", "NoSuchUpload"].contains(&self.code)
+            || !is_absent && self.code != "PreconditionFailed"
+    }
+
     pub(crate) fn status(&self) -> StatusCode {
         match self.code {
             "AccessDenied"
+            | "AccessForbidden"
             | "InvalidAccessKeyId"
             | "SignatureDoesNotMatch"
             | "RequestTimeTooSkewed"
             | "QuotaExceeded" => StatusCode::FORBIDDEN,
-            "NoSuchBucket" | "NoSuchKey" | "NoSuchUpload" | "NoSuchVersion" => {
+            code if code.starts_with("NoSuch") || code.contains("NotFound") => {
                 StatusCode::NOT_FOUND
             }
             "MethodNotAllowed" => StatusCode::METHOD_NOT_ALLOWED,
@@ -74,6 +82,7 @@ impl From<files::Refusal> for Refusal {
             Code::Expired => "RequestTimeout",
             Code::TooMuchWork => "SlowDown",
             Code::NotImplemented => "NotImplemented",
+            Code::AccessDenied => "AccessDenied",
         };
         Refusal::new(code, refusal.text)
     }

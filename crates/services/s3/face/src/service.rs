@@ -17,7 +17,7 @@ pub(crate) const NAME: &str = "files";
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: FACE, usual_port: 9000 }];
 
 /// Calls that last as long as their client sends or their file is, and so say nothing of latency.
-pub const LONG_CALLS: &[&str] = &["PutObject", "UploadPart", "UploadPartCopy"];
+pub const LONG_CALLS: &[&str] = &["PutObject", "PostObject", "UploadPart", "UploadPartCopy"];
 
 /// Files, served through S3's protocol.
 #[must_use]
@@ -25,7 +25,7 @@ pub fn service(config: &NodeConfig) -> Service {
     let listen = config.faces.iter().find(|listen| listen.face == FACE);
     let limits = Limits { window_bytes: config.files.window_bytes, ..Limits::default() };
     let advertised = listen.and_then(|listen| listen.advertised.as_deref());
-    let face = S3Face::new(limits, advertised, &config.files.domains);
+    let face = S3Face::new(limits, advertised, config);
     let shared = Arc::clone(&face.shared);
     Service {
         faces: vec![Arc::new(face)],

@@ -2,16 +2,15 @@
 
 use crate::call::Call;
 use crate::incoming::{Digester, Digests, Payload};
-use crate::limits::{DOWNLOAD_BYTES, UPLOAD_BYTES};
+use crate::limits::{COPY_BYTES, UPLOAD_BYTES};
 use crate::login::Permission;
 use crate::operations::Right;
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::checksums::{self, COMPOSITE, FULL_OBJECT};
-use crate::wire::dates;
-use crate::wire::head::escape_path;
 use crate::wire::signature::from_hex;
 use crate::wire::xml::{Element, malformed};
+use crate::wire::{acl, dates, tags};
 use file_tasks::Writer;
 use files::checksum::{Algorithm, Scheme, hex};
 use files::exchange::{self, BeginUpload, ChosenPart, Complete, Purpose, PutPart, UploadPath};
@@ -36,12 +35,15 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply> {
     };
     let scheme = algorithm.map(|algorithm| Scheme { algorithm: algorithm as i32, is_composite });
     let lifetime_ms = call.store().limits().upload_lifetime.as_millis() as u64;
-    let begin =
-        BeginUpload { path: call.path(), headers: call.file_headers()?, scheme, lifetime_ms };
-    let id = call.decide(exchange::Call::BeginUpload(begin)).await?.upload.unwrap_or_default();
+    let (path, headers, tags) = (call.path(), call.file_headers()?, tags::in_header(&call.head)?);
+    let is_public = acl::is_public(&call.head);
+    let begin = BeginUpload { path, headers, scheme, lifetime_ms, tags, is_public };
+    let answer = call.decide(exchange::Call::BeginUpload(begin)).await?;
+    let id = answer.upload.unwrap_or_default();
     let reply = Reply::xml(call.connection, "InitiateMultipartUploadResult", |xml| {
         xml.text("Bucket", &call.head.bucket).text("Key", &call.head.name).text("UploadId", id);
     })?;
+    let reply = reply.abort_date(answer.expiry.as_ref());
     let Some(algorithm) = algorithm else { return Ok(reply) };
     let reply = reply.with("x-amz-checksum-algorithm", algorithm.name());
     Ok(reply.with("x-amz-checksum-type", checksums::type_name(is_composite)))
@@ -50,7 +52,7 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply> {
 pub(crate) async fn put_part(call: &mut Call<'_>) -> Result<Reply> {
     let mut payload = Payload::of(call)?;
     let _memory =
-        call.connection.reserve(payload.bytes.saturating_mul(2).min(UPLOAD_BYTES) as usize)?;
+        call.connection.reserve_soon(payload.bytes.saturating_mul(2).min(UPLOAD_BYTES)).await?;
     let mut writer = open_part(call, payload.bytes).await?;
     writer.scheme().map_or(Ok(()), |scheme| payload.sum_with(scheme.algorithm()))?;
     let digests = payload.store(call, &mut writer).await?;
@@ -66,7 +68,7 @@ pub(crate) async fn copy_part(call: &Call<'_>) -> Result<Reply> {
     condition.require(&file)?;
     let range = call.head.header("x-amz-copy-source-range");
     let range = range.map_or(Ok(0..file.bytes), |text| source_range(text, file.bytes))?;
-    let _memory = call.connection.reserve(file.bytes.min(DOWNLOAD_BYTES) as usize)?;
+    let _memory = call.connection.reserve_soon(file.bytes.min(COPY_BYTES)).await?;
     let mut writer = open_part(call, range.end - range.start).await?;
     let mut digester = Digester::with(writer.scheme().map(|scheme| scheme.algorithm()));
     let mut download = call.store().download(&file, range);
@@ -107,14 +109,14 @@ pub(crate) async fn complete(call: &mut Call<'_>) -> Result<Reply> {
         part_bytes_min: limits.part_bytes_min,
         remembered_ms: limits.completion_memory.as_millis() as u64,
     };
-    let file = call.decide(exchange::Call::Complete(complete)).await?.file.unwrap_or_default();
-    let (bucket, name) = (&call.head.bucket, &call.head.name);
-    Reply::xml(call.connection, "CompleteMultipartUploadResult", |xml| {
-        let folder = if call.head.is_virtual_hosted { String::new() } else { format!("/{bucket}") };
-        xml.text("Location", format_args!("{folder}/{}", escape_path(name)));
-        xml.text("Bucket", bucket).text("Key", name).etag(&file.etag);
+    let answer = call.decide(exchange::Call::Complete(complete)).await?;
+    let (file, head) = (answer.file.unwrap_or_default(), &call.head);
+    let reply = Reply::xml(call.connection, "CompleteMultipartUploadResult", |xml| {
+        xml.text("Location", call.location());
+        xml.text("Bucket", &head.bucket).text("Key", &head.name).etag(&file.etag);
         xml.checksum(file.checksum.as_ref()).checksum_type(file.checksum.as_ref());
-    })
+    });
+    Ok(reply?.expiration(answer.expiry.as_ref()))
 }
 
 pub(crate) async fn abort(call: &Call<'_>) -> Result<Reply> {

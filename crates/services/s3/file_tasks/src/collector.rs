@@ -23,10 +23,9 @@ impl FileStore {
         let limits = *self.limits();
         loop {
             self.host().pause(limits.collection_interval).await;
-            let leads = self.names_group().and_then(|group| self.host.leads(group)).is_some();
             let delay = match is_short() {
                 true => limits.garbage_delay_in_shortage,
-                false if leads => limits.garbage_delay,
+                false if self.leads_names() => limits.garbage_delay,
                 false => continue,
             };
             if let Err(error) = self.collect(delay).await {

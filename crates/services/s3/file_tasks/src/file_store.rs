@@ -5,7 +5,7 @@ use crate::limits::{GROUP_AVOIDED, GROUP_TIMEOUT, GROUPS_KNOWN, Limits};
 use crate::window::Window;
 use clocks::{GroupId, Monotonic};
 use files::exchange::{Answer, Ask, Call};
-use files::{Failure, Reader, Refusal};
+use files::{Code, Failure, Reader, Refusal};
 use prost::Message;
 use replica::{GROUP_VOTERS, RequestError};
 use std::collections::BTreeMap;
@@ -69,6 +69,10 @@ impl FileStore {
         self.shared.names.known(self.host())
     }
 
+    pub(crate) fn leads_names(&self) -> bool {
+        self.names_group().and_then(|group| self.host.leads(group)).is_some()
+    }
+
     /// Creates a bucket, and with the first one the groups.
     ///
     /// # Errors
@@ -89,6 +93,12 @@ impl FileStore {
     }
 
     pub(crate) async fn ask(&self, call: Call) -> Result<Answer, Error> {
+        if let Some((what, level)) = call.newer_feature()
+            && self.host().cluster()?.feature_level() < level
+        {
+            let text = format!("{what} need feature level {level}: run quorate upgrade finalize");
+            return Err(Refusal::new(Code::NotImplemented, text).into());
+        }
         let (takes_space, date_ms) = (call.takes_space(), self.host.wall_ms().max(0) as u64);
         let body = Ask { date_ms, call: Some(call) }.encode_to_vec().into();
         let answer = self.shared.names.run(self.host(), takes_space, body).await?;

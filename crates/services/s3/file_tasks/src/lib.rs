@@ -1,4 +1,4 @@
-//! The work on files that spans groups or waits: writing and reading blocks, and collecting them.
+//! The work on files that spans groups or waits: writing, reading and collecting blocks, and expiry.
 //!
 //! A write opens a content at the names (`files`), sends its blocks to groups of `chunks`, and
 //! commits it once all are acknowledged. A task can end at any wait: what it has opened then
@@ -10,6 +10,7 @@
 pub mod backup;
 mod collector;
 mod error;
+mod expiry;
 mod file_store;
 pub mod inspection;
 mod limits;

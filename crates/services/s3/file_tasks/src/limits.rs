@@ -30,6 +30,10 @@ pub struct Limits {
     /// From the start of a node to its first sweep, and between sweeps.
     pub first_sweep: Duration,
     pub sweep_interval: Duration,
+    /// What lifecycle rules count in.
+    pub day: Duration,
+    /// The least pause between two scans of a bucket for expired files.
+    pub expiry_interval: Duration,
 }
 
 impl Default for Limits {
@@ -47,6 +51,8 @@ impl Default for Limits {
             collection_interval: Duration::from_secs(10),
             first_sweep: HOUR,
             sweep_interval: DAY,
+            day: DAY,
+            expiry_interval: Duration::from_secs(10),
         }
     }
 }
@@ -66,6 +72,14 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Chunks in one command that drops them, and in one step of a sweep.
 pub(crate) const DROPPED_AT_ONCE: usize = 64;
 pub(crate) const SWEPT_AT_ONCE: usize = 1000;
+
+/// Files or uploads in one step of a scan for expired ones.
+pub(crate) const SCANNED_AT_ONCE: usize = 500;
+
+/// The pause after such a scan grows by one interval for so many entries that it has left, up to so
+/// many intervals.
+pub(crate) const SCANNED_PER_INTERVAL: u64 = 1000;
+pub(crate) const EXPIRY_INTERVALS_MAX: u64 = 360;
 
 /// Parts of a joined content that a reader looks up at once.
 pub(crate) const PARTS_AT_ONCE: usize = 16;

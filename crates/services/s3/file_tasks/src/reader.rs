@@ -68,20 +68,38 @@ impl Download {
         self.left.is_empty()
     }
 
+    /// The bytes that are still to be read.
+    #[must_use]
+    pub fn left(&self) -> u64 {
+        self.left.end - self.left.start
+    }
+
     /// The next bytes; `None` after the last.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn next(&mut self) -> Result<Option<Blocks>, Error> {
+        self.next_within(u64::MAX).await
+    }
+
+    /// As [`Download::next`], with bytes that keep no more than `most` of memory. Less than a block
+    /// is copied out of its block, and the next call reads that block again.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn next_within(&mut self, most: u64) -> Result<Option<Blocks>, Error> {
         if self.is_done() {
             return Ok(None);
         }
         let (start, content) = self.next_content().await?;
-        let (from, end) = (self.left.start - start, content.bytes.min(self.left.end - start));
+        let (from, mut end) = (self.left.start - start, content.bytes.min(self.left.end - start));
         let (group, chunk, first) = content.block_at(from).ok_or(Error::Missing)?;
         let block_bytes = u64::from(content.shape.block_bytes);
+        if most < block_bytes {
+            end = end.min(from + most.max(1));
+        }
         let count = (end.div_ceil(block_bytes) - from / block_bytes)
-            .min(self.store.limits().read_blocks.into())
+            .min((most / block_bytes).clamp(1, self.store.limits().read_blocks.into()))
             .min(u64::from(content.shape.chunk_blocks) - u64::from(first));
         let last = first + (count - 1) as u8;
         let fetch = || {
@@ -104,6 +122,9 @@ impl Download {
                 return Err(Error::Missing);
             }
             *block = block.slice(from.saturating_sub(at) as usize..length.min(end - at) as usize);
+            if most < length {
+                *block = Bytes::copy_from_slice(block);
+            }
             at += length;
         }
         self.left.start = start + at.min(end);

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use chunks::Command;
 use clocks::{GroupId, Monotonic};
 use files::checksum::Scheme;
-use files::exchange::{Answer, Call, Open, Purpose, Renew};
+use files::exchange::{Answer, Call, Open, Purpose, Renew, Shorten};
 use files::{Content, Id};
 use mutants::{Bug, planted};
 use replica::RequestError;
@@ -36,7 +36,7 @@ pub struct Writer {
 }
 
 impl FileStore {
-    /// Begins a content of exactly so many bytes.
+    /// Begins a content of exactly so many bytes, or at most so many for [`Writer::end_here`].
     ///
     /// # Errors
     /// See [`Error`].
@@ -105,6 +105,21 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Makes the bytes so far the whole content.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn end_here(&mut self) -> Result<(), Error> {
+        let bytes = self.sent + self.block.len() as u64;
+        if bytes == self.content.bytes {
+            return Ok(());
+        }
+        self.store.ask(Call::Shorten(Shorten { content: self.content.id, bytes })).await?;
+        self.content.bytes = bytes;
+        let block = std::mem::take(&mut self.block).freeze();
+        if block.is_empty() { Ok(()) } else { self.send(block).await }
     }
 
     /// Returns once every block is synced on a majority.

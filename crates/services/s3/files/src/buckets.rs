@@ -2,10 +2,10 @@
 
 use crate::exchange::SetQuota;
 use crate::limits::BUCKETS_MAX;
-use crate::names;
 use crate::records::Bucket;
 use crate::refusal::{Code, Result, refuse};
 use crate::work::{Due, Work};
+use crate::{names, settings};
 
 /// As in S3's first region, a bucket that exists stays as it is.
 pub(crate) fn create(work: &mut Work<'_>, name: String) -> Result<()> {
@@ -43,6 +43,7 @@ pub(crate) fn delete(work: &mut Work<'_>, name: &str) -> Result<()> {
     totals.buckets -= 1;
     work.put(names::TOTALS, &totals);
     work.draft.delete(names::bucket(name));
+    settings::delete_all(work, &bucket);
     if bucket.uploads > 0 {
         work.set_deadline(work.now_ms, work.id, Due::UploadsOf(bucket.number));
     }

@@ -1,9 +1,9 @@
-//! S3's checksums of files: five algorithms, over all bytes or over the checksums of the parts.
+//! S3's checksums of files: six algorithms, over all bytes or over the checksums of the parts.
 
 use bytes::Bytes;
 use crc::{CRC_64_NVME, Crc, Table};
 use prost::{Enumeration, Message};
-use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
+use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA512};
 
 static NVME: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_NVME);
 
@@ -15,15 +15,17 @@ pub enum Algorithm {
     Crc64Nvme = 2,
     Sha1 = 3,
     Sha256 = 4,
+    Sha512 = 5,
 }
 
 impl Algorithm {
-    pub const ALL: [Algorithm; 5] = [
+    pub const ALL: [Algorithm; 6] = [
         Algorithm::Crc32,
         Algorithm::Crc32c,
         Algorithm::Crc64Nvme,
         Algorithm::Sha1,
         Algorithm::Sha256,
+        Algorithm::Sha512,
     ];
 
     /// As S3 writes it.
@@ -35,6 +37,7 @@ impl Algorithm {
             Algorithm::Crc64Nvme => "CRC64NVME",
             Algorithm::Sha1 => "SHA1",
             Algorithm::Sha256 => "SHA256",
+            Algorithm::Sha512 => "SHA512",
         }
     }
 
@@ -46,6 +49,7 @@ impl Algorithm {
             Algorithm::Crc64Nvme => 8,
             Algorithm::Sha1 => 20,
             Algorithm::Sha256 => 32,
+            Algorithm::Sha512 => 64,
         }
     }
 
@@ -62,7 +66,7 @@ impl Algorithm {
             Algorithm::Crc64Nvme => {
                 Some(Polynomial { reflected: 0x9a6c_9329_ac4b_c9b5, width: 64 })
             }
-            Algorithm::Sha1 | Algorithm::Sha256 => None,
+            Algorithm::Sha1 | Algorithm::Sha256 | Algorithm::Sha512 => None,
         }
     }
 }
@@ -134,6 +138,7 @@ impl Hasher {
             Algorithm::Crc64Nvme => State::Crc64(NVME.digest()),
             Algorithm::Sha1 => State::Sha(Box::new(Context::new(&SHA1_FOR_LEGACY_USE_ONLY))),
             Algorithm::Sha256 => State::Sha(Box::new(Context::new(&SHA256))),
+            Algorithm::Sha512 => State::Sha(Box::new(Context::new(&SHA512))),
         };
         Hasher(algorithm, state)
     }
@@ -214,7 +219,8 @@ mod tests {
 
     #[test]
     fn each_algorithm_gives_its_published_check_value() {
-        let expected = ["cbf43926", "e3069283", "ae8b14860a799888", "f7c3bc1d", "15e2b0d3"];
+        let expected =
+            ["cbf43926", "e3069283", "ae8b14860a799888", "f7c3bc1d", "15e2b0d3", "d9e6762d"];
         for (algorithm, expected) in Algorithm::ALL.into_iter().zip(expected) {
             let value = sum(algorithm, b"123456789").value;
             assert!(hex(&value).starts_with(expected), "{algorithm:?}");

@@ -1,6 +1,6 @@
 //! The life of a content: it is opened, committed, referred to, and released as garbage.
 
-use crate::exchange::{Answer, Open, Renew};
+use crate::exchange::{Answer, Open, Renew, Shorten};
 use crate::limits::{BLOCKS_MAX, CHUNKS_MAX, CONTENT_BYTES_MAX};
 use crate::records::{Content, Garbage, Id};
 use crate::refusal::{Code, Result, refuse};
@@ -52,6 +52,24 @@ pub(crate) fn renew(work: &mut Work<'_>, call: &Renew) -> Result<()> {
     content.open_until_ms = Some(until_ms);
     work.put(names::content(content.id), &content);
     work.set_deadline(until_ms, content.id, Due::OpenContent(content.id));
+    Ok(())
+}
+
+/// The chunks beyond the new length were never written.
+pub(crate) fn shorten(work: &mut Work<'_>, call: &Shorten) -> Result<()> {
+    let content = work.get::<Content>(&names::content(call.content))?;
+    let Some(long) = content.filter(|it| it.open_until_ms.is_some()) else { return expired() };
+    if call.bytes > long.bytes {
+        return refuse(Code::InvalidRequest, format!("no chunks can hold {} bytes", call.bytes));
+    }
+    let (mut short, mut totals) = (Content { bytes: call.bytes, ..long.clone() }, work.totals()?);
+    for ((_, group, before), (.., after)) in long.chunks().zip(short.chunks()) {
+        let allotted = totals.allotted.entry(group.0).or_default();
+        *allotted = allotted.saturating_sub(before - after);
+    }
+    short.groups.truncate(short.bytes.div_ceil(short.shape.chunk_bytes()) as usize);
+    work.put(names::TOTALS, &totals);
+    work.put(names::content(short.id), &short);
     Ok(())
 }
 

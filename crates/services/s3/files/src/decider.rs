@@ -7,7 +7,7 @@ use crate::exchange::{Answer, Ask, Call};
 use crate::records::Id;
 use crate::refusal::{Code, Failure, Refusal, Result, refuse};
 use crate::work::Work;
-use crate::{buckets, contents, garbage, objects, uploads};
+use crate::{buckets, contents, garbage, lifecycle, objects, settings, uploads};
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
 use mutants::{Bug, planted};
@@ -120,6 +120,12 @@ fn run(work: &mut Work<'_>, input: Input) -> Result<Answer> {
         Some(Call::Abort(path)) => uploads::abort(work, &path).map(done),
         Some(Call::Collect(call)) => garbage::collect(work, &call),
         Some(Call::Forget(call)) => garbage::forget(work, &call).map(done),
+        Some(Call::Shorten(call)) => contents::shorten(work, &call).map(done),
+        Some(Call::Configure(call)) => settings::configure(work, call).map(done),
+        Some(Call::SetTags(call)) => objects::set_tags(work, call).map(done),
+        Some(Call::SetPublic(call)) => objects::set_public(work, &call).map(done),
+        Some(Call::ExpireFiles(call)) => lifecycle::expire_files(work, &call),
+        Some(Call::ExpireUpload(path)) => lifecycle::expire_upload(work, &path),
         None => refuse(Code::NotImplemented, "the leader lacks this call; upgrade all members"),
     }
 }

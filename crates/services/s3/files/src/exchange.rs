@@ -1,19 +1,25 @@
 //! What members ask of the names' leader, and what it answers. Fields are only ever added, since a
 //! member and its leader may run different versions.
 
-use crate::checksum::{Checksum, Scheme};
+use crate::checksum::{Algorithm, Checksum, Scheme};
 use crate::conditions::{ReadCondition, WriteCondition};
-use crate::records::{Content, File, Header, Id, Part, Shape};
+use crate::lifecycle::Expiry;
+use crate::limits::SETTINGS_LEVEL;
+use crate::records::{Content, File, Header, Id, Part, Shape, Tag};
 use crate::refusal::Refusal;
+use crate::settings::SettingKind;
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Ask {
-    /// By the clock of the member that asks. It dates files, and decides nothing.
+    /// By the clock of the member that asks. It dates files, and lifecycle rules go by it.
     #[prost(uint64, tag = "1")]
     pub date_ms: u64,
-    #[prost(oneof = "Call", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(
+        oneof = "Call",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+    )]
     pub call: Option<Call>,
 }
 
@@ -50,23 +56,64 @@ pub enum Call {
     Collect(Collect),
     #[prost(message, tag = "16")]
     Forget(Forget),
+    #[prost(message, tag = "17")]
+    Shorten(Shorten),
+    #[prost(message, tag = "18")]
+    Configure(Configure),
+    #[prost(message, tag = "19")]
+    SetTags(SetTags),
+    #[prost(message, tag = "20")]
+    SetPublic(SetPublic),
+    #[prost(message, tag = "21")]
+    ExpireFiles(ExpireFiles),
+    /// Aborts an upload, if a lifecycle rule says so.
+    #[prost(message, tag = "22")]
+    ExpireUpload(UploadPath),
 }
 
 impl Call {
-    /// Whether a shortage of disk space refuses the call.
+    /// Whether a shortage of disk space refuses the call. It never refuses one that can let files
+    /// expire or end their public access.
     #[must_use]
     pub fn takes_space(&self) -> bool {
         use Call::{BeginUpload, Complete, Copy, CreateBucket, Open, Put, PutPart};
-        matches!(
-            self,
-            CreateBucket(_)
-                | Open(_)
-                | Put(_)
-                | Copy(_)
-                | BeginUpload(_)
-                | PutPart(_)
-                | Complete(_)
-        )
+        match self {
+            CreateBucket(_) | Open(_) | Put(_) | Copy(_) => true,
+            BeginUpload(_) | PutPart(_) | Complete(_) => true,
+            Call::SetTags(call) => !call.tags.is_empty(),
+            Call::Configure(call) => {
+                call.record.is_some()
+                    && matches!(call.kind(), SettingKind::Cors | SettingKind::Tags)
+            }
+            _ => false,
+        }
+    }
+
+    /// What the call would store that members know only from [`SETTINGS_LEVEL`] on. An earlier
+    /// leader would drop such a field, so the member that asks must check this.
+    #[must_use]
+    pub fn newer_feature(&self) -> Option<(&'static str, u32)> {
+        let of = |sum: &Option<Checksum>| sum.as_ref().map(Checksum::algorithm);
+        let (tags, is_public, algorithm): (&[Tag], _, _) = match self {
+            Call::Configure(Configure { record: Some(_), .. }) => {
+                return Some(("settings of buckets", SETTINGS_LEVEL));
+            }
+            Call::Put(Put { file, .. }) => (&file.tags, file.is_public, of(&file.checksum)),
+            Call::Copy(call) => (&call.tags, call.is_public, of(&call.checksum)),
+            Call::BeginUpload(call) => {
+                (&call.tags, call.is_public, call.scheme.map(|scheme| scheme.algorithm()))
+            }
+            Call::PutPart(call) => (&[], false, of(&call.part.checksum)),
+            Call::SetTags(call) => (&call.tags, false, None),
+            Call::SetPublic(call) => (&[], call.is_public, None),
+            _ => return None,
+        };
+        let uses = [
+            (!tags.is_empty(), "tags"),
+            (is_public, "public objects"),
+            (algorithm == Some(Algorithm::Sha512), "SHA-512 checksums"),
+        ];
+        uses.into_iter().find_map(|(is_used, what)| is_used.then_some((what, SETTINGS_LEVEL)))
     }
 }
 
@@ -93,6 +140,17 @@ pub struct SetQuota {
     pub bucket: String,
     #[prost(uint64, optional, tag = "2")]
     pub bytes: Option<u64>,
+}
+
+/// Replaces or removes a setting of a bucket.
+#[derive(Clone, PartialEq, Message)]
+pub struct Configure {
+    #[prost(string, tag = "1")]
+    pub bucket: String,
+    #[prost(enumeration = "SettingKind", tag = "2")]
+    pub kind: i32,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub record: Option<Bytes>,
 }
 
 /// Allots the chunks of a new content. It is refused if its commit would be refused now.
@@ -133,6 +191,15 @@ pub struct Renew {
     pub lifetime_ms: u64,
 }
 
+/// Gives an open content its true length, which is at most that of its [`Open`].
+#[derive(Clone, PartialEq, Message)]
+pub struct Shorten {
+    #[prost(message, required, tag = "1")]
+    pub content: Id,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+}
+
 /// Commits an open content as a file.
 #[derive(Clone, PartialEq, Message)]
 pub struct Put {
@@ -164,6 +231,40 @@ pub struct CopyFile {
     pub checksum: Option<Checksum>,
     #[prost(message, optional, tag = "8")]
     pub summed: Option<Id>,
+    #[prost(bool, tag = "9")]
+    pub replaces_tags: bool,
+    #[prost(message, repeated, tag = "10")]
+    pub tags: Vec<Tag>,
+    /// A copy does not inherit this.
+    #[prost(bool, tag = "11")]
+    pub is_public: bool,
+}
+
+/// Replaces the tags of a file. Its date stays.
+#[derive(Clone, PartialEq, Message)]
+pub struct SetTags {
+    #[prost(message, required, tag = "1")]
+    pub path: Path,
+    #[prost(message, repeated, tag = "2")]
+    pub tags: Vec<Tag>,
+}
+
+/// Replaces the ACL of a file. Its date stays.
+#[derive(Clone, PartialEq, Message)]
+pub struct SetPublic {
+    #[prost(message, required, tag = "1")]
+    pub path: Path,
+    #[prost(bool, tag = "2")]
+    pub is_public: bool,
+}
+
+/// Deletes those of the files that a lifecycle rule has made due.
+#[derive(Clone, PartialEq, Message)]
+pub struct ExpireFiles {
+    #[prost(string, tag = "1")]
+    pub bucket: String,
+    #[prost(string, repeated, tag = "2")]
+    pub names: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -193,6 +294,10 @@ pub struct BeginUpload {
     pub scheme: Option<Scheme>,
     #[prost(uint64, tag = "4")]
     pub lifetime_ms: u64,
+    #[prost(message, repeated, tag = "5")]
+    pub tags: Vec<Tag>,
+    #[prost(bool, tag = "6")]
+    pub is_public: bool,
 }
 
 /// Commits an open content as a part.
@@ -272,7 +377,7 @@ pub struct Answer {
     pub content: Option<Content>,
     #[prost(message, optional, tag = "3")]
     pub scheme: Option<Scheme>,
-    /// `Put`, `Copy` and `Complete`: the file, without its headers.
+    /// `Put`, `Copy` and `Complete`: the file, without its headers and tags.
     #[prost(message, optional, tag = "4")]
     pub file: Option<File>,
     /// `BeginUpload`.
@@ -286,10 +391,16 @@ pub struct Answer {
     pub garbage: Vec<Collected>,
     #[prost(bytes = "bytes", optional, tag = "8")]
     pub next: Option<Bytes>,
+    /// `Put`, `Copy`, `Complete` and `BeginUpload`: when a lifecycle rule will remove it.
+    #[prost(message, optional, tag = "9")]
+    pub expiry: Option<Expiry>,
+    /// `ExpireFiles` and `ExpireUpload`: how many were due.
+    #[prost(uint64, tag = "10")]
+    pub expired: u64,
 }
 
 impl Answer {
     pub(crate) fn of_file(file: File) -> Answer {
-        Answer { file: Some(File { headers: Vec::new(), ..file }), ..Answer::default() }
+        Answer { file: Some(file.brief()), ..Answer::default() }
     }
 }

@@ -15,6 +15,12 @@ pub const PARTS_MAX: u32 = 10_000;
 /// Most names in a page of a listing, and in one deletion.
 pub const PAGE_ENTRIES_MAX: usize = 1000;
 
+/// Most bytes of a bucket's setting: its document, and the rules that were read from it.
+pub const SETTING_BYTES_MAX: usize = 1 << 20;
+
+/// From this feature level on there are settings of buckets, tags, public files and SHA-512.
+pub const SETTINGS_LEVEL: u32 = 6;
+
 /// Most chunks of a content, and blocks of a chunk.
 pub(crate) const CHUNKS_MAX: u64 = 1024;
 pub(crate) const BLOCKS_MAX: u32 = 256;

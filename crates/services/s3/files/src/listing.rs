@@ -29,13 +29,22 @@ pub struct Page<T> {
 }
 
 impl Reader {
-    /// A page of files, without their headers.
+    /// A page of files, without their headers and tags.
     pub fn list_files(&self, query: &Query) -> Result<Page<File>> {
+        self.files(query, File::brief)
+    }
+
+    /// A page of files, with their headers and tags.
+    pub fn list_whole_files(&self, query: &Query) -> Result<Page<File>> {
+        self.files(query, |file| file)
+    }
+
+    fn files(&self, query: &Query, shown: fn(File) -> File) -> Result<Page<File>> {
         let bucket = self.bucket(&query.bucket)?.number;
         let key = |name: &str| names::file(bucket, name);
         let (from, skipped) = (following(&key(&query.after)), key("").len());
         self.page(query, key, from, |name, record| {
-            let file = File { headers: Vec::new(), ..self.decode(record)? };
+            let file = shown(self.decode(record)?);
             Ok((String::from_utf8_lossy(&name[skipped..]).into_owned(), file))
         })
     }
@@ -46,7 +55,7 @@ impl Reader {
         let last = names::upload(bucket, &query.after, after_id.unwrap_or(Id::from(u128::MAX)));
         let key = |name: &str| names::uploads(bucket, name);
         self.page(query, key, following(&last), |_, record| {
-            let upload = Upload { headers: Vec::new(), ..self.decode(record)? };
+            let upload = Upload { headers: Vec::new(), tags: Vec::new(), ..self.decode(record)? };
             Ok((upload.name.clone(), upload))
         })
     }

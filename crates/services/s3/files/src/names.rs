@@ -2,6 +2,7 @@
 //! names sort as their fields do. The names of files contain no NUL.
 
 use crate::records::{Garbage, Id};
+use crate::settings::SettingKind;
 use bytes::Bytes;
 use structures::Space;
 
@@ -23,6 +24,10 @@ fn id_bytes(id: Id) -> [u8; 16] {
 
 pub(crate) fn bucket(name: &str) -> Bytes {
     tagged(b'b', &[name.as_bytes()])
+}
+
+pub(crate) fn setting(kind: SettingKind, bucket: &str) -> Bytes {
+    tagged(b's', &[&[kind as u8], bucket.as_bytes()])
 }
 
 /// Also the beginning of the names of all files with this prefix.

@@ -2,12 +2,12 @@
 
 use crate::buckets::check_room;
 use crate::conditions::{WriteCondition, matches};
-use crate::exchange::{Answer, CopyFile, Delete, Purpose, Put};
+use crate::exchange::{Answer, CopyFile, Delete, Path, Purpose, Put, SetPublic, SetTags};
 use crate::limits::{NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
 use crate::records::{Bucket, File};
 use crate::refusal::{Code, Refusal, Result, refuse};
 use crate::work::Work;
-use crate::{contents, names};
+use crate::{contents, lifecycle, names, public_access};
 use mutants::{Bug, planted};
 
 /// Refuses a write before its bytes are sent, if its commit would fail now.
@@ -23,17 +23,20 @@ pub(crate) fn put(work: &mut Work<'_>, call: Put) -> Result<Answer> {
     }
     let bucket = work.bucket(&path.bucket)?;
     let bytes = file.content.map_or(Ok(0), |content| contents::commit(work, content))?;
-    switch(work, bucket, &path.name, &condition, File { bytes, ..file }).map(Answer::of_file)
+    switch(work, bucket, &path.name, &condition, File { bytes, ..file })
 }
 
 pub(crate) fn copy(work: &mut Work<'_>, call: CopyFile) -> Result<Answer> {
-    let (bucket, source) = (work.bucket(&call.path.bucket)?, &call.source);
-    let file = work.get(&names::file(work.bucket(&source.bucket)?.number, &source.name))?;
-    let mut file: File = file.ok_or_else(|| Refusal::no_file(&source.name))?;
+    let bucket = work.bucket(&call.path.bucket)?;
+    let (_, mut file) = find(work, &call.source)?;
     call.source_condition.require(&file)?;
     if call.replaces_headers {
         file.headers = call.headers;
     }
+    if call.replaces_tags {
+        file.tags = call.tags;
+    }
+    file.is_public = call.is_public;
     if call.checksum.is_some() {
         if file.content != call.summed {
             return refuse(Code::Expired, "the source has changed during the copy; try again");
@@ -43,7 +46,26 @@ pub(crate) fn copy(work: &mut Work<'_>, call: CopyFile) -> Result<Answer> {
     if let Some(content) = file.content.filter(|_| !planted(Bug::CopyUnreferenced)) {
         contents::retain(work, content)?;
     }
-    switch(work, bucket, &call.path.name, &call.condition, file).map(Answer::of_file)
+    switch(work, bucket, &call.path.name, &call.condition, file)
+}
+
+pub(crate) fn set_tags(work: &mut Work<'_>, call: SetTags) -> Result<()> {
+    let (bucket, file) = find(work, &call.path)?;
+    work.put(names::file(bucket.number, &call.path.name), &File { tags: call.tags, ..file });
+    Ok(())
+}
+
+pub(crate) fn set_public(work: &mut Work<'_>, call: &SetPublic) -> Result<()> {
+    let ((bucket, file), is_public) = (find(work, &call.path)?, call.is_public);
+    public_access::admit_acl(work, &bucket, is_public)?;
+    work.put(names::file(bucket.number, &call.path.name), &File { is_public, ..file });
+    Ok(())
+}
+
+fn find(work: &Work<'_>, path: &Path) -> Result<(Bucket, File)> {
+    let bucket = work.bucket(&path.bucket)?;
+    let file = work.get(&names::file(bucket.number, &path.name))?;
+    Ok((bucket, file.ok_or_else(|| Refusal::no_file(&path.name))?))
 }
 
 /// A file that does not exist counts as deleted.
@@ -59,21 +81,32 @@ pub(crate) fn delete(work: &mut Work<'_>, call: &Delete) -> Result<Answer> {
             kept.push(place);
             continue;
         }
-        unlink(work, &mut bucket, &file)?;
-        work.draft.delete(name);
+        remove(work, &mut bucket, &deletion.name, &file)?;
     }
     work.put_bucket(&bucket);
     Ok(Answer { kept, ..Answer::default() })
 }
 
-/// Points the name at a file whose reference to its content is counted. Returns it with its date.
+/// Deletes a file that exists. The caller stores the bucket.
+pub(crate) fn remove(
+    work: &mut Work<'_>,
+    bucket: &mut Bucket,
+    name: &str,
+    file: &File,
+) -> Result<()> {
+    work.draft.delete(names::file(bucket.number, name));
+    unlink(work, bucket, file)
+}
+
+/// Points the name at a file whose reference to its content is counted. The answer has its date.
 pub(crate) fn switch(
     work: &mut Work<'_>,
     mut bucket: Bucket,
     name: &str,
     condition: &WriteCondition,
     mut file: File,
-) -> Result<File> {
+) -> Result<Answer> {
+    public_access::admit_acl(work, &bucket, file.is_public)?;
     file.date_ms = work.date_ms;
     if let Some(old) = replaceable(work, &bucket, name, condition, file.bytes)? {
         unlink(work, &mut bucket, &old)?;
@@ -84,7 +117,7 @@ pub(crate) fn switch(
     bucket.bytes += file.bytes;
     work.put(names::file(bucket.number, name), &file);
     work.put_bucket(&bucket);
-    Ok(file)
+    lifecycle::answer(work, &bucket, name, file)
 }
 
 /// The file that a write of so many bytes would replace, if the write is allowed.

@@ -97,7 +97,7 @@ impl Reader {
         Ok(self.under::<Garbage>(names::GARBAGE, names::GARBAGE).next().transpose()?.is_some())
     }
 
-    fn get<M: Message + Default>(&self, name: &[u8]) -> Result<Option<M>> {
+    pub(crate) fn get<M: Message + Default>(&self, name: &[u8]) -> Result<Option<M>> {
         self.records.get(name)?.map(|record| self.decode(record)).transpose()
     }
 

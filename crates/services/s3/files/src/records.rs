@@ -74,6 +74,9 @@ pub struct Bucket {
     /// Most bytes of files and parts together.
     #[prost(uint64, optional, tag = "8")]
     pub quota: Option<u64>,
+    /// One bit for each kind of setting that it has (`settings`).
+    #[prost(uint32, tag = "9")]
+    pub settings: u32,
 }
 
 /// What a name points at.
@@ -96,6 +99,26 @@ pub struct File {
     /// Zero unless it comes from a multipart upload.
     #[prost(uint32, tag = "7")]
     pub parts: u32,
+    #[prost(message, repeated, tag = "8")]
+    pub tags: Vec<Tag>,
+    /// Whether its ACL is `public-read`.
+    #[prost(bool, tag = "9")]
+    pub is_public: bool,
+}
+
+impl File {
+    /// Without headers and tags, which can be long.
+    pub(crate) fn brief(self) -> File {
+        File { headers: Vec::new(), tags: Vec::new(), ..self }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct Tag {
+    #[prost(string, tag = "1")]
+    pub key: String,
+    #[prost(string, tag = "2")]
+    pub value: String,
 }
 
 /// An HTTP header that readers of a file get, such as its type or a user's metadata.
@@ -193,6 +216,11 @@ pub struct Upload {
     pub(crate) longest_part: u64,
     #[prost(message, repeated, tag = "9")]
     pub(crate) stretches: Vec<Stretch>,
+    /// Of the file, like `headers`.
+    #[prost(message, repeated, tag = "10")]
+    pub tags: Vec<Tag>,
+    #[prost(bool, tag = "11")]
+    pub is_public: bool,
 }
 
 /// The parts of an upload that make up about one chunk's length of the file.

@@ -26,6 +26,8 @@ pub enum Code {
     /// The decision took more than its frame allows.
     TooMuchWork = 14,
     NotImplemented = 15,
+    /// The bucket blocks public access.
+    AccessDenied = 16,
 }
 
 /// A request has changed nothing, and would fail again as it is.

@@ -3,7 +3,10 @@
 use crate::exchange::*;
 use crate::limits::UPKEEP_RECORDS;
 use crate::listing::Query;
-use crate::{Code, Content, File, Id, Part, Reader, Shape};
+use crate::{
+    Code, Content, File, Id, Lifecycle, LifecycleRule, Part, Policy, PublicAccessBlock, PublicRead,
+    Reader, Setting, SettingKind, Shape, Tag,
+};
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
 use prost::Message;
@@ -23,6 +26,7 @@ struct Leader {
     machine: StateMachine,
     decider: Box<dyn Decider>,
     now: Monotonic,
+    date_ms: u64,
 }
 
 fn path(name: &str) -> Path {
@@ -34,8 +38,8 @@ impl Leader {
         let engine: Arc<dyn Engine> = Arc::new(MemEngine::new());
         let kind = crate::kind_with(|| crate::decider(None));
         let machine = StateMachine::open(engine, GroupId(16), kind, StoreLimits::default());
-        let mut leader =
-            Leader { machine: machine.unwrap(), decider: crate::decider(None), now: Monotonic(0) };
+        let (machine, decider) = (machine.unwrap(), crate::decider(None));
+        let mut leader = Leader { machine, decider, now: Monotonic(0), date_ms: 0 };
         leader.ask(Call::CreateBucket(LAKE.to_owned())).unwrap();
         leader
     }
@@ -59,7 +63,7 @@ impl Leader {
     }
 
     fn ask(&mut self, call: Call) -> Result<Answer, Code> {
-        self.run(Ask { date_ms: 0, call: Some(call) }.encode_to_vec().into())
+        self.run(Ask { date_ms: self.date_ms, call: Some(call) }.encode_to_vec().into())
     }
 
     fn pass(&mut self, ms: u64) {
@@ -114,6 +118,21 @@ impl Leader {
             self.ask(Call::Forget(Forget { garbage: answer.garbage })).unwrap();
         }
         dropped
+    }
+
+    fn configure(&mut self, setting: &impl Setting) -> Result<(), Code> {
+        self.ask(Call::Configure(setting.for_bucket(LAKE))).map(drop)
+    }
+
+    /// Asks to expire these files at a date, and returns how many were due.
+    fn expire(&mut self, date_ms: u64, names: &[&str]) -> u64 {
+        self.date_ms = date_ms;
+        let names = names.iter().map(|name| (*name).to_owned()).collect();
+        self.ask(Call::ExpireFiles(ExpireFiles { bucket: LAKE.to_owned(), names })).unwrap().expired
+    }
+
+    fn is_public(&self, name: &str) -> bool {
+        self.names().is_public(LAKE, &PublicRead::File(name.to_owned())).unwrap()
     }
 
     fn assert_empty(&self) {
@@ -219,4 +238,129 @@ fn pages_agree_with_a_plain_listing() {
         }
         assert_eq!(found, expected, "{query:?}");
     }
+}
+
+#[test]
+fn a_shortened_content_gives_its_room_back() {
+    let mut leader = Leader::new();
+    let content = leader.open(for_file("a"), 100).id;
+    let shorten = |bytes| Call::Shorten(Shorten { content, bytes });
+    assert_eq!(leader.ask(shorten(101)), Err(Code::InvalidRequest));
+    leader.ask(shorten(41)).unwrap();
+    let allotted = leader.names().census().unwrap().allotted;
+    assert_eq!(allotted.into_values().collect::<Vec<_>>(), [40, 1, 0]);
+    assert_eq!(leader.commit("a", Some(content)).unwrap().file.unwrap().bytes, 41);
+    assert_eq!(leader.ask(shorten(1)), Err(Code::Expired));
+    leader.delete("a");
+    assert_eq!(leader.collect(0), 1);
+    leader.assert_empty();
+}
+
+fn lifecycle(rules: Vec<LifecycleRule>) -> Lifecycle {
+    Lifecycle { rules, day_ms: 100, ..Lifecycle::default() }
+}
+
+#[test]
+fn a_file_expires_at_midnight_unless_it_or_its_rule_has_changed() {
+    let mut leader = Leader::new();
+    let rule = LifecycleRule { prefix: "tmp/".into(), days: Some(2), ..LifecycleRule::default() };
+    leader.configure(&lifecycle(vec![rule])).unwrap();
+    leader.date_ms = 150;
+    let all = ["tmp/a", "tmp/replaced", "tmp/late", "tmp"];
+    let dates = all.map(|name| leader.commit(name, None).unwrap().expiry.map(|it| it.date_ms));
+    assert_eq!(dates, [Some(400), Some(400), Some(400), None]);
+    assert_eq!(leader.expire(399, &all), 0);
+    leader.commit("tmp/replaced", None).unwrap();
+    assert_eq!(leader.expire(400, &["tmp/a", "tmp/replaced", "tmp", "tmp/absent"]), 1);
+    leader.ask(Call::Configure(Configure::removal(LAKE, SettingKind::Lifecycle))).unwrap();
+    assert_eq!((leader.expire(9000, &all), leader.names().bucket(LAKE).unwrap().files), (0, 3));
+}
+
+#[test]
+fn the_earliest_rule_whose_whole_filter_fits_counts() {
+    let tag = |key: &str| Tag { key: key.to_owned(), value: "1".to_owned() };
+    let rule = |prefix: &str, date_ms| LifecycleRule {
+        prefix: prefix.to_owned(),
+        date_ms: Some(date_ms),
+        ..LifecycleRule::default()
+    };
+    let rules = lifecycle(vec![
+        rule("a", 3),
+        LifecycleRule { tags: vec![tag("x"), tag("y")], ..rule("ab", 1) },
+        LifecycleRule { longer_than: Some(5), shorter_than: Some(7), ..rule("b", 2) },
+    ]);
+    for (name, bytes, tags, date) in [
+        ("ab", 0, vec![tag("x")], Some(3)),
+        ("ab", 0, vec![tag("x"), tag("y"), tag("z")], Some(1)),
+        ("b", 5, Vec::new(), None),
+        ("b", 6, Vec::new(), Some(2)),
+        ("b", 7, Vec::new(), None),
+    ] {
+        let found = rules.of_file(name, &File { bytes, tags, ..File::default() });
+        assert_eq!(found.map(|expiry| expiry.date_ms), date, "{name} {bytes}");
+    }
+    assert_eq!(rules.prefixes(|_| true), ["a", "b"]);
+}
+
+#[test]
+fn a_rule_aborts_an_upload_when_it_is_due() {
+    let mut leader = Leader::new();
+    let rule = LifecycleRule { upload_days: Some(1), ..LifecycleRule::default() };
+    leader.configure(&lifecycle(vec![rule])).unwrap();
+    let (upload, _) = leader.upload(2);
+    for (date_ms, expired) in [(99, 0), (100, 1), (101, 0)] {
+        leader.date_ms = date_ms;
+        assert_eq!(leader.ask(Call::ExpireUpload(upload.clone())).unwrap().expired, expired);
+    }
+    assert_eq!(leader.collect(0), 2);
+    leader.assert_empty();
+}
+
+#[test]
+fn copies_replacements_and_later_buckets_are_private() {
+    let mut leader = Leader::new();
+    leader.commit("a", None).unwrap();
+    leader.ask(Call::SetPublic(SetPublic { path: path("a"), is_public: true })).unwrap();
+    let copy = CopyFile { source: path("a"), path: path("b"), ..CopyFile::default() };
+    leader.ask(Call::Copy(copy)).unwrap();
+    assert_eq!(["a", "b", "c"].map(|name| leader.is_public(name)), [true, false, false]);
+    leader.commit("a", None).unwrap();
+    assert!(!leader.is_public("a"));
+    leader.configure(&Policy { files: vec!["*".to_owned()], ..Policy::default() }).unwrap();
+    assert!(leader.is_public("a"));
+    ["a", "b"].into_iter().for_each(|name| leader.delete(name));
+    leader.ask(Call::DeleteBucket(LAKE.to_owned())).unwrap();
+    leader.ask(Call::CreateBucket(LAKE.to_owned())).unwrap();
+    assert!(!leader.is_public("a"));
+    assert_eq!(leader.names().document(LAKE, SettingKind::Policy), Ok(None));
+}
+
+#[test]
+fn a_block_refuses_or_suspends_public_access() {
+    let mut leader = Leader::new();
+    let file = File { is_public: true, ..File::default() };
+    let put = Call::Put(Put { path: path("acl"), file, ..Put::default() });
+    let policy = Policy { files: vec!["policy".to_owned()], ..Policy::default() };
+    leader.ask(put.clone()).unwrap();
+    leader.configure(&policy).unwrap();
+    let open = PublicAccessBlock::default;
+    for (block, is_allowed) in [
+        (PublicAccessBlock { blocks_acls: true, ..open() }, [false, true, true, true]),
+        (PublicAccessBlock { blocks_policy: true, ..open() }, [true, false, true, true]),
+        (PublicAccessBlock { ignores_acls: true, ..open() }, [true, true, false, true]),
+        (PublicAccessBlock { ignores_policy: true, ..open() }, [true, true, true, false]),
+    ] {
+        leader.configure(&block).unwrap();
+        let (takes_acl, takes_policy) =
+            (leader.ask(put.clone()).is_ok(), leader.configure(&policy).is_ok());
+        let found = [takes_acl, takes_policy, leader.is_public("acl"), leader.is_public("policy")];
+        assert_eq!(found, is_allowed, "{block:?}");
+    }
+}
+
+#[test]
+fn a_setting_beyond_its_limit_is_refused() {
+    let document = vec![b' '; crate::limits::SETTING_BYTES_MAX].into();
+    let policy = Policy { document, ..Policy::default() };
+    assert_eq!(Leader::new().configure(&policy), Err(Code::InvalidRequest));
 }

@@ -7,25 +7,30 @@
 use crate::buckets::check_room;
 use crate::checksum::{Checksum, Scheme, hex};
 use crate::exchange::{Answer, BeginUpload, ChosenPart, Complete, Open, PutPart, UploadPath};
+use crate::lifecycle::Lifecycle;
 use crate::limits::{FILE_BYTES_MAX, PARTS_MAX, STRETCHES_KNOWN};
 use crate::records::{Bucket, Completed, Content, File, Id, Part, Stretch, Upload};
 use crate::refusal::{Code, Refusal, Result, refuse};
 use crate::work::{Due, Work};
-use crate::{contents, names, objects};
+use crate::{contents, names, objects, public_access};
 use md5::{Digest, Md5};
 use mutants::{Bug, planted};
 use std::collections::BTreeMap;
 
 pub(crate) fn begin(work: &mut Work<'_>, call: BeginUpload) -> Result<Answer> {
-    let BeginUpload { path, headers, scheme, lifetime_ms } = call;
+    let BeginUpload { path, headers, scheme, lifetime_ms, tags, is_public } = call;
     let mut bucket = work.bucket(&path.bucket)?;
     objects::check_name(&path.name)?;
+    public_access::admit_acl(work, &bucket, is_public)?;
     bucket.uploads += 1;
     work.put_bucket(&bucket);
     let (id, name, date_ms) = (work.id, path.name.clone(), work.date_ms);
-    let upload = Upload { id, name, date_ms, headers, scheme, lifetime_ms, ..Upload::default() };
+    let lifecycle = work.setting::<Lifecycle>(&bucket)?;
+    let expiry = lifecycle.and_then(|rules| rules.of_upload(&name, date_ms));
+    let of_file = Upload { name, headers, tags, is_public, ..Upload::default() };
+    let upload = Upload { id, date_ms, scheme, lifetime_ms, ..of_file };
     keep(work, &bucket, UploadPath { path, id }, upload);
-    Ok(Answer { upload: Some(id), ..Answer::default() })
+    Ok(Answer { upload: Some(id), expiry, ..Answer::default() })
 }
 
 /// Lets a part begin. Returns the group for its first chunk, and the upload's scheme.
@@ -86,7 +91,7 @@ pub(crate) fn complete(work: &mut Work<'_>, call: &Complete) -> Result<Answer> {
     let parts = choose(call, &mut unused)?;
     unused.into_values().try_for_each(|part| contents::release(work, part.content))?;
     let checksum = checksum(&upload, &parts, call.checksum.as_ref())?;
-    let (count, headers) = (parts.len() as u32, upload.headers);
+    let (count, Upload { headers, tags, is_public, .. }) = (parts.len() as u32, upload);
     let bytes = join(work, parts);
     if bytes > FILE_BYTES_MAX {
         return refuse(Code::EntityTooLarge, format!("a file has at most {FILE_BYTES_MAX} bytes"));
@@ -98,12 +103,12 @@ pub(crate) fn complete(work: &mut Work<'_>, call: &Complete) -> Result<Answer> {
         );
     }
     let content = Some(work.id);
-    let file = File { content, bytes, etag, checksum, date_ms: 0, headers, parts: count };
-    let file = objects::switch(work, bucket, &path.name, &call.condition, file)?;
-    let file = File { headers: Vec::new(), ..file };
-    work.put(memory.clone(), &Completed { file: file.clone() });
+    let file =
+        File { content, bytes, etag, checksum, date_ms: 0, headers, parts: count, tags, is_public };
+    let answer = objects::switch(work, bucket, &path.name, &call.condition, file)?;
+    work.put(memory.clone(), &Completed { file: answer.file.clone().unwrap_or_default() });
     work.set_deadline(work.after(call.remembered_ms), *id, Due::Record(memory));
-    Ok(Answer::of_file(file))
+    Ok(answer)
 }
 
 pub(crate) fn abort(work: &mut Work<'_>, path: &UploadPath) -> Result<()> {

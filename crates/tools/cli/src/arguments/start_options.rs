@@ -66,8 +66,8 @@ pub struct StartOptions {
     /// What --web serves: console, documents, or both with a comma [default: both].
     #[arg(long, value_name = "PARTS")]
     pub web_serves: Option<String>,
-    /// While authentication is off, pages of these origins may open documents too. Separated by
-    /// commas; loopback stands for all on the browser's machine [default: none].
+    /// While authentication is off, pages of these origins may use documents and S3 too. Separated
+    /// by commas; loopback stands for all on the browser's machine [default: none].
     #[arg(long, value_name = "ORIGINS")]
     pub web_origins: Option<String>,
     /// URL of Temporal's own web UI. The console links workflows to it [default: none].

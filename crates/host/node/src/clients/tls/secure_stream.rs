@@ -30,6 +30,14 @@ impl SecureStream {
         }
     }
 
+    /// Has the kernel take no more from writers while so many bytes wait to be sent. Otherwise it
+    /// keeps megabytes for each slow reader. Bytes in flight do not count, so speed stays the same.
+    pub fn limit_unsent(&self, bytes: u32) {
+        if let Err(error) = socket2::SockRef::from(self.tcp()).set_tcp_notsent_lowat(bytes) {
+            tracing::debug!(%error, "a client's socket could not be tuned");
+        }
+    }
+
     /// The address of the other side, unless the connection has broken.
     #[must_use]
     pub fn peer(&self) -> Option<SocketAddr> {

@@ -22,6 +22,15 @@ pub(crate) fn parse_compact(text: &str) -> Option<u64> {
     Some(days * DAY_SECONDS + number(9, 11)? * 3600 + number(11, 13)? * 60 + number(13, 15)?)
 }
 
+/// Reads `2026-01-31T23:59:59Z` as seconds since 1970. It may have a fraction, or `+00:00`.
+pub(crate) fn parse_iso(text: &str) -> Option<u64> {
+    let local = text.strip_suffix('Z').or_else(|| text.strip_suffix("+00:00"))?;
+    let (whole, fraction) = local.split_once('.').unwrap_or((local, ""));
+    let seconds = parse_compact(&format!("{}Z", whole.replace(['-', ':'], "")))?;
+    let is_exact = iso(seconds * 1000).strip_suffix(".000Z") == Some(whole);
+    (is_exact && fraction.bytes().all(|byte| byte.is_ascii_digit())).then_some(seconds)
+}
+
 /// Writes `2026-01-31T23:59:59.000Z`. As at S3, it has whole seconds, to agree with the header.
 pub(crate) fn iso(date_ms: u64) -> String {
     let seconds = (date_ms / 1000).min(LAST_SECOND);
@@ -62,9 +71,11 @@ mod tests {
             let text = iso(seconds * 1000);
             let compact = text.replace(['-', ':'], "").replace(".000", "");
             assert_eq!(parse_compact(&compact), Some(seconds));
+            assert_eq!(parse_iso(&text), Some(seconds));
             assert!(http(seconds * 1000).contains(&format!(", {} ", &text[8..10])), "{text}");
         }
         assert_eq!(iso(1_709_251_199_999), "2024-02-29T23:59:59.000Z");
+        assert_eq!(parse_iso("2026-02-30T00:00:00Z"), None);
         assert_eq!(parse_compact("20261301T000000Z"), None);
     }
 }

@@ -97,6 +97,12 @@ impl Head {
     /// the ones that make up the signature.
     pub(crate) fn hoist(&mut self, signing: &[&str]) -> Result<()> {
         self.query.retain(|name, _| !signing.contains(&name.as_str()));
+        // AWS's SDKs add this pair by default, when they sign a URL without knowing its body.
+        let of_no_body =
+            [("x-amz-checksum-crc32", "AAAAAA=="), ("x-amz-sdk-checksum-algorithm", "CRC32")];
+        if of_no_body.iter().all(|(name, value)| self.parameter(name) == Some(value)) {
+            self.query.retain(|name, _| of_no_body.iter().all(|(default, _)| name != default));
+        }
         let is_header = |name: &String| {
             let name = name.to_ascii_lowercase();
             name.starts_with("x-amz-") || name == "content-type" || name == "content-md5"

@@ -1,12 +1,14 @@
-//! Signatures of requests: AWS Signature Version 4 in a header or a URL, and version 2 in a URL,
-//! which boto3 still makes by default.
+//! Signatures of requests: AWS Signature Version 4 in a header, a URL or a form, and version 2 in a
+//! URL or a form, which boto3 still makes by default.
 //!
 //! Reading a signature needs no secret. It yields the key's id, and the texts that the key may have
 //! signed: clients disagree on how to escape a path.
 
 use super::dates;
+use super::form;
 use super::head::{Head, decode, escape, escape_path};
 use crate::limits::{PRESIGNED_SECONDS_MAX, SKEW_SECONDS};
+use crate::operations::is_subresource;
 use crate::refusal::{Refusal, Result, refuse};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -28,17 +30,15 @@ const V4_PARAMETERS: [&str; 6] = [
 ];
 const V2_PARAMETERS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 
-/// The parameters that version 2 signs, of those that any call here takes; and `response-*`.
-const V2_SUBRESOURCES: [&str; 9] = [
-    "delete",
-    "location",
-    "partNumber",
-    "tagging",
-    "uploadId",
-    "uploads",
-    "versionId",
-    "versioning",
-    "versions",
+/// The fields of a form that make up its signature, in either version.
+pub(crate) const FORM_FIELDS: [&str; 7] = [
+    "policy",
+    "x-amz-algorithm",
+    "x-amz-credential",
+    "x-amz-date",
+    "x-amz-signature",
+    "awsaccesskeyid",
+    "signature",
 ];
 
 /// What a request says about its signer.
@@ -83,6 +83,34 @@ impl Claim {
             (None, false, true) => of_older_url(head, now_seconds).map(Some),
             _ => refuse("InvalidArgument", "a request can have only one signature"),
         }
+    }
+
+    /// Reads the signature of a form, which covers its policy. That has the date.
+    pub(crate) fn of_form(fields: &form::Fields) -> Result<Option<Claim>> {
+        let field = |name: &str| {
+            let lacking = || Refusal::new("InvalidArgument", format!("the form lacks {name}"));
+            fields.get(name).map(String::as_str).ok_or_else(lacking)
+        };
+        let (key_id, signature, scope) = if let Ok(credential) = field("x-amz-credential") {
+            let (key_id, scope) = credential.split_once('/').unwrap_or_default();
+            if field("x-amz-algorithm")? != ALGORITHM || !scope.ends_with("/s3/aws4_request") {
+                return Err(malformed(&format!("it needs {ALGORITHM} and a credential for s3")));
+            }
+            let scope = Some((field("x-amz-date")?.to_owned(), scope.to_owned()));
+            (key_id, from_hex(field("x-amz-signature")?), scope)
+        } else if let Ok(key_id) = field("awsaccesskeyid") {
+            (key_id, BASE64_STANDARD.decode(field("signature")?).ok(), None)
+        } else {
+            return Ok(None);
+        };
+        let (key_id, texts) = (key_id.to_owned(), vec![field("policy")?.into()]);
+        Ok(Some(Claim {
+            key_id,
+            signature: signature.unwrap_or_default(),
+            texts,
+            scope,
+            unsigned: None,
+        }))
     }
 
     /// Checks the signature. Returns what checks a chunked body, if the version has those.
@@ -240,7 +268,9 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
         ["content-md5", "content-type"].map(|name| head.header(name).unwrap_or_default());
     let mut first = format!("{}\n{md5}\n{kind}\n{expires}\n", head.method).into_bytes();
     amazon_headers(head).into_iter().for_each(|name| put_header(&mut first, head, name));
-    let is_signed = |name: &str| V2_SUBRESOURCES.contains(&name) || name.starts_with("response-");
+    // Otherwise the holder of a URL could add `?acl` to it. No client signs `attributes`.
+    let is_signed =
+        |name: &str| is_subresource(name) && name != "attributes" || name.starts_with("response-");
     let mut query = String::new();
     for (name, value) in head.query.iter().filter(|(name, _)| is_signed(name)) {
         let (before, between) =

@@ -8,6 +8,10 @@ use quick_xml::Reader;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
 use std::fmt::{Display, Write};
+use std::str::FromStr;
+
+/// Rights belong to roles, so everything has this owner.
+pub(crate) const OWNER: &str = "quorate";
 
 /// Attributes and namespaces are left out. No entities are known but XML's own.
 #[derive(Debug, Default)]
@@ -27,6 +31,49 @@ impl Element {
     /// The text of the first child with this name.
     pub(crate) fn child(&self, name: &str) -> Option<&str> {
         self.children.iter().find(|child| child.name == name).map(|child| child.text.as_str())
+    }
+
+    pub(crate) fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Element> {
+        self.children.iter().filter(move |child| child.name == name)
+    }
+
+    /// As [`Element::child`], if that child has nothing but text.
+    pub(crate) fn leaf(&self, name: &str) -> Result<Option<&str>> {
+        match self.all(name).next() {
+            Some(child) if !child.children.is_empty() => {
+                Err(malformed(&format!("{name} is no text")))
+            }
+            child => Ok(child.map(|child| child.text.as_str())),
+        }
+    }
+
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
+        let parse = |text: &str| text.trim().parse().map_err(|_| Refusal::invalid(name, text));
+        self.leaf(name)?.map(parse).transpose()
+    }
+
+    /// Refuses text, other children than these, and a second child of those that are `single`.
+    pub(crate) fn has_only(&self, single: &[&str], repeated: &[&str]) -> Result<()> {
+        self.takes_only(|name| single.contains(&name) || repeated.contains(&name))?;
+        if let Some(name) = single.iter().find(|name| self.all(name).nth(1).is_some()) {
+            return Err(malformed(&format!("{} has {name} twice", self.name)));
+        }
+        match self.text.trim() {
+            "" => Ok(()),
+            text => Err(malformed(&format!("{} has the text \"{text:.100}\"", self.name))),
+        }
+    }
+
+    /// Writes it again as the root of a reply.
+    pub(crate) fn document(&self) -> String {
+        Xml::document(&self.name, |xml| self.children.iter().for_each(|child| child.write(xml)))
+    }
+
+    fn write(&self, xml: &mut Xml) {
+        match &self.children[..] {
+            [] => xml.text(&self.name, &self.text),
+            children => xml.group(&self.name, |xml| children.iter().for_each(|it| it.write(xml))),
+        };
     }
 
     /// Refuses children that the caller would ignore.
@@ -94,6 +141,14 @@ impl Xml {
         self
     }
 
+    /// A group with an `xsi:type`.
+    pub(crate) fn typed_group(&mut self, name: &str, kind: &str, fill: impl FnOnce(&mut Xml)) {
+        let space = "http://www.w3.org/2001/XMLSchema-instance";
+        let _ = write!(self.0, r#"<{name} xmlns:xsi="{space}" xsi:type="{kind}">"#);
+        fill(self);
+        let _ = write!(self.0, "</{name}>");
+    }
+
     pub(crate) fn text(&mut self, name: &str, value: impl Display) -> &mut Xml {
         self.group(name, |xml| {
             for letter in value.to_string().chars() {
@@ -129,9 +184,8 @@ impl Xml {
         self.optional("ChecksumType", checksum.map(|sum| checksums::type_name(sum.parts > 0)))
     }
 
-    /// Rights belong to roles, so everything has the same owner.
     pub(crate) fn owner(&mut self, name: &str) -> &mut Xml {
-        self.group(name, |xml| _ = xml.text("ID", "quorate").text("DisplayName", "quorate"))
+        self.group(name, |xml| _ = xml.text("ID", OWNER).text("DisplayName", OWNER))
     }
 }
 
