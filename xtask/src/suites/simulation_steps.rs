@@ -65,7 +65,7 @@ pub(super) fn slots(context: &Context, tally: &mut Tally) {
 }
 
 pub(super) fn files(context: &Context, tally: &mut Tally) {
-    many_with(context, tally, &[("Files", MANY_SEEDS)]);
+    many_with(context, tally, &[("Files", MANY_SEEDS / 2), ("Files,Lifecycle", MANY_SEEDS / 2)]);
 }
 
 pub(super) fn documents(context: &Context, tally: &mut Tally) {

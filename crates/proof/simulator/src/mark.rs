@@ -51,6 +51,8 @@ marks! {
     UploadCompleted,
     /// A backup of files was taken and judged.
     FilesBackedUp,
+    /// A client found that a lifecycle rule had deleted its file.
+    FileExpired,
     /// A task of a batch job got another attempt.
     TaskRanAgain,
     /// A member of a consumer group committed its offset.

@@ -102,6 +102,7 @@ impl Mutant {
                 | Bug::DriverKeepsRefusedState
                 | Bug::StoreClearedBeforeCommit,
             ) => &[Feature::JOBS],
+            Mutant::Core(Bug::ExpiryUntested) => &[Feature::FILES, Feature::LIFECYCLE],
             Mutant::Core(bug) if crate::workloads::files::has(bug) => &[Feature::FILES],
             Mutant::AcknowledgedEarly
             | Mutant::Core(Bug::ProducersForgotten | Bug::SequenceUnchecked | Bug::TrimTooFar) => {

@@ -1,8 +1,12 @@
 //! Files: clients put, copy, delete, list, read ranges and upload parts on a few names, through the
 //! tasks that ship. Blocks have 16 bytes and chunks four blocks, and contents expire within
 //! seconds, so a run meets every edge. What is checked is in `file_contents`.
+//!
+//! Other clients work under lifecycle rules, with days of half a second (`expiring_files`).
 
 mod backups;
+mod expiring_files;
+mod expiry_judge;
 mod file_calls;
 mod file_contents;
 mod file_worker;
@@ -17,7 +21,9 @@ use crate::feature::Feature;
 use crate::swarm::Swarm;
 use crate::workloads::Workload;
 use crate::workloads::roster::Roster;
-use determinism::{Chance, MILLISECOND};
+use determinism::{Chance, MILLISECOND, Seed};
+use expiring_files::ExpiryWorker;
+use expiry_judge::ExpiryJudge;
 use file_contents::FileJudge;
 use file_tasks::{FileStore, Limits, SharedStore};
 use file_worker::FileWorker;
@@ -30,9 +36,12 @@ use store::Kind;
 impl Feature {
     /// Files are written, read and collected.
     pub const FILES: Feature = Feature::new(38, "Files", 15).busy();
+    /// Files and uploads expire by lifecycle rules. It needs [`Feature::FILES`].
+    pub const LIFECYCLE: Feature = Feature::new(138, "Lifecycle", 60).late();
 }
 
 const WORKERS: usize = 5;
+const EXPIRY_WORKERS: usize = 3;
 const BUCKET: &str = "lake";
 
 const LIMITS: Limits = Limits {
@@ -48,6 +57,8 @@ const LIMITS: Limits = Limits {
     collection_interval: Duration::from_millis(400),
     first_sweep: Duration::from_millis(100),
     sweep_interval: Duration::from_millis(400),
+    day: Duration::from_millis(500),
+    expiry_interval: Duration::from_millis(100),
 };
 
 /// What the tasks of a process share.
@@ -65,11 +76,22 @@ fn store_of(world: &mut World, slot: Slot) -> FileStore {
     process.workloads.of::<OfProcess>().0.through(host)
 }
 
+/// Whether wall clocks can be hours off. Otherwise they all show the true time.
+fn clocks_step(world: &World) -> bool {
+    world.swarm.faults.contains_key(&FaultKind::WallStep)
+}
+
 pub(super) struct Files;
 
 impl Workload for Files {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::FILES]
+        &[Feature::FILES, Feature::LIFECYCLE]
+    }
+
+    fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
+        if !drawn.contains(&Feature::FILES) {
+            drawn.remove(&Feature::LIFECYCLE);
+        }
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
@@ -79,6 +101,13 @@ impl Workload for Files {
 
     fn clients(&self, roster: &mut Roster<'_>) {
         roster.add(Feature::FILES, WORKERS, FileWorker::new);
+        if roster.features.contains(&Feature::FILES) {
+            roster.add(Feature::LIFECYCLE, EXPIRY_WORKERS, ExpiryWorker::new);
+        }
+    }
+
+    fn on_created(&self, world: &mut World, _: Seed) {
+        world.judges.of::<ExpiryJudge>().clocks_step = clocks_step(world);
     }
 
     fn on_started(&self, world: &mut World, slot: Slot) {
@@ -87,6 +116,9 @@ impl Workload for Files {
             // One member always collects as if it were short of space, beside the leader.
             world
                 .begin_background(slot, Box::pin(store.clone().collect_garbage(move || slot == 2)));
+            if world.swarm.features.contains(&Feature::LIFECYCLE) {
+                world.begin_background(slot, Box::pin(store.clone().expire(|| false)));
+            }
             world.begin_background(slot, Box::pin(store.sweep_chunks()));
         }
     }
@@ -96,7 +128,9 @@ impl Workload for Files {
             return Ok(());
         }
         let state = world.occupied().into_iter().find_map(|slot| world.state(slot));
-        state.map_or(Ok(()), |state| file_contents::check_collected(&state.0))
+        let Some(state) = state else { return Ok(()) };
+        world.judges.of::<ExpiryJudge>().check_expired(&state.0)?;
+        file_contents::check_collected(&state.0)
     }
 
     fn check_final(&self, world: &mut World) -> Result<(), Violation> {
@@ -104,6 +138,9 @@ impl Workload for Files {
             return Ok(());
         }
         let (now, states) = (world.heap.now(), world.final_states());
+        states
+            .iter()
+            .try_for_each(|state| world.judges.of::<ExpiryJudge>().check_kept(&state.0))?;
         let judge = world.judges.of::<FileJudge>();
         states.iter().try_for_each(|state| judge.check_state(&state.0, now))?;
         judge.check_history()
@@ -122,6 +159,7 @@ pub(crate) const fn has(bug: Bug) -> bool {
             | Bug::SweepWithoutBarrier
             | Bug::ChunkIdsWithoutTerm
             | Bug::BackupChunksFirst
+            | Bug::ExpiryUntested
     )
 }
 

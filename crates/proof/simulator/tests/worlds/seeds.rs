@@ -234,17 +234,17 @@ fn no_two_features_share_a_number_or_a_name() {
     assert_eq!([numbers.len(), names.len()], [Feature::all().count(); 2]);
 }
 
-/// Writers die and stand still, and files stay whole.
+/// Writers die and stand still, and files stay whole until they expire.
 #[test]
 fn files_stay_whole_and_garbage_goes() {
-    let features = Some([Feature::FILES].into_iter().collect());
+    let features = Some([Feature::FILES, Feature::LIFECYCLE].into_iter().collect());
     let plan = Plan { safety: 10 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
     let options = Options { features, plan, ..Options::default() };
     let totals = run_seeds(0..1, &options, |report| {
         println!("{report}");
         assert!(report.violation.is_none(), "seed {} failed", report.seed);
     });
-    for mark in [Mark::UploadCompleted, Mark::FilesBackedUp] {
+    for mark in [Mark::UploadCompleted, Mark::FilesBackedUp, Mark::FileExpired] {
         assert!(totals.marks.count(mark) > 0, "{mark:?}: {totals}");
     }
 }

@@ -177,7 +177,7 @@ impl FileCall {
     }
 }
 
-fn path(name: String) -> Path {
+pub(super) fn path(name: String) -> Path {
     Path { bucket: BUCKET.to_owned(), name }
 }
 
@@ -267,9 +267,11 @@ async fn read(store: &FileStore, path: Path, range: Range<u64>) -> Result<Told, 
         found => found?,
     };
     let range = range.start.min(file.bytes)..range.end.min(file.bytes);
+    // Some read less than a block at a time, as nodes do when memory is short.
+    let most = if range.start % 16 == 15 { 11 } else { u64::MAX };
     let (mut download, mut bytes) = (store.download(&file, range.clone()), Vec::new());
     loop {
-        match download.next().await {
+        match download.next_within(most).await {
             Ok(Some(blocks)) => bytes.extend(blocks.bytes.concat()),
             Ok(None) => return Ok(Told::Read { etag: file.etag, bytes: Some((range, bytes)) }),
             // A content that has lost its name never gets one again.

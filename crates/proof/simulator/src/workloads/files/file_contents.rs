@@ -43,6 +43,11 @@ pub(super) struct FileJudge {
 }
 
 impl FileJudge {
+    /// A client is about to write this version.
+    pub(super) fn know(&mut self, version: Version) {
+        self.versions.insert(version.etag(), version);
+    }
+
     /// Returns the call's operation on each name.
     pub(super) fn begin(
         &mut self,
@@ -54,7 +59,7 @@ impl FileJudge {
         let inputs = match call {
             FileCall::CreateBucket | FileCall::BackUp { .. } => Vec::new(),
             FileCall::Write { name, version, condition, .. } => {
-                self.versions.insert(version.etag(), *version);
+                self.know(*version);
                 let vacant = condition.if_none_match.as_ref().map(|_| ABSENT);
                 let input = match condition.if_match.as_deref().or(vacant) {
                     Some(etag) => Input::CompareAndSet {
@@ -203,7 +208,7 @@ pub(super) struct Stored {
 const MEMORY: &str = "memory does not fail";
 
 impl Stored {
-    fn open(engine: &Arc<dyn Engine>) -> Option<Stored> {
+    pub(super) fn open(engine: &Arc<dyn Engine>) -> Option<Stored> {
         let groups = cluster::Reader::open(engine).and_then(|core| core.groups()).expect(MEMORY);
         let of_kind =
             |kind| groups.values().filter(move |group| group.kind == kind).map(|group| group.id);
@@ -214,7 +219,8 @@ impl Stored {
 
     pub(super) fn files(&self) -> BTreeMap<String, File> {
         let query = Query { bucket: BUCKET.to_owned(), count: usize::MAX, ..Query::default() };
-        let entries = self.names.list_files(&query).map(|page| page.entries).unwrap_or_default();
+        let entries =
+            self.names.list_whole_files(&query).map(|page| page.entries).unwrap_or_default();
         entries.into_iter().filter_map(|(name, file)| Some((name, file?))).collect()
     }
 
