@@ -22,9 +22,15 @@ FIVE_MIB = b"".join(noise(5))
 
 # The right that each call needs on its bucket, with a request that selects it.
 READS = ["GET ?uploads", "GET ?versions", "GET ?list-type=2", "GET ", "GET /x?tagging",
-         "GET /x?attributes", "GET /x", "HEAD /x"]
+         "GET /x?attributes", "GET /x", "HEAD /x", "GET ?acl", "GET ?cors", "GET ?lifecycle",
+         "GET ?policy", "GET ?policyStatus", "GET ?tagging", "GET ?publicAccessBlock", "GET /x?acl",
+         "GET /x?retention", "GET /x?legal-hold"]
 WRITES = ["PUT ", "DELETE ", "POST ?delete", "POST /x?uploads", "PUT /x?partNumber=1&uploadId=0",
-          "POST /x?uploadId=0", "DELETE /x?uploadId=0", "PUT /x", "DELETE /x"]
+          "POST /x?uploadId=0", "DELETE /x?uploadId=0", "PUT /x", "DELETE /x", "PUT ?acl",
+          "PUT ?cors", "DELETE ?cors", "PUT ?lifecycle", "DELETE ?lifecycle", "DELETE ?policy",
+          "PUT ?tagging", "DELETE ?tagging", "PUT ?website", "DELETE ?website", "PUT /x?acl",
+          "PUT /x?tagging", "DELETE /x?tagging"]
+BOTH = ["PUT ?policy", "PUT ?publicAccessBlock", "DELETE ?publicAccessBlock"]
 EITHER = ["HEAD ", "GET ?location", "GET ?versioning", "GET /x?uploadId=0"]
 
 
@@ -240,7 +246,7 @@ def a_bucket_in_the_host_is_the_only_one_that_a_request_reaches() -> None:
 def every_call_needs_its_right() -> None:
     for right, allowed in (("read", READS + EITHER), ("write", WRITES + EITHER)):
         key = cluster.user_with(right, ("bucket:rights", right))
-        for call in READS + WRITES + EITHER:
+        for call in READS + WRITES + EITHER + BOTH:
             method, target = call.split(" ")
             statuses = [RawRequest(AT, key, method, f"/{bucket}{target}").send().status
                         for bucket in ("rights", "lake")]
@@ -279,14 +285,15 @@ def a_grant_on_a_prefix_covers_only_its_files() -> None:
 
 def what_is_not_built_is_refused() -> None:
     at = {**LAKE, "Key": "framed"}
-    refused("NotImplemented", s3.put_object_acl, **at, ACL="private")
-    for more in ({"ServerSideEncryption": "AES256"}, {"ACL": "public-read"}, {"Tagging": "a=b"},
+    refused("NotImplemented", s3.put_object_acl, **at, ACL="authenticated-read")
+    for more in ({"ServerSideEncryption": "AES256"}, {"ACL": "public-read-write"},
                  {"Metadata": {"Snowball-Auto-Extract": "true"}}):
         refused("NotImplemented", s3.put_object, **at, Body=b"other", **more)
     equal(raw("PUT", "/lake/framed", {"content-range": "bytes 1-1/5"}).send(b"x").status, 501)
     for method, header in (("GET", "x-minio-extract"), ("DELETE", "x-minio-force-delete")):
         equal(raw(method, "/lake/framed", {header: "true"}).send().status, 501)
-    refused("NotImplemented", s3.delete_bucket_policy, **LAKE)
+    refused("NotImplemented", s3.put_bucket_versioning, **LAKE,
+            VersioningConfiguration={"Status": "Enabled"})
     equal(read(s3, "lake", "framed"), b"abcde")
 
 

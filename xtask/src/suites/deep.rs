@@ -160,6 +160,11 @@ pub(super) const BATCH: &[Step] =
 pub(super) const FILES: &[Step] = &[
     ("build", build),
     ("clients", client_suites::files::clients),
+    ("web-calls", client_suites::files::web_calls),
+    ("browser", client_suites::files::browser),
+    ("slow-downloads", client_suites::files::slow_downloads),
+    ("from-minio", client_suites::files::from_minio),
+    ("expiry", client_suites::files::expiry),
     ("troubles", client_suites::files::troubles),
     ("chaos", chaos_steps::files),
 ];

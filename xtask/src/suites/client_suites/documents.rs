@@ -84,7 +84,11 @@ fn application(context: &Context, program: &str) -> Result<Command, String> {
 }
 
 /// A copy of the files in a folder, with the packages that they name.
-fn with_packages(context: &Context, folder: &str, name: &str) -> Result<PathBuf, String> {
+pub(super) fn with_packages(
+    context: &Context,
+    folder: &str,
+    name: &str,
+) -> Result<PathBuf, String> {
     ensure_installed("npm", "npm")?;
     let copy = context.scratch(name)?;
     copy_files(&context.root.join(folder), &copy).map_err(|error| format!("{folder}: {error}"))?;

@@ -1,11 +1,12 @@
-//! S3's clients, and files through kills, rot, full disks and jobs.
+//! S3's clients and browsers, and files through kills, rot, full disks and jobs.
 //!
 //! The programs are in `xtask/clients/files`. They start the nodes themselves.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{python_environment, shared_modules, told};
+use super::documents::with_packages;
+use super::{python_environment, python_program, shared_modules, told};
 use crate::suites::Context;
 use crate::suites::shell::{ensure_installed, output};
 use crate::suites::tally::Tally;
@@ -13,11 +14,14 @@ use crate::suites::tally::Tally;
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "4100";
 
+/// Of `quorate dev`, away from the other suites' clusters.
+const OFFSET: &str = "3220";
+
 /// A program that hangs fails.
 const TIMEOUT_SECONDS: &str = "7200";
 
 /// From conda-forge. Garage is the peer of the benchmark.
-const PROGRAMS: [&str; 3] = ["awscli", "rclone", "garage"];
+const PROGRAMS: [&str; 5] = ["awscli", "rclone", "garage", "minio-server", "minio-client"];
 
 /// boto3 and the traps of the protocol, at one node.
 pub(crate) fn boto3(context: &Context, tally: &mut Tally) {
@@ -27,6 +31,45 @@ pub(crate) fn boto3(context: &Context, tally: &mut Tally) {
 /// Files at full size. `FILES_MIB` and `FILES_COUNT` scale them down.
 pub(crate) fn troubles(context: &Context, tally: &mut Tally) {
     run(tally, "troubles.py", || program(context, "troubles.py", Clients::Boto3));
+}
+
+/// Public objects, forms, CORS, tags and lifecycle rules, at one node.
+pub(crate) fn web_calls(context: &Context, tally: &mut Tally) {
+    run(tally, "web_calls.py", || program(context, "web_calls.py", Clients::Boto3));
+}
+
+/// Pages in Chromium, with AWS's SDK for JavaScript.
+pub(crate) fn browser(context: &Context, tally: &mut Tally) {
+    run(tally, "browser/checks.py", || {
+        ensure_installed("chromium", "chromium")?;
+        let page = with_packages(context, "xtask/clients/files/browser", "files-page")?;
+        let mut checks = python_program(context, "files/browser", "checks.py")?;
+        let modules = [shared_modules(context), context.root.join("xtask/clients/files")];
+        checks.env("PYTHONPATH", std::env::join_paths(modules).map_err(|error| error.to_string())?);
+        checks.arg(context.binary()).arg(context.scratch("files-data")?);
+        checks.args([FIRST_PORT, OFFSET]).arg(page);
+        Ok(checks)
+    });
+}
+
+/// 500 of them at a node with 1 GiB.
+pub(crate) fn slow_downloads(context: &Context, tally: &mut Tally) {
+    run(tally, "slow_downloads.py", || program(context, "slow_downloads.py", Clients::Boto3));
+}
+
+/// The commands of the manual, on a real MinIO.
+pub(crate) fn from_minio(context: &Context, tally: &mut Tally) {
+    run(tally, "from_minio.py", || {
+        ["jq", "unzip"].into_iter().try_for_each(|tool| ensure_installed(tool, tool))?;
+        let mut checks = program(context, "from_minio.py", Clients::Boto3)?;
+        checks.env("FILES_PROGRAMS", programs(context)?);
+        Ok(checks)
+    });
+}
+
+/// 100,000 objects expire while their leader is killed. `EXPIRY_COUNT` scales that down.
+pub(crate) fn expiry(context: &Context, tally: &mut Tally) {
+    run(tally, "expiry.py", || program(context, "expiry.py", Clients::Boto3));
 }
 
 /// All other clients, and the recipes.
@@ -85,7 +128,7 @@ fn run(tally: &mut Tally, name: &str, checks: impl FnOnce() -> Result<Command, S
 /// The folder with [`PROGRAMS`].
 fn programs(context: &Context) -> Result<PathBuf, String> {
     let prefix = context.target.join("ci/files-programs");
-    if !prefix.join("bin/rclone").exists() {
+    if !prefix.join("bin/mc").exists() {
         let mut install = Command::new("micromamba");
         install.args(["create", "--yes", "--channel", "conda-forge"]).args(PROGRAMS);
         output(install.arg("--prefix").arg(&prefix))?;
