@@ -159,7 +159,8 @@ operations! {
         [&["versionId", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"]];
     GetObject: "GET" Object [], Read, [ON_READ, DOWNLOAD];
     HeadObject: "HEAD" Object [], Read, [ON_READ, DOWNLOAD];
-    DeleteObject: "DELETE" Object [], Write, [&["if-match", "versionId", "x-amz-bypass-governance-retention"]];
+    DeleteObject: "DELETE" Object [], Write,
+        [&["if-match", "versionId", "x-amz-bypass-governance-retention"]];
 }
 
 /// Parameters that select calls of S3 or MinIO which are not built.
@@ -282,8 +283,8 @@ impl Row {
         check_version(head.parameter("versionId"))
     }
 
-    /// Applications add their own parameters, such as `?v=3`. Outside downloads, one without a value
-    /// is taken for a call that S3 has gained, unless another call takes it.
+    /// Applications add their own parameters, such as `?v=3`. Outside downloads, one without a
+    /// value is taken for a call that S3 has gained, unless another call takes it.
     fn ignores(&self, name: &str, value: &str) -> bool {
         if [Operation::GetObject, Operation::HeadObject].contains(&self.operation) {
             return !OTHER_CALLS.contains(&name);

@@ -220,8 +220,8 @@ impl Outflow {
         })
     }
 
-    /// Waits until at most so many reads are unwritten. Disconnects a client that takes no piece for
-    /// too long, and then returns `false`.
+    /// Waits until at most so many reads are unwritten. Disconnects a client that takes no piece
+    /// for too long, and then returns `false`.
     pub(crate) async fn wait_for(&self, reads: usize) -> bool {
         let mut unwritten = self.unwritten.subscribe();
         while *unwritten.borrow_and_update() > reads {
@@ -233,7 +233,7 @@ impl Outflow {
         true
     }
 
-    /// Watches the client until all that was sent is written. A body that is incomplete fails first.
+    /// Watches the client until all that was sent is written. An incomplete body fails first.
     pub(crate) async fn finish(mut self) {
         self.sender = unbounded_channel().0;
         self.wait_for(0).await;

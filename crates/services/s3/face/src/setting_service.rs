@@ -1,5 +1,5 @@
-//! Calls on the settings of a bucket, and on the tags and the ACL of a file. Not here: settings that
-//! are not built (`unset_settings`).
+//! Calls on the settings of a bucket, and on the tags and the ACL of a file. Not here: settings
+//! that are not built (`unset_settings`).
 
 use crate::bucket_service::find;
 use crate::call::Call;

@@ -1,4 +1,4 @@
-//! The work on files that spans groups or waits: writing, reading and collecting blocks, and expiry.
+//! The work on files that spans groups or waits: writes, reads, collection and expiry.
 //!
 //! A write opens a content at the names (`files`), sends its blocks to groups of `chunks`, and
 //! commits it once all are acknowledged. A task can end at any wait: what it has opened then

@@ -83,7 +83,7 @@ impl Checked<'_> {
         }
     }
 
-    /// A field that is absent counts as empty. The bucket is that of the URL, whatever a field says.
+    /// An absent field counts as empty. The bucket is that of the URL, whatever a field says.
     fn require(
         &mut self,
         name: &str,
