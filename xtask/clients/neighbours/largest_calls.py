@@ -149,7 +149,7 @@ KEYS = {
     **each("move", "sorted 1"),
     **each("object", "ENCODING set"),
     **each("rename renamenx", "text new"),
-    **each("restore", "new 0 <dump> REPLACE"),
+    **each("restore restore-asking", "new 0 <dump> REPLACE"),
     **each("scan", f"0 MATCH <pattern> COUNT {ALL}"),
     **each("sort", "list BY k* GET # STORE new", "list {GET #}"),
     **each("sort_ro", "list ALPHA", "list {GET k*}"),

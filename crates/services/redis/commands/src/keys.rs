@@ -3,7 +3,7 @@
 pub(crate) mod dumps;
 pub(crate) mod expiry;
 pub(crate) mod object;
-pub(crate) mod rdb;
+pub(crate) mod payloads;
 pub(crate) mod sort;
 pub(crate) mod watched_keys;
 

@@ -101,7 +101,7 @@ pub(crate) const STREAMS_FEATURE_LEVEL: u32 = 4;
 pub(crate) const CLAIM_STEPS: usize = 10;
 /// Pairs of bytes that LCS compares at most, each with a number of 4 bytes.
 pub(crate) const COMPARED_CELLS_MAX: usize = 16 << 20;
-/// Bytes that RESTORE makes of compressed texts.
+/// Bytes that RESTORE makes of a payload.
 pub(crate) const RESTORED_BYTES_MAX: usize = 64 << 20;
 /// Longest value of a setting.
 pub(crate) const SETTING_BYTES_MAX: usize = 1000;

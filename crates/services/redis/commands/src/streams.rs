@@ -6,6 +6,7 @@
 pub(crate) mod groups;
 pub(crate) mod pending_entries;
 pub(crate) mod reads;
+pub(crate) mod restored;
 pub(crate) mod xgroup;
 pub(crate) mod xinfo;
 
@@ -151,6 +152,13 @@ fn entry_name(state: &State<'_>, stream: &Structure, id: Id) -> Bytes {
     let mut name = state.within(Space::Elements, stream);
     name.put_slice(&id.bytes());
     name.freeze()
+}
+
+fn entry_record(fields: &[Bytes]) -> Bytes {
+    let mut record = BytesMut::new();
+    put_count(&mut record, fields.len());
+    fields.iter().for_each(|field| put_bytes(&mut record, field));
+    record.freeze()
 }
 
 pub(crate) type Entry = (Id, Vec<Answer>);
@@ -403,14 +411,11 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     };
     let mut marks = marks(state, &stream)?;
     let id = new_id(state, wanted, marks.last)?;
-    let mut record = BytesMut::new();
-    put_count(&mut record, fields.len());
-    fields.iter().for_each(|field| put_bytes(&mut record, field));
-    let name = entry_name(state, &stream, id);
+    let (name, record) = (entry_name(state, &stream, id), entry_record(fields));
     match stream.flags.has_tombstones {
         // After XSETID, a hidden entry can have this id.
-        true => tombstones::put(state, &stream, name, record.freeze())?,
-        false => state.records.put_new(name, record.freeze()),
+        true => tombstones::put(state, &stream, name, record)?,
+        false => state.records.put_new(name, record),
     }
     stream.length += 1;
     (marks.last, marks.added) = (id, marks.added + 1);

@@ -409,19 +409,38 @@ fn set_until(
     let Some(mut hash) = hash(state, key)? else { return Ok(()) };
     state.tell(if until.is_some() { "hexpire" } else { "hdel" }, key);
     for field in fields {
-        let element = state.element(&hash, field);
-        if state.records.get(&element)?.is_none() {
-            continue;
-        }
-        if let Some(until) = until {
-            set(state, &mut hash, (key, field), until)?;
-        } else {
-            clear(state, &mut hash, field)?;
-            state.records.delete(element);
-            hash.length -= 1;
-        }
+        set_or_delete(state, &mut hash, (key, field), until)?;
     }
     state.put_structure(key, hash)
+}
+
+/// Gives restored fields the dates at which they expire. One whose date has passed is deleted.
+pub(crate) fn restore(state: &mut State<'_>, key: &Bytes, dates: &[(Bytes, i64)]) -> Result<()> {
+    let Some(mut hash) = hash(state, key)? else { return Ok(()) };
+    for (field, date_ms) in dates {
+        let until = deadline(state, Moment::DATE_MS, *date_ms, "restore")?;
+        set_or_delete(state, &mut hash, (key, field), until)?;
+    }
+    state.put_structure(key, hash)
+}
+
+fn set_or_delete(
+    state: &mut State<'_>,
+    hash: &mut Structure,
+    (key, field): (&[u8], &[u8]),
+    until: Option<u64>,
+) -> Result<()> {
+    let element = state.element(hash, field);
+    if state.records.get(&element)?.is_none() {
+        return Ok(());
+    }
+    if let Some(until) = until {
+        return set(state, hash, (key, field), until);
+    }
+    clear(state, hash, field)?;
+    state.records.delete(element);
+    hash.length -= 1;
+    Ok(())
 }
 
 fn get_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {

@@ -1,5 +1,5 @@
 //! DUMP and RESTORE: values in the format of Redis' files, so that tools can move keys between this
-//! server and Redis. Streams are not among them.
+//! server and Redis. Streams are restored, but not dumped.
 
 use crate::answer::Answer;
 use crate::arguments::Arguments;
@@ -7,16 +7,18 @@ use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
 use crate::failure::{Result, SYNTAX, refuse};
-use crate::hashes::{self, elements};
+use crate::hashes::{self, elements, field_deadlines};
 use crate::keys::expiry::{Moment, deadline};
-use crate::keys::rdb::{Loaded, read, write};
+use crate::keys::payloads::{Loaded, read, write};
 use crate::lists;
 use crate::sorted_sets::algebra;
 use crate::sorted_sets::in_order;
 use crate::state::State;
+use crate::streams::restored;
 use crate::strings::pieces::Text;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
+use rdb::Item;
 
 pub(crate) const COMMANDS: &[Command] = &[
     command("dump", 2, Read, Reads, dump).docs(
@@ -28,6 +30,11 @@ pub(crate) const COMMANDS: &[Command] = &[
         "generic",
         "2.6.0",
         "Creates a key from what DUMP has told",
+    ),
+    command("restore-asking", -4, Write, Refused, restore).event("restore").docs(
+        "server",
+        "3.0.0",
+        "RESTORE, as MIGRATE sends it from a node of Redis Cluster",
     ),
 ];
 
@@ -56,17 +63,37 @@ fn dump(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     }
 }
 
-fn put(state: &mut State<'_>, key: &Bytes, value: Loaded) -> Result<()> {
-    match value {
-        Loaded::String(text) => state.put(key, Value::String(text), None)?,
-        Loaded::List(values) => drop(lists::push(state, key, &values, lists::Side::Right)?),
-        Loaded::Set(members) => drop(crate::sets::put(state, key, &members)?),
-        Loaded::Hash(pairs) => drop(hashes::put(state, key, &pairs, "restore")?),
-        Loaded::SortedSet(members) => {
-            algebra::put_all(state, key, &members)?;
+/// Stores the items of one value under a key that does not exist.
+fn put(state: &mut State<'_>, key: &Bytes, items: Vec<Item>) -> Result<()> {
+    let (mut elements, mut members, mut scored) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut pairs, mut dates) = (Vec::new(), Vec::new());
+    if matches!(items.first(), Some(Item::Entry { .. } | Item::Marks(_))) {
+        return restored::put(state, key, items);
+    }
+    for item in items {
+        match item {
+            Item::String(text) => state.put(key, Value::String(text.into()), None)?,
+            Item::Element(text) => elements.push(text.into()),
+            Item::Member(text) => members.push(text.into()),
+            Item::Scored { member, score } => scored.push((member.into(), score)),
+            Item::Field { name, value, expires_ms } => {
+                let name = Bytes::from(name);
+                dates.extend(expires_ms.map(|date_ms| (name.clone(), date_ms)));
+                pairs.extend([name, value.into()]);
+            }
+            _ => unreachable!("only streams have other items"),
         }
     }
-    Ok(())
+    if !elements.is_empty() {
+        lists::push(state, key, &elements, lists::Side::Right)?;
+    } else if !members.is_empty() {
+        crate::sets::put(state, key, &members)?;
+    } else if !scored.is_empty() {
+        algebra::put_all(state, key, &scored)?;
+    } else if !pairs.is_empty() {
+        hashes::put(state, key, &pairs, "restore")?;
+    }
+    if dates.is_empty() { Ok(()) } else { field_deadlines::restore(state, key, &dates) }
 }
 
 fn restore(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {

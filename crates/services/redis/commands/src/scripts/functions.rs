@@ -10,7 +10,7 @@ use crate::answer::Answer;
 use crate::arguments::{Arguments, is_word};
 use crate::command_help::unknown_subcommand;
 use crate::failure::{Result, refuse};
-use crate::keys::rdb::{read_libraries, write_libraries};
+use crate::keys::payloads::{read_libraries, write_libraries};
 use crate::numbers;
 use crate::state::State;
 use crate::value::LIBRARIES;

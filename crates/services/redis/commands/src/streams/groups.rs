@@ -143,12 +143,13 @@ pub(crate) fn create_group(
     stream: &Structure,
     name: &Bytes,
     (last, read): (Id, Option<u64>),
-) -> Result<()> {
+) -> Result<Group> {
     check_name(name)?;
     let number = state.new_number(NEXT_STRUCTURE)?;
     let records = Structure::new(Kind::Stream, number);
-    put_group(state, stream, &Group { name: name.clone(), records, last, read });
-    Ok(())
+    let group = Group { name: name.clone(), records, last, read };
+    put_group(state, stream, &group);
+    Ok(group)
 }
 
 /// The records below a group are removed in the background.

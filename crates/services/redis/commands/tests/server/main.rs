@@ -10,6 +10,7 @@ mod programs;
 mod ranges;
 mod ranks;
 mod removals;
+mod restored;
 mod scripting;
 mod scripts;
 mod sets;

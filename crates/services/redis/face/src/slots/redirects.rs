@@ -36,6 +36,10 @@ fn range_in(arguments: &[Bytes]) -> Option<u8> {
     if name.eq_ignore_ascii_case(b"watch") {
         return arguments.get(1).map(|key| range_of(slot(key)));
     }
+    // MIGRATE follows no redirect.
+    if name.eq_ignore_ascii_case(b"restore-asking") {
+        return None;
+    }
     let command = named(name).filter(|command| command.check(arguments).is_ok())?;
     match Route::of(command, arguments) {
         Ok(Route::Keys(slot)) => Some(range_of(slot)),
