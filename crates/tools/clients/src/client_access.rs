@@ -106,24 +106,27 @@ impl ClientAccess {
         cert: Option<&Path>,
         key: Option<&Path>,
     ) -> Result<ClientAccess, String> {
-        let bytes = |path: &Path| {
-            std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
-        };
-        let own = match (cert, key) {
-            (None, None) => None,
-            (Some(cert), Some(key)) => Some((bytes(cert)?, bytes(key)?)),
-            _ => return Err("--cert and --key go together".to_owned()),
-        };
-        let tls = match (cacert, own) {
+        let tls = match (cacert, own_files(cert, key)?) {
             (None, None) => None,
             (None, Some(_)) => {
                 return Err(
                     "--cert needs --cacert, the authority of the servers' certificates".to_owned()
                 );
             }
-            (Some(authority), own) => Some(ClientTls::new(&bytes(authority)?, own)?),
+            (Some(authority), own) => Some(ClientTls::new(&read_file(authority)?, own)?),
         };
         Ok(ClientAccess { tls: tls.map(Arc::new), user: None })
+    }
+
+    /// TLS that accepts any server's certificate, as libpq does for `sslmode=require`.
+    ///
+    /// # Errors
+    /// One sentence about the file that is wrong.
+    pub fn unverified(cert: Option<&Path>, key: Option<&Path>) -> Result<ClientAccess, String> {
+        let algorithms = certificates::provider().signature_verification_algorithms;
+        let config = verifying_with(ChainVerifier::believing_all(algorithms))?;
+        let tls = ClientTls::of(config, own_files(cert, key)?)?;
+        Ok(ClientAccess { tls: Some(Arc::new(tls)), user: None })
     }
 
     /// The same settings with this user.
@@ -237,8 +240,7 @@ impl ClientAccess {
         let failed = |error: std::io::Error| format!("cannot connect to {address}: {error}");
         let mut stream = TcpStream::connect(address).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
-        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
-        if !tls_request.is_empty() {
+        if self.is_secure() && !tls_request.is_empty() {
             stream.write_all(tls_request).await.map_err(failed)?;
             if stream.read_u8().await.map_err(failed)? != b'S' {
                 return Err(format!(
@@ -246,8 +248,14 @@ impl ClientAccess {
                 ));
             }
         }
-        let connector = TlsConnector::from(Arc::clone(&tls.plain));
-        Ok(Box::new(connector.connect(host(address)?, stream).await.map_err(failed)?))
+        self.secure(address, stream).await.map_err(failed)
+    }
+
+    /// Begins TLS, if these settings have it, on a connection to `address` (`host:port`).
+    pub async fn secure(&self, address: &str, stream: TcpStream) -> io::Result<Box<dyn Stream>> {
+        let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
+        let host = host(address).map_err(io::Error::other)?;
+        Ok(Box::new(TlsConnector::from(Arc::clone(&tls.plain)).connect(host, stream).await?))
     }
 
     /// Whether the server at `endpoint` requires TLS and this client does not use it. Without this
@@ -372,8 +380,7 @@ fn no_connection(address: &str, error: &tonic::transport::Error) -> ConnectError
 
 /// A TLS configuration that trusts these CAs (PEM).
 fn client_config(authority: &[u8]) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
-    let provider = certificates::provider();
-    let algorithms = provider.signature_verification_algorithms;
+    let algorithms = certificates::provider().signature_verification_algorithms;
     let authorities = match authority {
         [] => Vec::new(),
         pem => certificates::certificates(pem)
@@ -381,19 +388,46 @@ fn client_config(authority: &[u8]) -> Result<ConfigBuilder<ClientConfig, WantsCl
     };
     let verifier = ChainVerifier::new(authorities, algorithms)
         .map_err(|error| format!("the authority: {error}"))?;
-    let builder = ClientConfig::builder_with_provider(Arc::new(provider))
+    verifying_with(verifier)
+}
+
+fn verifying_with(
+    verifier: ChainVerifier,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(certificates::provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
     Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)))
 }
 
+/// The PEM texts of a client's certificate and its key.
+type OwnFiles = Option<(Vec<u8>, Vec<u8>)>;
+
+fn own_files(cert: Option<&Path>, key: Option<&Path>) -> Result<OwnFiles, String> {
+    match (cert, key) {
+        (None, None) => Ok(None),
+        (Some(cert), Some(key)) => Ok(Some((read_file(cert)?, read_file(key)?))),
+        _ => Err("--cert and --key go together".to_owned()),
+    }
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
 impl ClientTls {
-    /// The PEM texts of the trusted CAs, and of the own certificate and its key.
-    fn new(authority: &[u8], own: Option<(Vec<u8>, Vec<u8>)>) -> Result<ClientTls, String> {
+    /// `authority` is the PEM text of the trusted CAs.
+    fn new(authority: &[u8], own: OwnFiles) -> Result<ClientTls, String> {
         if authority.is_empty() {
             return Err("the authority's file is empty".to_owned());
         }
-        let config = client_config(authority)?;
+        ClientTls::of(client_config(authority)?, own)
+    }
+
+    fn of(
+        config: ConfigBuilder<ClientConfig, WantsClientCert>,
+        own: OwnFiles,
+    ) -> Result<ClientTls, String> {
         let has_certificate = own.is_some();
         let plain =
             match own {

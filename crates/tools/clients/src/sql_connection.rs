@@ -1,5 +1,5 @@
 //! A session of PostgreSQL's simple protocol (version 3, "Message Flow"), with COPY in both
-//! directions.
+//! directions. Callers that need other flows write and read its messages themselves.
 
 use std::fmt::{self, Display};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -7,6 +7,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use data_encoding::HEXLOWER;
+use md5::{Digest, Md5};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -14,7 +16,7 @@ use crate::client_access::{ClientAccess, Stream};
 use crate::scram::{MECHANISM, Scram};
 
 /// The length and code of the message that asks for TLS.
-const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+pub const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const PROTOCOL_VERSION: u32 = 3 << 16;
 /// Largest message from a member.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -51,9 +53,27 @@ pub enum SqlError {
     Broken(io::Error),
 }
 
-struct Message {
-    kind: u8,
-    content: Bytes,
+pub struct Message {
+    pub kind: u8,
+    pub content: Bytes,
+}
+
+#[derive(Clone, Copy)]
+pub struct Login<'a> {
+    pub user: &'a str,
+    pub password: &'a str,
+    /// The other parameters of the startup message, such as `database`.
+    pub parameters: &'a [(&'a str, &'a str)],
+    pub methods: Methods,
+}
+
+/// How a server may ask for the password.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Methods {
+    /// Quorate asks in no other way.
+    Scram,
+    /// Also by MD5 and in the clear, as libpq allows.
+    Any,
 }
 
 impl SqlConnection {
@@ -63,15 +83,29 @@ impl SqlConnection {
         address: &'a str,
         settings: SqlSettings<'a>,
     ) -> Pending<'a, SqlConnection> {
-        let SqlSettings { login_within, patience, .. } = settings;
+        let SqlSettings { database, application, login_within, patience } = settings;
         let open = async move {
             let stream = access.stream_after(address, &TLS_REQUEST).await.map_err(disconnected)?;
-            let mut connection = SqlConnection { stream, received: BytesMut::new(), patience };
-            connection.log_in(access.user().unwrap_or(("postgres", "")), settings).await?;
-            Ok(connection)
+            let (user, password) = access.user().unwrap_or(("postgres", ""));
+            let parameters = &[("database", database), ("application_name", application)];
+            let login = Login { user, password, parameters, methods: Methods::Scram };
+            SqlConnection::over(stream, login, patience).await
         };
         let silent = move |_| disconnected(format!("{address} does not answer"));
         Box::pin(async move { timeout(login_within, open).await.map_err(silent)? })
+    }
+
+    /// Logs in on an open connection. `patience` limits each read and write.
+    pub fn over(
+        stream: Box<dyn Stream>,
+        login: Login<'_>,
+        patience: Duration,
+    ) -> Pending<'_, SqlConnection> {
+        Box::pin(async move {
+            let mut connection = SqlConnection { stream, received: BytesMut::new(), patience };
+            connection.log_in(login).await?;
+            Ok(connection)
+        })
     }
 
     /// Runs statements, and returns the rows of all.
@@ -141,23 +175,28 @@ impl SqlConnection {
         }
     }
 
-    async fn log_in(
-        &mut self,
-        login: (&str, &str),
-        settings: SqlSettings<'_>,
-    ) -> Result<(), SqlError> {
-        let ((user, password), SqlSettings { database, application, .. }) = (login, settings);
-        let settings =
-            format!("user\0{user}\0database\0{database}\0application_name\0{application}\0\0");
+    async fn log_in(&mut self, login: Login<'_>) -> Result<(), SqlError> {
+        let Login { user, password, parameters, methods } = login;
+        let others = parameters.iter().map(|(name, value)| format!("{name}\0{value}\0"));
+        let settings = format!("user\0{user}\0{}\0", others.collect::<Vec<_>>().concat());
         self.send(b"", &[&PROTOCOL_VERSION.to_be_bytes(), settings.as_bytes()].concat()).await?;
         let scram = Scram::without_user();
-        let (mut expected, wrong) = (None, || permanent("the server's login is malformed"));
+        let (mut expected, wrong) = (None, || permanent("the server's login is unsupported"));
         loop {
             let Message { kind, content } = self.receive().await?;
             match (kind, &content[..]) {
                 (b'Z', _) if expected.is_none() => return Ok(()),
                 (b'E', _) => return Err(refusal(&content)),
                 (b'R', [0, 0, 0, 0]) => {}
+                (b'R', [0, 0, 0, 3]) if methods == Methods::Any => {
+                    self.send(b"p", format!("{password}\0").as_bytes()).await?;
+                }
+                (b'R', [0, 0, 0, 5, salt @ ..]) if methods == Methods::Any => {
+                    let hash = |parts: [&[u8]; 2]| HEXLOWER.encode(&Md5::digest(parts.concat()));
+                    let stored = hash([password.as_bytes(), user.as_bytes()]);
+                    let proof = format!("md5{}\0", hash([stored.as_bytes(), salt]));
+                    self.send(b"p", proof.as_bytes()).await?;
+                }
                 (b'R', [0, 0, 0, 10, ..]) => {
                     let first = scram.first_message();
                     let length = (first.len() as u32).to_be_bytes();
@@ -180,40 +219,53 @@ impl SqlConnection {
     }
 
     async fn send(&mut self, kind: &[u8], content: &[u8]) -> io::Result<()> {
-        let frame = [kind, &(content.len() as u32 + 4).to_be_bytes(), content].concat();
+        self.write(&[kind, &(content.len() as u32 + 4).to_be_bytes(), content].concat()).await
+    }
+
+    /// Sends whole messages.
+    pub async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
         let write = async {
-            self.stream.write_all(&frame).await?;
+            self.stream.write_all(frames).await?;
             self.stream.flush().await
         };
         timeout(self.patience, write).await.map_err(disconnected)?.map_err(disconnected)
     }
 
-    async fn receive(&mut self) -> io::Result<Message> {
+    /// Waits for the next message. Nothing is lost if the caller stops waiting.
+    pub async fn receive(&mut self) -> io::Result<Message> {
         loop {
-            if let Some(&[kind, ref length @ ..]) = self.received.first_chunk::<5>() {
-                let length = u32::from_be_bytes(*length) as usize;
-                if !(4..=MESSAGE_BYTES_MAX).contains(&length) {
-                    return Err(permanent("the server does not speak PostgreSQL's protocol"));
-                }
-                if self.received.len() > length {
-                    self.received.advance(5);
-                    return Ok(Message {
-                        kind,
-                        content: self.received.split_to(length - 4).into(),
-                    });
-                }
+            if let Some(message) = self.buffered()? {
+                return Ok(message);
             }
             self.received.reserve(CHUNK_BYTES);
             let read = timeout(self.patience, self.stream.read_buf(&mut self.received)).await;
             if read.map_err(disconnected)?.map_err(disconnected)? == 0 {
-                return Err(disconnected("the member closed the connection"));
+                return Err(disconnected("the server closed the connection"));
             }
         }
+    }
+
+    /// The next message, if it has arrived.
+    pub fn buffered(&mut self) -> io::Result<Option<Message>> {
+        let Some(&[kind, ref length @ ..]) = self.received.first_chunk::<5>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(*length) as usize;
+        if !(4..=MESSAGE_BYTES_MAX).contains(&length) {
+            return Err(permanent(format!(
+                "the server does not speak PostgreSQL's protocol, or a row has over {} MiB",
+                MESSAGE_BYTES_MAX >> 20
+            )));
+        }
+        Ok((self.received.len() > length).then(|| {
+            self.received.advance(5);
+            Message { kind, content: self.received.split_to(length - 4).into() }
+        }))
     }
 }
 
 /// Reads a DataRow.
-fn row(mut body: &[u8]) -> Option<Row> {
+pub fn row(mut body: &[u8]) -> Option<Row> {
     let mut columns = Vec::new();
     for _ in 0..body.try_get_u16().ok()? {
         let length = usize::try_from(body.try_get_i32().ok()?).unwrap_or(0);
@@ -233,7 +285,8 @@ fn disconnected(why: impl Display) -> io::Error {
     io::Error::new(ErrorKind::NotConnected, why.to_string())
 }
 
-fn refusal(fields: &[u8]) -> SqlError {
+/// Reads an ErrorResponse or a NoticeResponse.
+pub fn refusal(fields: &[u8]) -> SqlError {
     let field = |name: &[u8]| {
         let found = fields.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(name));
         found.map(|text| String::from_utf8_lossy(text).into_owned())
