@@ -13,6 +13,7 @@ mod budget_options;
 mod chaos_options;
 mod etcd_options;
 mod face_options;
+mod import_options;
 mod key_options;
 mod list_options;
 mod member_options;
@@ -44,6 +45,7 @@ pub use budget_options::{BudgetOptions, BudgetTask};
 pub use chaos_options::ChaosOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
+pub use import_options::{ImportOptions, ImportTask, PostgresImport, RedisImport};
 pub use key_options::{CompactOptions, GetOptions, KeyOptions, PutOptions};
 pub use list_options::{GroupOptions, ListTask, TopicOptions, TopicTask, ViewOptions};
 pub use member_options::{MemberOptions, MemberTask};
@@ -107,6 +109,8 @@ pub enum Task {
     /// Restore a backup or an archive into the data directory of a node of a new cluster. Run it
     /// once for each node, with the same backup and options.
     Restore(RestoreOptions),
+    /// Move data in from PostgreSQL, Redis or Valkey.
+    Import(ImportOptions),
     /// Drop old revisions of etcd keys.
     #[command(alias = "compaction")]
     Compact(CompactOptions),

@@ -15,6 +15,7 @@ mod completions;
 mod dev;
 mod failover;
 mod home_directory;
+mod imports;
 mod join;
 mod key_history;
 mod keys;
@@ -134,6 +135,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Snapshot(options) => snapshot::run(binary, options),
         Task::Archive(options) => archive::run(binary, options.task),
         Task::Restore(options) => restore::run(binary, options),
+        Task::Import(options) => imports::run(options),
         Task::Member(options) => member::run(options),
         Task::Compact(options) => key_history::compact(&options),
         Task::Defrag(contact) => key_history::at_each_member(&contact, Upkeep::Defragment),

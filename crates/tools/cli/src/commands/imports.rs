@@ -1,0 +1,36 @@
+//! `quorate import`: moves data in from PostgreSQL or Redis.
+
+use import::{postgres, redis};
+
+use super::Failure;
+use crate::arguments::{ImportOptions, ImportTask, PostgresImport, RedisImport};
+
+pub(super) fn run(options: ImportOptions) -> Result<(), Failure> {
+    match options.task {
+        ImportTask::Postgres(options) => from_postgres(&options),
+        ImportTask::Redis(options) => from_redis(&options),
+    }
+}
+
+fn from_postgres(options: &PostgresImport) -> Result<(), Failure> {
+    let import = postgres::Import::new(&options.old, &options.new, options.jobs.into());
+    let import = import.map_err(Failure::Usage)?;
+    let done = match options {
+        PostgresImport { check: true, .. } => import.check(&options.skip),
+        PostgresImport { no_checksums: true, .. } => import.finish(postgres::Checksums::Skipped),
+        PostgresImport { finish: true, .. } => import.finish(postgres::Checksums::Compared),
+        PostgresImport { abort: true, .. } => import.abort(),
+        _ => import.run(&options.skip),
+    };
+    done.map_err(|failure| Failure::Failed(failure.to_string()))
+}
+
+fn from_redis(options: &RedisImport) -> Result<(), Failure> {
+    let choices = redis::Choices {
+        only_checks: options.check,
+        replaces: options.replace,
+        skips_unsupported: options.skip_unsupported,
+    };
+    let import = redis::Import::new(&options.old, &options.new, choices).map_err(Failure::Usage)?;
+    import.run().map_err(|failure| Failure::Failed(failure.to_string()))
+}
