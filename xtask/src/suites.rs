@@ -177,6 +177,7 @@ pub(crate) const DEEP: [(&str, Suite); 37] = [
     ("file-seeds", Suite::deep(deep::FILE_SEEDS)),
     ("healing", Suite::deep(deep::HEALING)),
     ("archive", Suite::deep(client_suites::archive::DEEP)),
+    ("import", Suite::deep(client_suites::import::DEEP)),
     ("upgrade", Suite::deep(client_suites::upgrade::DEEP)),
     ("lab", Suite::deep(lab_steps::DEEP)),
     ("console", Suite::deep(client_suites::console::DEEP)),

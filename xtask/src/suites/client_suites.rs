@@ -8,6 +8,7 @@ pub(super) mod archive;
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;
+pub(super) mod import;
 pub(super) mod kubernetes;
 pub(super) mod upgrade;
 
