@@ -2,8 +2,7 @@
 //! operator's query or a cancel request reaches any node.
 //!
 //! Sessions hold many row locks, so these are collected in a second round, and only those that
-//! another session waits for. The asking node checks permissions. docs/internals/formats.md lists
-//! the fields.
+//! another session waits for. The asking node checks permissions.
 
 use crate::front_end::Shared;
 use bytes::{BufMut, Bytes, BytesMut};
