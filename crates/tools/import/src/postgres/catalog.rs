@@ -1,4 +1,5 @@
-//! The tables, sequences and materialized views of a database. Both servers answer the same queries.
+//! The tables, sequences and materialized views of a database. Both servers answer the
+//! same queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,7 +7,8 @@ use std::fmt;
 use super::session::{Session, identifier, parsed};
 use crate::failure::Result;
 
-/// Relations `c` in their schemas `n`, without those of the system, of extensions and of the import.
+/// Relations `c` in their schemas `n`, without those of the system, of extensions and of
+/// the import.
 pub(super) const OWN_RELATIONS: &str = "pg_class c join pg_namespace n on n.oid = c.relnamespace \
     and c.relpersistence <> 't' and n.nspname !~ '^pg_' \
     and n.nspname not in ('information_schema', 'quorate_import') \

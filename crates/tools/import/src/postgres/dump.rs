@@ -43,7 +43,8 @@ pub(super) fn schema(old: &Conninfo) -> Result<Dump> {
             ))
         }
         Err(error) => permanent(format!(
-            "cannot run pg_dump ({error}): put it on PATH, in the old server's version or a newer one"
+            "cannot run pg_dump ({error}): put it on PATH, in the old server's \
+            version or a newer one"
         )),
     }
 }

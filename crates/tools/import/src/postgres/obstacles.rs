@@ -21,7 +21,8 @@ const OF_SERVER: [(&str, &str); 6] = [
     ),
     ("pg_is_in_recovery()", "the old server is a standby: name its primary"),
     (
-        "current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots) < 2",
+        "current_setting('max_replication_slots')::int - (select count(*) from \
+        pg_replication_slots) < 2",
         "the import needs two free replication slots: raise max_replication_slots",
     ),
     (
@@ -45,13 +46,15 @@ const OF_TABLE: [(&str, &str); 5] = [
         "c.relpersistence = 'p' and c.relreplident <> 'f' and not exists (select from pg_index i \
         where i.indrelid = c.oid and i.indimmediate and i.indisvalid and case c.relreplident \
         when 'd' then i.indisprimary when 'i' then i.indisreplident end and not exists (select \
-        from pg_attribute where attrelid = c.oid and attnum = any (i.indkey) and attgenerated <> ''))",
+        from pg_attribute where attrelid = c.oid and attnum = any (i.indkey) \
+        and attgenerated <> ''))",
         "it has no replica identity without generated columns, so publishing it would make its \
         UPDATE and DELETE fail: add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL",
     ),
     (
         "c.relreplident = 'f' and current_setting('server_version_num')::int >= 180000 and exists \
-        (select from pg_attribute where attrelid = c.oid and attgenerated <> '' and not attisdropped)",
+        (select from pg_attribute where attrelid = c.oid and attgenerated <> '' \
+        and not attisdropped)",
         "its full replica identity has a generated column, so publishing it would make its UPDATE \
         and DELETE fail: use a key as its replica identity",
     ),
@@ -67,7 +70,8 @@ const WARNINGS: [(&str, &str); 2] = [
         "settings from ALTER DATABASE and ALTER ROLE are not copied",
     ),
     (
-        "exists (select from pg_database where datname = current_database() and datacl is not null)",
+        "exists (select from pg_database where datname = current_database() and \
+        datacl is not null)",
         "privileges on the database itself are not copied",
     ),
 ];
@@ -124,7 +128,8 @@ pub(super) fn slots(old: &mut Session) -> Result<Vec<String>> {
 
 pub(super) fn warn_of_stems(old: &mut Session, skipped: &BTreeSet<String>) -> Result<()> {
     let has_vector = "c.relkind in ('r', 'p') and not c.relispartition and exists (select from \
-        pg_attribute where attrelid = c.oid and atttypid = 'tsvector'::regtype and attgenerated = '')";
+        pg_attribute where attrelid = c.oid and atttypid = 'tsvector'::regtype \
+        and attgenerated = '')";
     for name in catalog::relations(old, "TABLE", has_vector, skipped)? {
         warn(format!(
             "TABLE {name}: stems differ, so recompute its tsvector columns after --finish"
@@ -157,7 +162,8 @@ fn warn_of_collation(old: &mut Session, new: &mut Session) -> Result<()> {
         from pg_database d, to_jsonb(d) it where datname = current_database()",
     )?;
     let new: String = new.value(
-        "select coalesce(daticulocale, datcollate) from pg_database where datname = current_database()",
+        "select coalesce(daticulocale, datcollate) from pg_database where \
+        datname = current_database()",
     )?;
     let language = |locale: &str| match locale.split('.').next().unwrap_or(locale) {
         "POSIX" | "PG_UNICODE_FAST" => "c".to_owned(),

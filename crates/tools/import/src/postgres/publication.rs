@@ -1,6 +1,7 @@
 //! The publication and the replication slot at the old server.
 //!
-//! A table is published before the snapshot of its copy is taken, so the slot has every later change.
+//! A table is published before the snapshot of its copy is taken, so the slot has every
+//! later change.
 
 use std::collections::BTreeSet;
 use std::time::Instant;

@@ -96,7 +96,8 @@ impl Round<'_> {
     /// False if the table must wait for another snapshot.
     fn copy(&self, table: &Table, has_failed: &AtomicBool) -> Result<bool> {
         let (mut old, oid) = (Session::open(&self.import.old)?, table.oid);
-        // TRUNCATE and rewrites hide the rows from earlier snapshots. They give the table a new file.
+        // TRUNCATE and rewrites hide the rows from earlier snapshots. They give the table
+        // a new file.
         let has_rows = format!(
             "begin isolation level repeatable read read only; set transaction snapshot {}; \
             lock table only {} in access share mode; \

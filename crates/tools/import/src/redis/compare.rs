@@ -138,7 +138,8 @@ impl Comparer<'_> {
                     let words =
                         [b"XPENDING", &key.name[..], &group, id.as_bytes(), id.as_bytes(), b"1"];
                     self.expect(&words, "a pending entry", owner.len(), move |reply, _| {
-                        matches!(reply.list().first().map(Reply::list), Some([_, consumer, _, count])
+                        let entry = reply.list().first().map(Reply::list);
+                        matches!(entry, Some([_, consumer, _, count])
                             if consumer.text() == owner && is_count(count, Some(deliveries)))
                     })?;
                 }

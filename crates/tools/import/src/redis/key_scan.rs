@@ -90,7 +90,8 @@ impl Scan<'_> {
         }
     }
 
-    /// Reads a key's expiry and payload. In a file, its name stands behind the payload's first byte.
+    /// Reads a key's expiry and payload. In a file, its name stands behind the payload's
+    /// first byte.
     fn key(&mut self, name: &[u8]) -> Result<()> {
         let (expiry, header) = (self.connection.reply()?, self.connection.line()?);
         if let Reply::Error(why) = expiry {
