@@ -72,9 +72,11 @@ def sql(url, script):
 
 
 def digest(url, table):
-    """The number of rows, and a sum that ignores their order."""
-    count = total = 0
-    copy = f"set timezone = 'UTC'; reset datestyle; copy (select * from only {table}) to stdout"
+    """The number of rows, and a sum that ignores their order. A dump reorders inherited columns."""
+    count, total, name = 0, 0, table.replace("'", "''")
+    columns = sql(url, f"""select string_agg(quote_ident(attname), ', ' order by attname) from pg_attribute
+        where attrelid = '{name}'::regclass and attnum > 0 and not attisdropped""")
+    copy = f"set timezone = 'UTC'; reset datestyle; copy (select {columns} from only {table}) to stdout"
     with subprocess.Popen([*psql(url), "-c", copy], stdout=subprocess.PIPE) as reader:
         for line in reader.stdout:
             count, total = count + 1, total + int.from_bytes(hashlib.md5(line).digest(), "big")
