@@ -389,9 +389,6 @@ impl Binder<'_> {
             RelationKind::Table if relation.partitioning.is_some() || relation.has_children => {
                 self.partitioned_source(relation, table)
             }
-            RelationKind::MaterializedView if relation.is_unpopulated => {
-                Err(unpopulated(relation).into())
-            }
             RelationKind::Table | RelationKind::MaterializedView => {
                 super::bind_indexes(self.context, relation)?;
                 Ok(self.table_source(relation, table))
@@ -760,10 +757,4 @@ pub(super) fn join(left: Source, right: Source, kind: JoinKind, condition: Expr)
         lookup: Lookup::default(),
     };
     Source { node: Node::Join(join), columns, lateral: left.lateral }
-}
-
-fn unpopulated(view: &Relation) -> Error {
-    let message = format!("materialized view \"{}\" has not been populated", view.name);
-    Error::new(state::NOT_IN_PREREQUISITE_STATE, message)
-        .hint("Use the REFRESH MATERIALIZED VIEW command.")
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use rows::Span;
+use sql_types::error::{Error, state};
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
@@ -144,6 +145,12 @@ fn table_scan(
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
     let scan = scan_of(node);
+    // Not when it is bound: a dump defines the views of such a view before it fills that.
+    if scan.table.is_unpopulated {
+        let message = format!("materialized view \"{}\" has not been populated", scan.table.name);
+        let error = Error::new(state::NOT_IN_PREREQUISITE_STATE, message);
+        return Err(error.hint("Use the REFRESH MATERIALIZED VIEW command.").into());
+    }
     let access = match &scan.access {
         Access::Counted { access, entries_max, is_exact: true, .. }
             if demand.most().is_some_and(|rows| rows <= *entries_max)

@@ -45,3 +45,14 @@ refresh materialized view renamed;
 select * from renamed;
 rollback;
 select * from renamed;
+
+-- A dump defines views of a materialized view before it fills that.
+create materialized view unfilled as select 1 as n with no data;
+create view of_unfilled as select n from unfilled;
+create materialized view sum_of_unfilled as select count(*) from of_unfilled with no data;
+select * from of_unfilled;
+refresh materialized view sum_of_unfilled;
+create materialized view too_early as select * from unfilled;
+refresh materialized view unfilled;
+refresh materialized view sum_of_unfilled;
+select * from sum_of_unfilled;
