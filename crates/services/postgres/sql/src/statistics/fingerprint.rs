@@ -58,7 +58,7 @@ fn rewritten(text: &str, bytes: usize, mut for_literal: impl FnMut() -> String) 
         match piece {
             _ if room == 0 => break,
             Piece::Literal => shown.push_str(&for_literal()),
-            Piece::Parameter => shown.push_str(text.trim_start_matches('-')),
+            Piece::Parameter => shown.extend(text.trim_start_matches('-').chars().take(room)),
             Piece::Comment => {}
             _ => shown.push_str(&text[..text.ceil_char_boundary(room)]),
         }

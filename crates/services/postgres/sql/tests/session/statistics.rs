@@ -68,7 +68,11 @@ fn a_statement_that_runs_again_after_a_conflict_counts_once() {
 
 #[test]
 fn scans_count_for_the_table_or_the_indexes_that_they_search() {
-    for mut client in clients() {
+    // Reads that wait would keep the planner from its estimates, and so change the plans.
+    for gives_way_after in [None, Some(50)] {
+        let mut host = MemoryHost::default();
+        host.gives_way_after = gives_way_after;
+        let mut client = host.connect();
         for statement in [
             "create table t (id int primary key, a int, b int, tags int[], unused int);
              create table plain (a int);
