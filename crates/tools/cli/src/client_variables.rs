@@ -143,7 +143,9 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 15] = [
+    const NO_CLIENTS: [&str; 17] = [
+        "import postgres",
+        "import redis",
         "start",
         "join",
         "dev",

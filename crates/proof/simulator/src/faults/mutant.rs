@@ -66,6 +66,7 @@ pub enum Mutant {
 
 /// The features with which transactions use the outbox.
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
+const NEW_GROUPS: &[Feature] = &[Feature::MEMBERSHIP, Feature::FOUNDING];
 const RESTORED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::RESTORES];
 
 impl Mutant {
@@ -79,9 +80,7 @@ impl Mutant {
             Mutant::Core(Bug::RestoredIdsRepeated | Bug::RestoredTermsRepeated) => RESTORED_TOPICS,
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],
-            Mutant::Core(Bug::FoundersVote | Bug::VotesGivenUp | Bug::LeaverVotes) => {
-                &[Feature::MEMBERSHIP, Feature::FOUNDING]
-            }
+            Mutant::Core(Bug::FoundersVote | Bug::VotesGivenUp | Bug::LeaverVotes) => NEW_GROUPS,
             Mutant::GateIgnored => &[Feature::ROLLING_UPGRADE, Feature::LEASES],
             Mutant::LeaseClockFromOwn | Mutant::LeaseClockFromZero => &[Feature::LEASES],
             Mutant::RenewalRevives | Mutant::Core(Bug::SlackRemoved) => &[Feature::LEASES],

@@ -242,7 +242,6 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.nodes = 3;
             swarm.disk.mean_latency = 5 * MILLISECOND;
         }
-        Bug::RowLocksNotHandedOver => swarm.faults.clear(),
         Bug::MigrationUnchecked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();

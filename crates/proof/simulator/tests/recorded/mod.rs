@@ -214,7 +214,7 @@ macro_rules! recorded {
             fn a_backup_that_opens_chunks_first_is_caught() =
                 Mutant::Core(Bug::BackupChunksFirst), 0, "a file has all its blocks";
             fn an_expiry_that_trusts_its_scan_is_caught() =
-                Mutant::Core(Bug::ExpiryUntested), 0, "a file expires only when it is due";
+                Mutant::Core(Bug::ExpiryUntested), 2, "a file expires only when it is due";
             fn a_full_disk_that_refuses_deletions_is_caught() =
                 Mutant::Core(Bug::DeletionsRefused), 0, "a full disk takes what gives space back";
             fn a_shortage_that_never_ends_is_caught() = Mutant::Core(Bug::ShortageKept), 0, MOVES;
