@@ -22,7 +22,6 @@ pub(crate) mod java_programs;
 mod kafka_clients;
 mod lab_steps;
 mod linters;
-mod one_address_steps;
 mod operations_steps;
 mod outbox_steps;
 mod package_steps;
@@ -153,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 37] = [
+pub(crate) const DEEP: [(&str, Suite); 38] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -165,7 +164,7 @@ pub(crate) const DEEP: [(&str, Suite); 37] = [
     ("plans", Suite::deep(deep::PLANS)),
     ("moves", Suite::deep(deep::MOVES)),
     ("applications", Suite::deep(deep::APPLICATIONS)),
-    ("one-address", Suite::deep(one_address_steps::DEEP)),
+    ("one-address", Suite::deep(client_suites::one_address::DEEP)),
     ("redis", Suite::deep(deep::REDIS)),
     ("slots", Suite::deep(redis_clients::slots::STEPS)),
     ("slot-seeds", Suite::deep(deep::SLOT_SEEDS)),

@@ -10,6 +10,7 @@ pub(super) mod documents;
 pub(crate) mod files;
 pub(super) mod import;
 pub(super) mod kubernetes;
+pub(super) mod one_address;
 pub(super) mod upgrade;
 
 use std::path::{Path, PathBuf};

@@ -1,6 +1,5 @@
 //! Sessions over rows in memory.
 
-mod advisory_locks;
 mod collations;
 mod concurrency;
 mod cursors;
@@ -11,6 +10,7 @@ mod extended;
 mod ignored_clauses;
 mod inverted_indexes;
 mod large_writes;
+mod locks;
 mod long_rows;
 mod long_sessions;
 mod memory_host;
@@ -22,10 +22,8 @@ mod other_changes;
 mod plans;
 mod programs;
 mod roles;
-mod row_locks;
 mod rows_read;
 mod scripts;
-mod shared_locks;
 mod sizes;
 mod snapshot_isolation;
 mod spilling;
@@ -36,4 +34,3 @@ mod temporary;
 mod transactions;
 mod validation;
 mod witnesses;
-mod writers_across_nodes;

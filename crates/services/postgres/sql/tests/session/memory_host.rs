@@ -382,7 +382,8 @@ impl MemoryHost {
         MemoryHost { locks: Arc::new(locks), ..MemoryHost::default() }
     }
 
-    /// Another node of the same database. It knows only those locks of this one that the leader has.
+    /// Another node of the same database. It knows only those locks of this one that the leader
+    /// has.
     pub(crate) fn another_node(&self) -> MemoryHost {
         let (store, keeper) = (self.locks.store.clone(), self.locks.keeper.clone());
         let asks_for_writes = self.locks.asks_for_writes;

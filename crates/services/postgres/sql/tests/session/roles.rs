@@ -208,7 +208,8 @@ fn information_schema_lists_what_a_role_owns_without_any_privilege() {
     run(
         &mut client,
         "create role ann; create schema s authorization ann; set role ann;
-         create view s.v as select 1 as a; revoke all on s.v from ann; revoke all on schema s from ann",
+         create view s.v as select 1 as a; revoke all on s.v from ann;
+         revoke all on schema s from ann",
     );
     for listed in
         ["tables where table_schema", "columns where table_schema", "schemata where schema_name"]

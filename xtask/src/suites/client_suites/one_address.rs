@@ -1,15 +1,16 @@
 //! Applications with one address for three nodes, behind the HAProxy of `deploy`, while a node is
 //! killed and another goes silent.
 //!
-//! The programs are in `xtask/clients/one_address`. Each has a network of its own, which takes root.
+//! The programs are in `xtask/clients/one_address`. Each has a network of its own, which takes
+//! root.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::client_suites::{python_program_within, shared_modules, told};
-use super::shell::{ensure_installed, is_installed, output};
-use super::tally::Tally;
-use super::{Context, Step, deep};
+use super::{python_program_within, shared_modules, told};
+use crate::suites::shell::{ensure_installed, is_installed, output};
+use crate::suites::tally::Tally;
+use crate::suites::{Context, Step, deep};
 
 /// For one application, without its installation.
 const TIMEOUT_SECONDS: &str = "1200";
@@ -17,7 +18,7 @@ const TIMEOUT_SECONDS: &str = "1200";
 /// The oldest that n8n runs on.
 const NODE_VERSION: u32 = 24;
 
-pub(super) const DEEP: &[Step] = &[
+pub(in crate::suites) const DEEP: &[Step] = &[
     ("build", deep::build),
     ("protocols", |context, tally| run(context, tally, "all_protocols", |_| Ok(()))),
     ("pgbench", |context, tally| run(context, tally, "pgbench", |_| Ok(()))),

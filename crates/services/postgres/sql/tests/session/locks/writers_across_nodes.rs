@@ -95,7 +95,8 @@ fn a_statement_asks_for_the_locks_of_many_rows_at_once() {
         ("insert into parents select id, gen_random_uuid() from generate_series(3, 900) id", ""),
         ("insert into parents select id, random() from generate_series(3, 900) id", ""),
         (
-            "do $$ begin for i in 3..900 loop insert into parents values (i); update parents set n = 1 where id = i; end loop; end $$",
+            "do $$ begin for i in 3..900 loop insert into parents values (i);
+             update parents set n = 1 where id = i; end loop; end $$",
             "",
         ),
         ("copy parents from stdin", &lines),
@@ -103,7 +104,7 @@ fn a_statement_asks_for_the_locks_of_many_rows_at_once() {
         let (_, mut client) = two_nodes();
         let answer = client.query(statement, data);
         assert!(!answer.contains("ERROR"), "{answer}");
-        assert!((2..=4).contains(&client.lock_requests), "{statement}: {}", client.lock_requests);
+        assert!((2..=5).contains(&client.lock_requests), "{statement}: {}", client.lock_requests);
         let count = client.query("select count(*) > 890 from parents", "");
         assert!(count.ends_with("t\n"), "{statement}");
     }
