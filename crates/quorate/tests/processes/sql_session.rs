@@ -7,6 +7,8 @@ use crate::running::PATIENCE;
 
 pub(crate) struct SqlSession {
     stream: TcpStream,
+    /// The process id and the secret.
+    key: Vec<u8>,
 }
 
 /// The rows of a statement, each as `psql -At` shows it, or the code of its error.
@@ -24,10 +26,15 @@ impl SqlSession {
         let login = [&(3_u32 << 16).to_be_bytes()[..], settings.as_bytes()].concat();
         stream.write_all(&(login.len() as u32 + 4).to_be_bytes())?;
         stream.write_all(&login)?;
-        let mut session = SqlSession { stream };
+        let mut session = SqlSession { stream, key: Vec::new() };
         let answer = session.answer()?;
         answer.map_err(|code| Error::new(ErrorKind::ConnectionRefused, code))?;
         Ok(session)
+    }
+
+    /// What a client sends on a new connection to cancel this session's statement.
+    pub(crate) fn cancel_request(&self) -> Vec<u8> {
+        [&16_u32.to_be_bytes()[..], &80_877_102_u32.to_be_bytes(), &self.key].concat()
     }
 
     /// Fails if the connection breaks.
@@ -47,6 +54,7 @@ impl SqlSession {
             self.stream.read_exact(&mut content)?;
             match (head[0], &mut answer) {
                 (b'Z', _) => return Ok(answer),
+                (b'K', _) => self.key = content,
                 (b'E', _) => answer = Err(code(&content)),
                 (b'D', Ok(rows)) => rows.push(row(&content)),
                 _ => {}

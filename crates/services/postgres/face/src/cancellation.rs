@@ -125,7 +125,8 @@ impl Sessions {
         Registration { sessions, process_id, secret, number, cancelled, termination, activity }
     }
 
-    /// Interrupts the statement that the session runs, if the secret is right. Returns whether it is.
+    /// Interrupts the statement that the session runs, if the secret is right. Returns whether it
+    /// is.
     pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) -> bool {
         let running = self.running();
         let session = running.by_id.get(&process_id).filter(|session| session.secret == secret);

@@ -116,7 +116,8 @@ async fn call_each(
     let content = call.encode();
     let calls = members.into_iter().map(|member| {
         let called = host.within(PATIENCE, host.call(member.0, content.clone()));
-        async move { (member, called.await.flatten().and_then(|answer| decode_answer(answer).ok())) }
+        let read = |answer| decode_answer(answer).ok();
+        async move { (member, called.await.flatten().and_then(read)) }
     });
     all(calls.collect::<Vec<_>>()).await
 }

@@ -315,8 +315,11 @@ impl CopyIn {
                 context.end_assumed_rows(&written).and(written)
             });
             if let Err(fail) = written {
+                let notices = matches!(fail, Fail::Error(_)).then(|| context.notices.clone());
                 context.go_back_to(&mark);
-                if matches!(fail, Fail::Pause(_)) {
+                if let Some(notices) = notices {
+                    context.notices = notices;
+                } else {
                     context.repeat_random(&random);
                     context.forget_reliance_since(&reliance);
                 }

@@ -2,8 +2,8 @@
 //!
 //! Of those that wait for a lock, the first is woken when the lock is free. It may still meet a
 //! session that came just then, and waits again. The node's delegations lie under the same mutex as
-//! its locks, so a recall finds each lock that was given under one. Not here: what the locks are for (`sql`), who
-//! holds them (`transactions`), and those that all nodes know (`table_tasks`).
+//! its locks, so a recall finds each lock that was given under one. Not here: what the locks are
+//! for (`sql`), who holds them (`transactions`), and those that all nodes know (`table_tasks`).
 
 use crate::limits::LOCK_WAIT;
 use bytes::Bytes;
@@ -100,8 +100,8 @@ impl SharedLocks {
         self.state().table.has(session, key, false)
     }
 
-    /// What the sessions of this node wait for, here or at the leader, and those of their locks that
-    /// have such names.
+    /// What the sessions of this node wait for, here or at the leader, and those of their locks
+    /// that have such names.
     pub fn show(&self, tables: &Tables, is_meant: impl Fn(&Bytes) -> bool) -> Vec<SessionLock> {
         let mut locks = tables.leader_locks(&is_meant);
         let state = self.state();

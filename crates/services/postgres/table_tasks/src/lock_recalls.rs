@@ -1,8 +1,8 @@
 //! Lock Recalls: the leader takes a delegation back, and learns the locks that were given under it.
 //!
-//! One task for each member recalls all that is wanted from it. Sessions that need those scopes wait
-//! meanwhile. A member that does not answer is given up: its writers are then kept apart from the
-//! others only by the check at commit, until it answers again.
+//! One task for each member recalls all that is wanted from it. Sessions that need those scopes
+//! wait meanwhile. A member that does not answer is given up: its writers are then kept apart from
+//! the others only by the check at commit, until it answers again.
 
 use crate::Tables;
 use crate::limits::{LOCK_INTERVAL, LOCK_SILENCE};

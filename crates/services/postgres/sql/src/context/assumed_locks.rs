@@ -82,8 +82,8 @@ impl Context {
         Ok(true)
     }
 
-    /// Comes before much work that a wait would waste. Asks now, unless the statement has begun anew
-    /// too often.
+    /// Comes before much work that a wait would waste. Asks now, unless the statement has begun
+    /// anew too often.
     pub(super) fn claim_assumed_rows_early(&mut self) -> Result<()> {
         if !self.has_assumed_rows() || self.statement.postponed_claims.restarts >= ROW_LOCK_RESTARTS
         {
@@ -118,7 +118,8 @@ impl Context {
     /// Must follow each run that may have assumed locks.
     pub(crate) fn end_assumed_rows<T>(&mut self, result: &Result<T>) -> Result<()> {
         match result {
-            // A new run would not meet these errors again. Others may come from a lock that it lacks.
+            // A new run would not meet these errors again. Others may come from a lock that it
+            // lacks.
             Err(Fail::Error(error)) if is_interruption(error) => self.forget_assumed_rows(),
             // Other locks come after these.
             Ok(_) | Err(Fail::Error(_) | Fail::Pause(Pause::Host(Need::ClusterLocks(_)))) => {

@@ -15,7 +15,8 @@ use crate::step::Need;
 use crate::temporary;
 
 impl Context {
-    /// Locks a row that is about to be written. Returns false if `waits` is false and others hold it.
+    /// Locks a row that is about to be written. Returns false if `waits` is false and others hold
+    /// it.
     pub(crate) fn lock(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
         self.lock_row(key, strength.into(), waits)
     }
@@ -59,8 +60,8 @@ impl Context {
         Ok(true)
     }
 
-    /// Takes a lock of this node, and asks the leader first if it has to. Returns false if `waits` is
-    /// false and others hold it.
+    /// Takes a lock of this node, and asks the leader first if it has to. Returns false if `waits`
+    /// is false and others hold it.
     pub(super) fn lock_here(
         &mut self,
         key: &Bytes,

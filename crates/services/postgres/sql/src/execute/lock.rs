@@ -1,8 +1,9 @@
 //! SELECT … FOR UPDATE and FOR SHARE.
 //!
 //! The leader is asked for many rows at once, so the cursor reads ahead. Two locks for a row give
-//! PostgreSQL's conflicts between the four modes, and with writers. Below feature level 6, the leader
-//! keeps two others, and writers of other nodes meet only what `locked_rows` adds to the commit.
+//! PostgreSQL's conflicts between the four modes, and with writers. Below feature level 6, the
+//! leader keeps two others, and writers of other nodes meet only what `locked_rows` adds to the
+//! commit.
 //!
 //! | Mode              | The row   | Its keys  | Below level 6: the row | Its second lock |
 //! |-------------------|-----------|-----------|------------------------|-----------------|

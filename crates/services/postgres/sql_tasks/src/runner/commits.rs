@@ -1,8 +1,9 @@
 //! Commits: sends a session's transactions, and has them wait for tables that others have locked.
 //!
-//! A writer can come to its commit while a table is reserved: for a large statement, or below feature
-//! level 6. Only then it asks the leader to share the locks of its tables. That wait finds deadlocks, and ends as other waits
-//! for locks do. The writer keeps these locks while it is repeated, so the next holder comes later.
+//! A writer can come to its commit while a table is reserved: for a large statement, or below
+//! feature level 6. Only then it asks the leader to share the locks of its tables. That wait finds
+//! deadlocks, and ends as other waits for locks do. The writer keeps these locks while it is
+//! repeated, so the next holder comes later.
 
 use super::SessionRunner;
 use super::waits::Limits;

@@ -63,8 +63,8 @@ impl SessionRunner {
         self.wait_unseen(client, limits, self.host.pause(Duration::from_micros(micros))).await;
     }
 
-    /// Has the leader asked for locks. If the session waits for one, this ends once it has them all,
-    /// or after a while.
+    /// Has the leader asked for locks. If the session waits for one, this ends once it has them
+    /// all, or after a while.
     pub(super) async fn lock(
         &mut self,
         client: &mut impl Client,

@@ -36,7 +36,15 @@ impl LockOwners for Ended {
 
 /// Three members at work, and rows that all of them have read.
 fn members() -> (Cluster, Vec<Client>, Vec<Bytes>) {
-    let mut cluster = Cluster::new(3);
+    members_of(Cluster::new(3))
+}
+
+/// The same at the feature level of delegations.
+fn delegates() -> (Cluster, Vec<Client>, Vec<Bytes>) {
+    members_of(Cluster::of_level(3, 6))
+}
+
+fn members_of(mut cluster: Cluster) -> (Cluster, Vec<Client>, Vec<Bytes>) {
     let clients: Vec<Client> = (0..3).map(|member| Client::of(&cluster, member)).collect();
     let rows: Vec<Bytes> = (1..=3).map(|number| row(STORAGE, number)).collect();
     for client in &clients {
@@ -165,7 +173,7 @@ fn delegate(cluster: &mut Cluster, client: &Client, rows: &[Bytes]) {
 #[test]
 fn a_delegate_hands_its_locks_over_to_the_leader_or_to_a_new_one() {
     for changes_leader in [false, true] {
-        let (mut cluster, clients, rows) = members();
+        let (mut cluster, clients, rows) = delegates();
         delegate(&mut cluster, &clients[2], &rows);
         if changes_leader {
             cluster.hand_over(1);
@@ -183,7 +191,7 @@ fn a_delegate_hands_its_locks_over_to_the_leader_or_to_a_new_one() {
 
 #[test]
 fn a_silent_delegate_is_given_up_and_hands_over_once_it_is_back() {
-    let (mut cluster, clients, rows) = members();
+    let (mut cluster, clients, rows) = delegates();
     delegate(&mut cluster, &clients[2], &rows);
     cluster.cut_off(2, true);
     assert_eq!(lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[2..]).0, rows[2..]);

@@ -18,6 +18,20 @@ use crate::outcome::Result;
 
 type Values = Vec<(&'static str, Datum)>;
 
+/// The columns that only some kinds of locks have.
+const NULLABLE: [&str; 10] = [
+    "database",
+    "relation",
+    "page",
+    "tuple",
+    "virtualxid",
+    "transactionid",
+    "classid",
+    "objid",
+    "objsubid",
+    "waitstart",
+];
+
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let activity = context.cluster_activity()?;
     let databases = Databases::load(context.transaction()?, Check::Never)?;
@@ -77,6 +91,11 @@ impl Rows<'_> {
             ("fastpath", Datum::Bool(false)),
         ]);
         values.extend((!is_granted).then(|| ("waitstart", time(self.session.changed_at))));
+        for column in NULLABLE {
+            if values.iter().all(|(name, _)| *name != column) {
+                values.push((column, Datum::Null));
+            }
+        }
         self.table.add(&values);
     }
 
