@@ -114,6 +114,7 @@ def imported_keys_survive_a_kill_and_are_not_replaced() -> None:
 def the_manual_rolls_back() -> None:
     follow("Roll back")
     equal(read(client(OLD, USER), "photos", "tmp/new"), b"new")
+    equal(described(client(OLD, USER), "film"), described(client(NEW, USER), "film"))
 
 
 command = [f"{os.environ['FILES_PROGRAMS']}/minio", "server", "--quiet", "--address", OLD, "data"]

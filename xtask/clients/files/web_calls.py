@@ -71,7 +71,9 @@ def an_anonymous_client_reads_only_what_is_public() -> None:
         for target in (f"/site{name}?{one}" for name in ("", "/public/a") for one in SELECTORS):
             answer = anonymous(method, target)
             is_download = (method, answer.data) == ("GET", b"public/a")
-            assert is_download or answer.status in (400, 403, 405), (method, target, answer.status)
+            # A call that may be public checks its parameters before the bucket's policy.
+            is_refused = answer.status in (400, 403, 405, 501)
+            assert is_download or is_refused, (method, target, answer.status)
     for source in ("site/private/a", "site/public/a"):
         copy = anonymous("PUT", "/site/public/b", headers={"x-amz-copy-source": source})
         equal(copy.status, 403)

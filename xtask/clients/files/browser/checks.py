@@ -20,14 +20,17 @@ from typing import Any
 
 import report
 from file_cluster import ANY_KEY, MIB, FileCluster, Key, client, read, refused
-from nodes import HOST
+from nodes import HOST, until
 from playwright.sync_api import Error, Page, sync_playwright
 from report import equal
 
 BINARY, DIRECTORY, FIRST_PORT, OFFSET, PAGE = sys.argv[1:]
+# The node as on another machine: over plain HTTP, Chromium sends it no Sec-Fetch-Site.
+ELSEWHERE = "storage"
+HOST_RULES = f"MAP {ELSEWHERE} {HOST}, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE *.localhost"
 # Chromium asks no other host by itself, and a page's request to one gets no address.
 FLAGS = ["--disable-gpu", "--disable-background-networking", "--disable-component-update",
-         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE *.localhost",
+         f"--host-resolver-rules={HOST_RULES}",
          "--autoplay-policy=no-user-gesture-required"]
 LOCAL, FOREIGN = (f"http://{host}:{FIRST_PORT}" for host in ("localhost", "shop.localhost"))
 IMAGE = b'<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>'
@@ -122,7 +125,8 @@ def an_image_shows_and_audio_plays(site: Site) -> None:
         equal(call(page, "play", f"{site.files}/public/tune"), 0.5)
         call(page, "follow", f"{site.files}/public/tune")
         page.wait_for_url("**/tune")
-        page.wait_for_function("document.querySelector('video')?.ended")
+        # Playwright's own wait uses eval, which the player's page forbids.
+        until(lambda: page.evaluate("document.querySelector('video')?.ended"), 30, "it is silent")
 
 
 def uploaded_pages_run_no_script(site: Site) -> None:
@@ -130,6 +134,10 @@ def uploaded_pages_run_no_script(site: Site) -> None:
     for number, kind in enumerate(kinds):
         site.s3.put_object(Bucket="web", Key=f"public/{number}", Body=SCRIPTED, ContentType=kind)
         with site.page() as page:
+            if kind.startswith("video/"):
+                with page.expect_download():
+                    call(page, "follow", f"{site.files}/public/{number}")
+                continue
             call(page, "follow", f"{site.files}/public/{number}")
             page.wait_for_url(f"**/{number}")
             equal((kind, page.text_content("body")[:5]), (kind, "still"))
@@ -158,6 +166,10 @@ def a_foreign_page_reaches_nothing(site: Site) -> None:
         is_blocked(page, "download", "public/tune")
         equal(call(page, "widthOf", f"{site.files}/public/logo.svg"), 0)
     equal(site.s3.list_objects_v2(Bucket="web", Prefix="foreign/")["KeyCount"], 0)
+    logo = site.endpoint.replace("s3.localhost", ELSEWHERE) + "/web/public/logo.svg"
+    for origin, width in ((LOCAL, 7), (FOREIGN, 0)):
+        with site.page(origin) as page:
+            equal((origin, call(page, "widthOf", logo)), (origin, width))
 
 
 @contextlib.contextmanager
