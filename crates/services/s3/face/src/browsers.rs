@@ -21,8 +21,7 @@ const ASKED_HEADERS: &str = "access-control-request-headers";
 
 /// Refuses foreign pages while authentication is off.
 pub(crate) fn admit(connection: &Connection, head: &Head, addressing: &Addressing) -> Result<()> {
-    let web = &connection.shared.web;
-    if connection.node.is_guarded() || page_of(head).is_some_and(|page| web.names_origin(&page)) {
+    if is_welcome(connection, head) {
         return Ok(());
     }
     let foreign = "without authentication, only the pages of web-origins may call this server";
@@ -42,6 +41,12 @@ pub(crate) fn admit(connection: &Connection, head: &Head, addressing: &Addressin
     let around = Surroundings { is_local, is_guarded: false, advertised: advertised.as_slice() };
     let objection = foreign_page_objection(&head.headers, &head.uri, &around);
     objection.map_or(Ok(()), |objection| refuse("AccessDenied", objection))
+}
+
+/// Whether any page may call, or this one is among `web-origins`.
+pub(crate) fn is_welcome(connection: &Connection, head: &Head) -> bool {
+    let web = &connection.shared.web;
+    connection.node.is_guarded() || page_of(head).is_some_and(|page| web.names_origin(&page))
 }
 
 /// Images, media and links send no `Origin`. A page can withhold its `Referer`, but not forge it.

@@ -31,6 +31,7 @@ use std::time::Instant;
 struct Seen {
     name: &'static str,
     page: Option<CrossOrigin>,
+    is_welcome: bool,
 }
 
 /// Who calls.
@@ -49,9 +50,9 @@ pub(crate) async fn answer(
     let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
     let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
     let (mut body, mut seen) =
-        (RequestBody::new(body, expects), Seen { name: "other", page: None });
+        (RequestBody::new(body, expects), Seen { name: "other", page: None, is_welcome: false });
     let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut seen))).await;
-    let Seen { name, page } = seen;
+    let Seen { name, page, is_welcome } = seen;
     let failure = served.as_ref().err().filter(|it| it.is_failure()).map(|refusal| refusal.code);
     connection.shared.calls.add(name, begun.elapsed(), failure.is_some());
     trace.end(|| {
@@ -69,6 +70,8 @@ pub(crate) async fn answer(
     if let Some(page) = page {
         reply = page.share(&connection, reply).await;
     }
+    // Over plain HTTP, an image or a script of a foreign page looks like any other client.
+    reply = reply.optional("cross-origin-resource-policy", (!is_welcome).then_some("same-origin"));
     browsers::confine(reply).with("x-amz-request-id", id).0
 }
 
@@ -80,6 +83,7 @@ async fn serve(
 ) -> Result<Reply> {
     let mut head = Head::of(parts)?;
     let addressing = connection.shared.hosts.resolve(&mut head)?;
+    seen.is_welcome = browsers::is_welcome(connection, &head);
     browsers::admit(connection, &head, &addressing)?;
     if head.method == Method::OPTIONS {
         return browsers::preflight(connection, &head).await;

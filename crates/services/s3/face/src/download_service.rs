@@ -5,8 +5,8 @@ use crate::download_body;
 use crate::listing_service::page_length;
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
-use crate::wire::dates;
 use crate::wire::head::{Head, escape};
+use crate::wire::{dates, tags};
 use file_tasks::Error;
 use files::checksum::Checksum;
 use files::{Failure, File, Part, Reader, Unmet};
@@ -110,6 +110,9 @@ fn describe(call: &Call<'_>, file: &File) -> Result<Reply> {
     let mut reply = file.headers.iter().fold(reply, |reply, one| reply.with(&one.name, &one.value));
     if !file.tags.is_empty() && call.visit.is_none() {
         reply = reply.with("x-amz-tagging-count", file.tags.len().to_string());
+        // MinIO's extension, by which `mc mirror --preserve` copies tags.
+        let asks = call.head.header("x-amz-tagging-directive") == Some("ACCESS");
+        reply = reply.optional(tags::HEADER, asks.then(|| tags::text(&file.tags)));
     }
     for (parameter, value) in &call.head.query {
         let Some(name) = parameter.strip_prefix("response-") else { continue };

@@ -82,8 +82,14 @@ const VERSION: &[&str] = &["versionId"];
 const ON_WRITE: &[&str] = &["if-match", "if-none-match"];
 const ON_READ: &[&str] =
     &["if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "versionId"];
-const DOWNLOAD: &[&str] =
-    &["if-range", "partNumber", "response-*", "x-amz-checksum-mode", "x-amz-te"];
+const DOWNLOAD: &[&str] = &[
+    "if-range",
+    "partNumber",
+    "response-*",
+    "x-amz-checksum-mode",
+    "x-amz-te",
+    "x-amz-tagging-directive",
+];
 const SOURCE: &[&str] = &[
     "x-amz-copy-source-if-match",
     "x-amz-copy-source-if-none-match",
@@ -173,7 +179,7 @@ const PLAIN_VALUES: [(&str, &[&str]); 8] = [
     ("x-amz-storage-class", &["STANDARD"]),
     ("x-amz-bucket-object-lock-enabled", &["false"]),
     ("x-amz-object-ownership", &["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"]),
-    ("x-amz-tagging-directive", &["COPY", "REPLACE"]),
+    ("x-amz-tagging-directive", &["COPY", "REPLACE", "ACCESS"]),
     ("x-amz-object-annotation-directive", &["COPY", "EXCLUDE"]),
     // It would replace the whole file by a part.
     ("content-range", &[]),

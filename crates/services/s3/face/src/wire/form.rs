@@ -56,6 +56,11 @@ impl FormReader {
         if filename.len() > NAME_BYTES_MAX {
             return refuse("KeyTooLongError", format!("a name has at most {NAME_BYTES_MAX} bytes"));
         }
+        let uses: usize = self.fields.values().map(|it| it.matches("${filename}").count()).sum();
+        if (uses * filename.len()) as u64 > FORM_FIELDS_BYTES_MAX {
+            let why = "the form repeats ${filename} too often";
+            return refuse("MaxPostPreDataLengthExceededError", why);
+        }
         let mut fields = std::mem::take(&mut self.fields);
         fields.values_mut().for_each(|value| *value = value.replace("${filename}", filename));
         Ok(Some(fields))
@@ -186,6 +191,14 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn a_file_name_cannot_expand_the_fields_beyond_their_limit() {
+        let named = format!("; filename=\"{}\"", "n".repeat(1000));
+        let parts = [part("a", "", &"${filename}".repeat(100)), part("file", &named, "")];
+        let refusal = read(&format!("{}--cut", parts.concat()), 64).expect_err("it is too long");
+        assert_eq!(refusal.code, "MaxPostPreDataLengthExceededError");
     }
 
     #[test]
