@@ -98,12 +98,12 @@ impl LockTable {
 
     /// Whether the owner would get the lock now.
     pub(crate) fn can_take(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
-        // Whoever is next may itself wait for this one, and then waits a little longer.
+        // The next owner in line may itself wait for this one, and then waits a little longer.
         self.is_compatible(owner, key, exclusive)
             && (!self.comes_later(owner, key) || self.waits_for(key, owner))
     }
 
-    /// Notes a lock that the owner has, whoever else has it too.
+    /// Adds the owner to the holders of a lock, without a check for conflicts.
     pub(crate) fn insert(&mut self, owner: u64, key: &Bytes, exclusive: bool) {
         let lock = self.locks.entry(key.clone()).or_default();
         lock.owners.insert(owner);

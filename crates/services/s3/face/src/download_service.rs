@@ -119,7 +119,7 @@ fn describe(call: &Call<'_>, file: &File) -> Result<Reply> {
         if !FILE_HEADERS.contains(&name) || HeaderValue::try_from(value).is_err() {
             return Err(Refusal::invalid("a parameter", &format!("{parameter}={value}")));
         }
-        // Otherwise anybody's link could show a public image as a page.
+        // Otherwise an unsigned link could show a public image as a page.
         if call.visit.is_some() && name != "content-disposition" {
             return refuse("InvalidRequest", format!("{parameter} needs a permission to read"));
         }

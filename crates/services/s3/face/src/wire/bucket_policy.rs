@@ -1,4 +1,4 @@
-//! Reads the body of PutBucketPolicy. The supported statements let everybody read.
+//! Reads the body of PutBucketPolicy. The supported statements allow anonymous reads.
 //!
 //! Invariant: a policy is accepted only if all of it is obeyed. Otherwise the refusal names the
 //! first statement that is not.
