@@ -86,7 +86,8 @@ impl Reader {
             if at > settled {
                 break;
             }
-            if at > last && (first.bytes >= limit_bytes || first.first_dropped.is_some()) {
+            let is_full = first.bytes >= limit_bytes || first.first_dropped.is_some();
+            if at > last && is_full && !first.rows.is_empty() {
                 return Ok((first.rows, false));
             }
             last = at;

@@ -85,6 +85,18 @@ fn a_feed_that_is_held_back_does_not_look_at_all_rows_again() {
     assert!(passed < ROWS / 2, "{passed} records");
 }
 
+/// Trap: an empty part counts as the end of the feed.
+#[test]
+fn a_part_has_one_row_even_with_a_limit_of_zero() {
+    let mut group = Group::new();
+    let write = |row| Write { key: key(row), value: Some(Bytes::new()) };
+    group.commit(vec![], vec![write(4), write(5)]);
+    let feed = |after: &_| group.reader().feed(STORAGE, after, 0).expect("memory does not fail");
+    let first = feed(&FeedPosition::default());
+    let keys = |feed: &Feed| feed.rows.iter().map(|(at, _)| at.key.clone()).collect::<Vec<_>>();
+    assert_eq!([keys(&first), keys(&feed(&first.next))], [[key(4)], [key(5)]]);
+}
+
 proptest! {
     /// Trap: a small row fits into a part after a larger, earlier one was left for the next part.
     #[test]
