@@ -24,6 +24,8 @@ use tokio::task::{JoinError, JoinSet};
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// After this silence, the system checks whether the client still exists.
 const KEEP_ALIVE: Duration = Duration::from_secs(60);
+/// How long a new connection may stay silent while the node is short of connections.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One listener for clients.
 pub struct ClientPort {
@@ -95,10 +97,11 @@ impl ClientPort {
             };
             let (node, acceptor) = (node.clone(), self.acceptor.clone());
             let (throttle, serve) = (Arc::clone(&throttle), serve.clone());
+            let limit = self.limit.clone();
             connections.spawn(async move {
                 let _permit = permit;
                 let accepted = tokio::select! {
-                    accepted = accept(&acceptor, stream, from, &throttle) => accepted,
+                    accepted = accept(&acceptor, stream, from, &limit, &throttle) => accepted,
                     () = node.stopping() => None,
                 };
                 if let Some(connection) = accepted {
@@ -118,9 +121,13 @@ async fn accept(
     acceptor: &Acceptor,
     stream: TcpStream,
     from: SocketAddr,
+    limit: &ConnectionLimit,
     throttle: &LogThrottle,
 ) -> Option<ClientConnection> {
     tune(&stream);
+    if !speaks(&stream, limit, SILENCE_TIMEOUT).await {
+        return None;
+    }
     match acceptor.accept(stream).await {
         Ok(stream) => Some(ClientConnection { user: acceptor.user(&stream), stream, from }),
         Err(AcceptError::Silent) => None,
@@ -134,6 +141,17 @@ async fn accept(
             None
         }
     }
+}
+
+/// Waits for the client's first byte, or the end of its connection. Pools connect long before they
+/// send, so a silent client is given up only if connections are scarce after `patience`.
+async fn speaks(stream: &TcpStream, limit: &ConnectionLimit, patience: Duration) -> bool {
+    while tokio::time::timeout(patience, stream.peek(&mut [0])).await.is_err() {
+        if limit.is_scarce() {
+            return false;
+        }
+    }
+    true
 }
 
 /// Sets the socket options of a client's connection. If that fails, the connection still works, but
@@ -226,6 +244,24 @@ mod tests {
             client.set_read_timeout(Some(Duration::from_secs(10))).expect("not zero");
             client
         }
+    }
+
+    #[test]
+    fn a_silent_client_stays_until_connections_are_scarce() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        runtime.enable_all().build().expect("a runtime").block_on(async {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let address = listener.local_addr().expect("bound");
+            let mut client = TcpStream::connect(address).await.expect("it listens");
+            let (stream, _) = listener.accept().await.expect("accepted");
+            let (limit, patience) = (ConnectionLimit::new(4), Duration::from_millis(1));
+            let waiting = tokio::time::timeout(50 * patience, speaks(&stream, &limit, patience));
+            assert!(waiting.await.is_err(), "it is still waited for");
+            let _others: Vec<_> = (0..3).map(|_| limit.try_acquire()).collect();
+            assert!(!speaks(&stream, &limit, patience).await);
+            client.write_u8(7).await.expect("written");
+            assert!(speaks(&stream, &limit, SILENCE_TIMEOUT).await);
+        });
     }
 
     #[test]

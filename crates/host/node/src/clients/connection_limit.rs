@@ -58,6 +58,11 @@ impl ConnectionLimit {
         (0..protocols).map(|_| limit()).collect()
     }
 
+    /// Whether this protocol can get less than half of its connections.
+    pub(crate) fn is_scarce(&self) -> bool {
+        self.own.available_permits() + self.shared.available_permits() < self.most / 2
+    }
+
     /// Counts a connection until the permit is dropped; `None` at the limit.
     pub(crate) fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
         let free = |permits: &Arc<Semaphore>| Arc::clone(permits).try_acquire_owned().ok();
