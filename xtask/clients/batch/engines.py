@@ -5,7 +5,9 @@ import pathlib
 import shlex
 import subprocess
 import sys
+from importlib.resources import files
 
+import duckdb
 import report
 from nodes import Cluster, until
 from report import equal
@@ -56,4 +58,23 @@ def duckdb_reads_and_writes_topics_and_tables():
     check_recipe("with_duckdb.py", "etcd", "postgres")
 
 
-report.run([duckdb_reads_and_writes_topics_and_tables, spark_reads_and_writes_topics_and_tables])
+def duckdb_updates_and_deletes_attached_rows():
+    directory = pathlib.Path(DIRECTORY, "attached")
+    directory.mkdir()
+    [extension] = pathlib.Path(str(files("duckdb_extension_postgres_scanner"))).rglob("*.duckdb_extension")
+    db = duckdb.connect(config={"autoinstall_known_extensions": False})
+    db.load_extension(str(extension))
+    with Cluster(BINARY, directory, int(FIRST_PORT), 1) as cluster:
+        url = f"postgres://postgres@{cluster.nodes[0].at['postgres']}/postgres"
+        psql = ["psql", "-XAtq", url, "-c"]
+        run(*psql, "create table t (k text primary key, n int, v int);"
+                   "insert into t select 'key ' || n, n, 0 from generate_series(1, 100000) n")
+        db.sql(f"attach '{url}' as quorate (type postgres)")
+        db.sql("update quorate.t set v = n where n % 10 != 0")
+        db.sql("delete from quorate.t where n % 100 = 1")
+        counts = "select count(*), count(*) filter (where v = n), count(*) filter (where v = 0) from t"
+        equal(run(*psql, counts), "99000|89000|10000\n")
+
+
+report.run([duckdb_reads_and_writes_topics_and_tables, duckdb_updates_and_deletes_attached_rows,
+            spark_reads_and_writes_topics_and_tables])

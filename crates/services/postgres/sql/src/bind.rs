@@ -203,6 +203,17 @@ fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
     Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind, kept })
 }
 
+/// Binds the query of a COPY or of `create table as`, which may name `ctid`.
+pub(crate) fn query_with_keys(context: &mut Context, query: &ast::Query) -> Result<query::Bound> {
+    let mut binder = Binder::new(context, Vec::new());
+    match binder.settled_query(query) {
+        Err(_) if binder.wants_keys => {
+            Binder { reads_keys: true, ..Binder::new(context, Vec::new()) }.settled_query(query)
+        }
+        bound => bound,
+    }
+}
+
 /// Binds an expression of a program that needs no query.
 pub(crate) fn value_with(
     context: &mut Context,

@@ -27,6 +27,7 @@ mod table_locks;
 mod tables_in_use;
 mod temp_space;
 mod transaction_state;
+mod tuple_ids;
 mod waiting;
 
 use std::sync::Arc;
@@ -56,6 +57,7 @@ use self::shared_locks::SharedLocks;
 use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
 use self::transaction_state::TransactionState;
+use self::tuple_ids::TupleIds;
 use crate::access::SessionRoles;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
@@ -138,6 +140,7 @@ pub(crate) struct Context {
     /// Without its limit: see [`Context::temp_space`].
     pub(crate) temp_space: TempSpace,
     hidden_rows: u32,
+    tuple_ids: TupleIds,
     random_state: u64,
     first_random_state: u64,
     pub(crate) secrets: SecretNumbers,
@@ -186,6 +189,7 @@ impl Context {
             work: Work::default(),
             temp_space: TempSpace::default(),
             hidden_rows: 0,
+            tuple_ids: TupleIds::default(),
             random_state: 0,
             first_random_state: 0,
             secrets: SecretNumbers::new(login.random_key),
@@ -456,6 +460,7 @@ impl Context {
         self.free_locks_from(0);
         self.numbers.asked = 0;
         self.sequences.end_transaction();
+        self.tuple_ids.end_transaction();
         self.transaction.end();
         self.statement.end_transaction();
     }

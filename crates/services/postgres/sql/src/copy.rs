@@ -11,7 +11,7 @@ use bytes::Bytes;
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
 use sql_types::value::binary_form;
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::{input, to_text_within};
 use sql_types::work::check_written;
@@ -21,7 +21,7 @@ use transactions::Phase;
 use self::binary_rows::BinaryRows;
 use self::encoding::Encoding;
 use self::lines::{Field, Forced, Lines};
-use crate::bind::{Binder, column_of};
+use crate::bind::{self, Binder, column_of};
 use crate::catalog::{Relation, TriggerEvent};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate_all;
@@ -44,7 +44,7 @@ pub(crate) fn start(context: &mut Context, copy: &Copy) -> Result<Running> {
     }
     let (root, columns) = match &copy.source {
         CopySource::Query(query) => {
-            let bound = Binder::new(context, Vec::new()).settled_query(query)?;
+            let bound = bind::query_with_keys(context, query)?;
             (crate::planner::plan_query(bound.node, context)?, bound.columns)
         }
         CopySource::Table { name, columns } => {
@@ -157,7 +157,7 @@ impl CopyOut {
             if bytes >= limits::BYTES_PER_TURN {
                 break;
             }
-            let Some(row) = self.cursor.next(context)? else {
+            let Some(mut row) = self.cursor.next(context)? else {
                 if binary {
                     let end = [std::mem::take(&mut self.header), &[0xff; 2]].concat();
                     steps.push_back(Step::CopyData(end.into()));
@@ -168,11 +168,24 @@ impl CopyOut {
             };
             context.work.reserve_for(&row, limits::OUTPUT_TIMES)?;
             self.count += 1;
+            if binary {
+                self.shorten_keys(&mut row, context)?;
+            }
             let data = self.encode(&row, context)?;
             bytes += data.len();
             steps.push_back(Step::CopyData(data));
         }
         Ok(false)
+    }
+
+    /// Replaces row keys by tuple ids, which have the six bytes that clients expect.
+    fn shorten_keys(&self, row: &mut [Datum], context: &mut Context) -> Result<()> {
+        for (value, column) in row.iter_mut().zip(&self.columns) {
+            if let (Datum::Bytes(key), oid::TID) = (&*value, column.data_type.oid) {
+                *value = context.tuple_id(key)?;
+            }
+        }
+        Ok(())
     }
 
     fn encode(&mut self, row: &[Datum], context: &Context) -> Result<Bytes> {

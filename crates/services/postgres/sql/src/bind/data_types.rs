@@ -258,6 +258,12 @@ impl Binder<'_> {
         to: DataType,
         how: Strictness,
     ) -> Result<Expr> {
+        if to.oid == oid::TID
+            && !self.is_kept
+            && let Some(key) = self.context.key_of_tuple_id(text)?
+        {
+            return Ok(Expr::Constant(key));
+        }
         // What a text names may change, and so may the client's time zone.
         let names_object = sql_types::value::data_type::category(to.oid) == 'E'
             || matches!(

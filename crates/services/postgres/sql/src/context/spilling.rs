@@ -15,6 +15,7 @@ impl Context {
         if let Some(transaction) = &self.transaction.rows {
             let held = transaction.held_bytes();
             let is_over = held > UNCOMMITTED_BYTES && !transaction.may_stage();
+            let held = held + self.tuple_ids.bytes;
             if is_over || transaction.is_full() || self.work.hold_written(held).is_err() {
                 self.make_room()?;
             }
@@ -43,7 +44,7 @@ impl Context {
             Some(space) => transaction.spill(&space?)?,
             None => transaction.purge(),
         }
-        self.work.hold_written(transaction.held_bytes())?;
+        self.work.hold_written(transaction.held_bytes() + self.tuple_ids.bytes)?;
         if transaction.held_bytes() > UNCOMMITTED_BYTES && !transaction.may_stage() {
             let most = UNCOMMITTED_BYTES >> 20;
             let message = format!("the transaction has written more than {most} MiB");

@@ -357,7 +357,7 @@ fn create_as(
     query: &ast::Query,
     on_commit: Option<OnCommit>,
 ) -> Result<String> {
-    let bound = Binder::new(context, Vec::new()).settled_query(query)?;
+    let bound = bind::query_with_keys(context, query)?;
     for (position, written) in create.columns.iter().enumerate() {
         let found = bound.columns.get(position).map(|column| column.data_type);
         let found = found.map(|kind| DataType::new(kind.oid, kind.modifier));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_types::error::state;
 use sql_types::value::cast::cast;
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
@@ -48,6 +48,11 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
         Expr::Cast { value, from, to, how } => {
             let value = evaluate(value, row, context)?;
             context.burn(units(&value))?;
+            if let (Datum::Text(text), oid::TID) = (&value, to.oid)
+                && let Some(key) = context.key_of_tuple_id(text)?
+            {
+                return Ok(key);
+            }
             cast(value, *from, *to, *how, &context.forms())?
         }
         Expr::Call(call) => {

@@ -40,6 +40,34 @@ fn binary_row(client: &mut Client, text: &str, parameter: &[u8]) -> Option<Vec<V
     })
 }
 
+/// The statements of DuckDB's UPDATE and DELETE on an attached table.
+#[test]
+fn a_tid_of_a_binary_copy_names_its_row_until_the_transaction_ends() {
+    let mut client = client();
+    works(&mut client, "create table t (k text primary key, v int)");
+    works(&mut client, "insert into t values ('a', 1), ('b', 2), ('c', 3)");
+    let copy = |client: &mut Client, key: &str| {
+        let text = format!("copy (select ctid from t where k = '{key}') to stdout (format binary)");
+        let steps = client.request(Request::Query { text });
+        let row = steps.iter().find_map(|step| match step {
+            Step::CopyData(data) => Some(data.clone()),
+            _ => None,
+        });
+        let row = row.unwrap();
+        let [0, 0, 0, 6, a, b, c, d, e, f] = row[row.len() - 10..] else { panic!("{row:?}") };
+        format!("'({},{})'", u32::from_be_bytes([a, b, c, d]), u16::from_be_bytes([e, f]))
+    };
+    works(&mut client, "begin");
+    let [b, c, again] = ["b", "c", "b"].map(|key| copy(&mut client, key));
+    assert_eq!(b, again);
+    works(&mut client, &format!("update t set v = 9 from (values ({b})) u(i) where ctid = i::tid"));
+    works(&mut client, &format!("delete from t where ctid in ({c})"));
+    works(&mut client, "commit; begin");
+    run(&mut client, "select * from t order by k", "k|v\na|1\nb|9");
+    copy(&mut client, "a");
+    fails(&client.query(&format!("delete from t where ctid = {b}"), ""), "22P02");
+}
+
 #[test]
 fn stored_values_have_postgresqls_binary_forms() {
     let mut client = client();
