@@ -57,7 +57,7 @@ mod version;
 
 pub use command::{Command, Outcome};
 pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_shared};
-pub use commit_feed::{Feed, FeedPosition};
+pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use reader::{Committed, Direction, ReadError, Reader, Row};
 pub use refounding::{Refounding, agree, refounding};
