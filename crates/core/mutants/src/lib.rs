@@ -192,6 +192,14 @@ pub enum Bug {
     MigrationUnchecked,
     /// A member whose delegation is recalled does not hand over the row locks of its sessions.
     RowLocksNotHandedOver,
+    /// A writer of a row that a changefeed has not copied does not rely on the feed's mark.
+    FeedMarkUnchecked,
+    /// A changefeed's copier does not rely on the rows that it sends.
+    FeedCopyUnchecked,
+    /// Rows send their changes before a changefeed has copied them.
+    UncopiedRowsSend,
+    /// A changefeed's mark commits before the records of the rows that it passes.
+    FeedMarkCommitsApart,
     /// A later completion of a task replaces the attempt that won.
     LaterCompletionWins,
     /// The attempts of a task write to the same file.
@@ -311,7 +319,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 118] = [
+    pub const ALL: [Bug; 122] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -388,6 +396,10 @@ impl Bug {
         Bug::LateLeaver,
         Bug::MigrationUnchecked,
         Bug::RowLocksNotHandedOver,
+        Bug::FeedMarkUnchecked,
+        Bug::FeedCopyUnchecked,
+        Bug::UncopiedRowsSend,
+        Bug::FeedMarkCommitsApart,
         Bug::LaterCompletionWins,
         Bug::AttemptsShareFile,
         Bug::CompletedBeforeStored,

@@ -150,7 +150,7 @@ thresholds! {
     MergedRuns,
     /// Bytes that an operator of a query keeps in memory (`work_mem`).
     WorkMemory,
-    /// Rows in one transaction of a concurrent index build.
+    /// Rows in one transaction of a concurrent index build, or of a changefeed's copy.
     IndexedRows,
     /// Existing rows that a statement changes before it reserves their spans.
     ReservedRows,
