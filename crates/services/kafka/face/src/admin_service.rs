@@ -78,7 +78,7 @@ impl Dispatch {
         validate_only: bool,
         who: &Identity,
     ) -> Result<CreatedTopic, Refused> {
-        topic_settings::check_name(&asked.name)
+        topic_tasks::check_topic_name(&asked.name)
             .map_err(|why| (ErrorCode::InvalidTopic, why.to_owned()))?;
         if !self.may_use(who, &asked.name, PermissionKind::Write) {
             let why = format!("no permission to write topic:{}", asked.name);

@@ -67,9 +67,6 @@ pub(crate) const APPEND_BYTES: usize = 1 << 20;
 /// Largest batch that a topic may allow (`max.message.bytes`).
 pub(crate) const BATCH_BYTES_MAX: usize = replica::COMMAND_BYTES - (64 << 10);
 
-/// Replication groups that hold partitions, for each member.
-pub(crate) const GROUPS_PER_MEMBER: usize = 1;
-
 const _: () = assert!(SESSION_PARTITIONS_MAX <= SESSIONS_PARTITIONS_MAX);
 const _: () = assert!(APPEND_BYTES < BATCH_BYTES_MAX);
 // A coordinator's record fits into a command.

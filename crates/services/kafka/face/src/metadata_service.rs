@@ -5,9 +5,7 @@ use crate::directory::{BrokerAddress, Directory};
 use crate::dispatch::{Dispatch, Identity};
 use crate::distinct::distinct;
 use crate::error_code::ErrorCode;
-use crate::limits::GROUPS_PER_MEMBER;
 use crate::live_brokers::listed;
-use crate::settings::topic_settings;
 use crate::wire::messages::{
     Broker, ClusterBroker, DescribeClusterRequest, DescribeClusterResponse, MetadataPartition,
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataTopic,
@@ -19,8 +17,7 @@ use replica::RequestError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use store::Proposable;
-use tasks::{GroupKind, found_groups, known_groups};
+use topic_tasks::{NewTopic, check_topic_name, create_topic, found_topic_groups};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -55,7 +52,7 @@ impl Dispatch {
                         && request.allow_auto_topic_creation
                         && self.creates_topics()
                         && self.may_use(who, &name, PermissionKind::Write)
-                        && topic_settings::check_name(&name).is_ok()
+                        && check_topic_name(&name).is_ok()
                         && self.colliding(&name, who).is_none()
                     {
                         match self.create(&name, self.default_partitions(), BTreeMap::new()).await {
@@ -208,18 +205,11 @@ impl Dispatch {
         partitions: u32,
         settings: BTreeMap<String, String>,
     ) -> Result<Arc<Topic>, RequestError> {
-        self.found_groups().await?;
         let id = u128::from_be_bytes(node::random_bytes().map_err(|_| RequestError::Stopping)?);
         // A random UUID of version 4.
         let id = id & !(0xf << 76) & !(0b11 << 62) | 4 << 76 | 0b10 << 62;
-        let command = TopicCommand::Create {
-            name: name.to_owned(),
-            id,
-            partitions,
-            kind: topics::CODE,
-            settings,
-        };
-        self.change_topic(command).await
+        let topic = NewTopic { name: name.to_owned(), id, partitions, settings };
+        create_topic(&self.node, topic).await.map(Arc::new)
     }
 
     /// Changes the topic table; the change shows in this node's directory afterwards.
@@ -236,25 +226,14 @@ impl Dispatch {
 
     /// Founds the groups that hold partitions. This happens when the first topic is created.
     pub(crate) async fn found_groups(&self) -> Result<(), RequestError> {
-        let directory = self.directory();
-        let wanted = GROUPS_PER_MEMBER * directory.voters.max(1);
-        if directory.groups.len() >= wanted {
-            return Ok(());
-        }
-        let since = topics::Command::NewProducer.needs().feature_level;
-        let kind = GroupKind { code: topics::CODE, since };
-        match found_groups(&self.node, kind, wanted as u32, TIMEOUT).await {
-            // One is enough to begin with.
-            Err(_) if known_groups(&self.node, kind).is_ok_and(|known| !known.is_empty()) => Ok(()),
-            founded => founded.map(drop),
-        }
+        found_topic_groups(&self.node, self.directory().voters).await
     }
 }
 
 fn missing(name: &str, id: u128, is_hidden: bool) -> MetadataTopic {
     let error = match (is_hidden, id) {
         (true, _) => ErrorCode::TopicAuthorizationFailed,
-        (false, 0) if topic_settings::check_name(name).is_err() => ErrorCode::InvalidTopic,
+        (false, 0) if check_topic_name(name).is_err() => ErrorCode::InvalidTopic,
         (false, 0) => ErrorCode::UnknownTopicOrPartition,
         (false, _) => ErrorCode::UnknownTopicId,
     };

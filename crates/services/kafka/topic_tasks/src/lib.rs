@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod coordinator;
+mod creation;
 mod error;
 mod led;
 mod limits;
@@ -15,6 +16,7 @@ pub mod reports;
 mod transactions;
 
 pub use coordinator::{Coordinator, Leadership, coordinate_groups, read_offsets, write_fenced};
+pub use creation::{NewTopic, check_topic_name, create_topic, found_topic_groups};
 pub use error::{CommitRefusal, CoordinatorError};
 pub use led::Led;
 pub use limits::MOVED_RECORDS_KEPT;

@@ -17,3 +17,7 @@ pub(crate) const MOVE_PAUSE: Duration = Duration::from_millis(50);
 pub const MOVED_RECORDS_KEPT: Duration = Duration::from_secs(60);
 /// Partitions that one command deletes.
 pub(crate) const DROPPED_AT_ONCE: usize = 1000;
+/// Replication groups that hold partitions, for each member.
+pub(crate) const GROUPS_PER_MEMBER: usize = 1;
+/// How long the cluster may take to create a topic, or a group for topics.
+pub(crate) const CREATION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -178,23 +178,6 @@ pub(crate) fn collide(one: &str, other: &str) -> bool {
     one != other && one.bytes().map(plain).eq(other.bytes().map(plain))
 }
 
-/// Whether Kafka allows a topic of this name.
-///
-/// # Errors
-/// Why not.
-pub(crate) fn check_name(name: &str) -> Result<(), &'static str> {
-    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if name.is_empty() || name == "." || name == ".." {
-        Err("the topic name is empty, \".\" or \"..\"")
-    } else if name.len() > cluster::limits::TOPIC_NAME_BYTES_MAX {
-        Err("the topic name is longer than 249 characters")
-    } else if !name.bytes().all(is_legal) {
-        Err("the topic name has characters other than letters, digits, '.', '_' and '-'")
-    } else {
-        Ok(())
-    }
-}
-
 /// The settings that have an effect.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Settings {
