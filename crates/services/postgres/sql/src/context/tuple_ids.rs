@@ -76,7 +76,8 @@ impl Context {
     }
 }
 
+/// As in PostgreSQL, anything may surround the parentheses. DuckDB sends quotes there.
 fn parse(text: &str) -> Option<(u32, u16)> {
-    let (block, offset) = text.trim().strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+    let (block, offset) = text.split_once('(')?.1.split_once(')')?.0.split_once(',')?;
     Some((block.trim().parse().ok()?, offset.trim().parse().ok()?))
 }

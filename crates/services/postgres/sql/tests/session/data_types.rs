@@ -60,7 +60,8 @@ fn a_tid_of_a_binary_copy_names_its_row_until_the_transaction_ends() {
     works(&mut client, "begin");
     let [b, c, again] = ["b", "c", "b"].map(|key| copy(&mut client, key));
     assert_eq!(b, again);
-    works(&mut client, &format!("update t set v = 9 from (values ({b})) u(i) where ctid = i::tid"));
+    let quoted = format!("(values (''{b}'')) u(i)");
+    works(&mut client, &format!("update t set v = 9 from {quoted} where ctid = i::tid"));
     works(&mut client, &format!("delete from t where ctid in ({c})"));
     works(&mut client, "commit; begin");
     run(&mut client, "select * from t order by k", "k|v\na|1\nb|9");
