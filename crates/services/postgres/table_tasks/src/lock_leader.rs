@@ -331,7 +331,12 @@ impl Tables {
         let admitted = match self.admit(host, ask, Waker::noop()) {
             Poll::Ready(admitted) => admitted,
             Poll::Pending => {
-                let admitted = poll_fn(|context| self.admit(host, ask, context.waker()));
+                let admitted = poll_fn(|context| {
+                    match self.keep(&**host, |leading| leading.locks.knows(ask.session)) {
+                        Ok(true) => self.admit(host, ask, context.waker()),
+                        _ => Poll::Ready(Err(LockAnswer::Later)),
+                    }
+                });
                 host.within(RECALL_WAIT, admitted).await.unwrap_or(Err(LockAnswer::Later))
             }
         };
@@ -354,6 +359,7 @@ impl Tables {
             let grant = match leading.delegations.admit(ask.member, locks) {
                 Admission::Open(grant) => grant,
                 Admission::Blocked(members) => {
+                    leading.locks.expect(ask);
                     leading.recalls.blocked.insert(ask.session, waker.clone());
                     to_call = Some((term, members));
                     return None;

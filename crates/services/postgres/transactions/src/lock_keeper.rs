@@ -31,7 +31,7 @@ pub struct Locked {
 #[derive(Debug)]
 struct HeldBySession {
     member: NodeId,
-    /// The last turn in which it freed something.
+    /// The last turn in which it asked or freed something. Earlier requests are void.
     freed: u64,
     /// The round of reports in which it asked last.
     round: u64,
@@ -103,6 +103,19 @@ impl LockKeeper {
         })
     }
 
+    /// A request has to wait before [`LockKeeper::ask`]. If its session gives up meanwhile, that is
+    /// noted. The request is void once the session is [unknown](LockKeeper::knows) again.
+    pub fn expect(&mut self, ask: &LockAsk) {
+        let round = self.round;
+        self.session(ask.session, ask.member).round = round;
+    }
+
+    /// Whether the session has asked, and no report has lacked it since.
+    #[must_use]
+    pub fn knows(&self, session: u64) -> bool {
+        self.sessions.contains_key(&session)
+    }
+
     /// Gives a session the locks that are free, beginning with the one at `from`. `None`: it has
     /// stopped asking.
     pub fn ask(
@@ -116,7 +129,7 @@ impl LockKeeper {
         if ask.turn < known.freed {
             return None;
         }
-        known.round = round;
+        (known.round, known.freed) = (round, ask.turn);
         let waited_for = known.waits_for.clone();
         self.hear_waits(ask);
         let locked = self.lock_in_order(ask, from, enough);
@@ -381,6 +394,19 @@ mod tests {
             None
         );
         assert_eq!(taken(&mut keeper, &others).0, [0, 1, 2]);
+    }
+
+    /// Trap: its request waits for a recall, so the keeper has given the session nothing yet.
+    #[test]
+    fn a_session_that_gives_up_during_a_recall_gets_no_lock() {
+        let mut keeper = LockKeeper::default();
+        let [freed, replaced] = [10, 20].map(|session| ask(session, 1, Patience::Waits, &ROWS));
+        keeper.expect(&freed);
+        free(&mut keeper, 10, 2, &ROWS);
+        taken(&mut keeper, &ask(20, 2, Patience::Waits, &[Bytes::from_static(b"other")]));
+        for late in [freed, replaced] {
+            assert_eq!(keeper.ask(&late, (0, 1), &mut Wakes::new()), None);
+        }
     }
 
     #[test]
