@@ -284,7 +284,8 @@ impl SessionRunner {
         rows: Vec<Span>,
     ) {
         let reserved = self.tables.reserve_tables(&self.host, &self.commits.attempts, rows);
-        self.wait(client, Limits::of(session, self.host.now()), reserved).await;
+        let now = self.host.now();
+        self.wait(client, Limits::of(session, now).with_time_for_call(now), reserved).await;
     }
 
     /// Ends the reservations of a transaction that has ended or failed.

@@ -34,6 +34,11 @@ impl Limits {
         Limits { interrupter: session.interrupter(), gives_up_at }
     }
 
+    /// For a wait that begins with a call, which takes its time even if no lock is held.
+    pub(super) fn with_time_for_call(self, now: Monotonic) -> Limits {
+        Limits { gives_up_at: self.gives_up_at.map(|end| end.max(now.after(LOCK_CALL))), ..self }
+    }
+
     /// For a wait that is none for a lock.
     pub(super) fn of_work(session: &Session) -> Limits {
         Limits { interrupter: session.interrupter(), gives_up_at: None }
@@ -129,9 +134,7 @@ impl SessionRunner {
         if wish.patience == Patience::Waits {
             wish.waits = self.locks.waits();
         }
-        let mut limits = self.continued_limits(session);
-        limits.gives_up_at =
-            limits.gives_up_at.map(|end| end.max(self.host.now().after(LOCK_CALL)));
+        let limits = self.continued_limits(session).with_time_for_call(self.host.now());
         self.wait_unseen(client, limits, self.tables.lock(&self.host, wish)).await
     }
 
