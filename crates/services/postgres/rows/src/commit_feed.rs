@@ -159,9 +159,8 @@ impl Reader {
             return Ok(None);
         }
         ahead.from = after.clone();
-        let is_passed = |(first, last): &(FeedPosition, Bytes)| {
-            (first.at, last) <= (after.at, &after.key)
-        };
+        let is_passed =
+            |(first, last): &(FeedPosition, Bytes)| (first.at, last) <= (after.at, &after.key);
         while ahead.runs.first().is_some_and(is_passed) {
             ahead.runs.pop_first();
         }

@@ -4,7 +4,7 @@ use crate::support::{Group, read};
 use bytes::Bytes;
 use clocks::GroupId;
 use proptest::prelude::*;
-use rows::{Command, Commit, Feed, FeedPosition, Outcome, Span, Write};
+use rows::{Command, Commit, Feed, FeedPosition, Lookahead, Outcome, Span, Write};
 use std::collections::BTreeMap;
 
 const STORAGE: u32 = 6;
@@ -85,6 +85,24 @@ fn a_feed_that_is_held_back_does_not_look_at_all_rows_again() {
     assert!(passed < ROWS / 2, "{passed} records");
 }
 
+#[test]
+fn a_backlog_behind_the_horizon_drains_in_linear_time() {
+    let mut group = Group::new();
+    let write = |row| Write { key: key(row), value: Some(Bytes::from_static(b"v")) };
+    for first in (0..240).step_by(40).rev() {
+        group.commit(vec![], (first..first + 40).map(write).collect());
+    }
+    group.enter(&Command::MoveHorizon(group.reader().clock()));
+    let (reader, before) = (group.reader(), group.engine.passed());
+    let (mut ahead, mut next, mut rows) = (Lookahead::default(), FeedPosition::default(), 0);
+    while rows < 160 {
+        let part = reader.follow_feed(STORAGE, &next, 500, &mut ahead).unwrap();
+        (next, rows) = (part.next, rows + part.rows.len());
+    }
+    let passed = group.engine.passed() - before;
+    assert!(passed < 6 * rows, "{passed} records");
+}
+
 /// Trap: an empty part counts as the end of the feed.
 #[test]
 fn a_part_has_one_row_even_with_a_limit_of_zero() {
@@ -120,9 +138,11 @@ proptest! {
         let reader = group.reader();
         let whole = reader.feed(STORAGE, &FeedPosition::default(), usize::MAX).unwrap();
         prop_assert_eq!(whole.rows.len() as u64, reader.count(STORAGE).unwrap().rows);
-        let mut joined = Feed::default();
+        let (mut joined, mut ahead) = (Feed::default(), Lookahead::default());
         while joined.next != whole.next {
             let part = reader.feed(STORAGE, &joined.next, limit_bytes).unwrap();
+            let followed = reader.follow_feed(STORAGE, &joined.next, limit_bytes, &mut ahead);
+            prop_assert_eq!(&followed.unwrap(), &part);
             prop_assert!(part.next > joined.next);
             joined.rows.extend(part.rows);
             joined.next = part.next;
