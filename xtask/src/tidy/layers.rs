@@ -77,7 +77,7 @@ const EXCEPTIONS: [(&str, &str); 11] = [
     ("operator", "etcd"),
     // The outbox delivers to topics and workflows.
     ("outbox", "topics"),
-    ("table_tasks", "topics workflows"),
+    ("table_tasks", "topic_tasks topics workflows"),
     ("postgres", "workflows"),
     // Active-active databases run Redis commands, and Redis clients reach them.
     ("available available_tasks documents", "commands"),

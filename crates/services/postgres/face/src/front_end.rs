@@ -19,7 +19,7 @@ use node::{
     Reporting, SecureStream, Serving,
 };
 use sql::{SharedCatalogs, StatementCosts, Statistics, state};
-use sql_tasks::SharedLocks;
+use sql_tasks::{FeedCopier, SharedLocks};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -146,8 +146,16 @@ impl Face for PostgresFace {
             }
             _ => called.tables.on_call(host, content),
         });
-        let host: SharedHost = Arc::new(node);
+        let host: SharedHost = Arc::new(node.clone());
         let mut tasks = leader_tasks(&host, &tables, sql::families, spread);
+        let copier = FeedCopier {
+            host: Arc::clone(&host),
+            tables: Arc::clone(&tables),
+            locks: Arc::clone(&self.shared.locks),
+            catalogs: Arc::clone(&self.shared.catalogs),
+            check_budget: Box::new(move |topic| crate::outside::check_topic_budget(&node, topic)),
+        };
+        tasks.extend(copier.into_tasks());
         let sessions = Arc::clone(&self.shared.sessions);
         let notifications = Arc::clone(&self.shared.notifications);
         tasks.push(Box::pin(notifications::follow(host, tables, notifications, sessions)));

@@ -87,9 +87,8 @@ impl Rights<'_> {
         may(PermissionKind::Write) && (is_own || may(PermissionKind::Read))
     }
 
-    /// The id of a topic that takes such a record. Without the right, nothing tells whether the
-    /// topic exists.
-    fn topic(&self, name: &str, has_key: bool, bytes: usize) -> Result<u128, Error> {
+    /// The topic of this name, for a writer. Without the right, nothing tells whether it exists.
+    fn topic_to_write(&self, name: &str) -> Result<Option<Topic>, Error> {
         let resource = format!("topic:{name}");
         self.node.may_use(self.caller, &resource, PermissionKind::Write).map_err(|_| {
             let message = format!("permission denied for topic \"{name}\"");
@@ -97,14 +96,33 @@ impl Rights<'_> {
             Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint)
         })?;
         let found = self.node.cluster().and_then(|core| core.topic_named(name));
-        let found = found.map_err(|error| Error::new(state::IO_ERROR, error.to_string()))?;
-        let topic = found.ok_or_else(|| {
+        found.map_err(|error| Error::new(state::IO_ERROR, error.to_string()))
+    }
+
+    /// See [`sql::Outside::check_new_topic`].
+    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+        table_tasks::check_topic_name(name).map_err(|why| {
+            let hint = "Name another topic with INTO.";
+            Error::new(state::INVALID_PARAMETER_VALUE, why).hint(hint)
+        })?;
+        if self.topic_to_write(name)?.is_some() {
+            let hint =
+                "A changefeed creates its topic. Delete this one, or name another with INTO.";
+            let message = format!("topic \"{name}\" already exists");
+            return Err(Error::new(state::DUPLICATE_OBJECT, message).hint(hint));
+        }
+        check_topic_budget(self.node, name)
+    }
+
+    /// The id of a topic that takes such a record.
+    fn topic(&self, name: &str, has_key: bool, bytes: usize) -> Result<u128, Error> {
+        let topic = self.topic_to_write(name)?.ok_or_else(|| {
             let message = format!("topic \"{name}\" does not exist");
             Error::new(state::UNDEFINED_OBJECT, message)
                 .hint("Create it with a Kafka client first, such as kafka-topics.sh --create.")
         })?;
         check_record(&topic, has_key, bytes)?;
-        self.node.check_budgets("topics", Some(name)).map_err(budget_error)?;
+        check_topic_budget(self.node, name)?;
         Ok(topic.id)
     }
 
@@ -175,6 +193,10 @@ impl sql::Outside for OutsideOfAuthor {
         rights.topic(name, has_key, bytes)
     }
 
+    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+        Rights { node: &self.node, caller: Some(&self.caller) }.check_new_topic(name)
+    }
+
     fn check_put(&self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
         Rights { node: &self.node, caller: Some(&self.caller) }.check_put(key, value)
     }
@@ -215,6 +237,18 @@ impl sql::Outside for OutsideTables {
 
     fn start(&self, start: &WorkflowStart<'_>) -> Result<Bytes, Error> {
         Rights { node: &self.node, caller: self.caller().as_ref() }.start(start)
+    }
+
+    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+        Rights { node: &self.node, caller: self.caller().as_ref() }.check_new_topic(name)
+    }
+
+    fn check_feed_budget(&self, topic: &str) -> Result<(), Error> {
+        check_topic_budget(&self.node, topic)
+    }
+
+    fn has_topic(&self, id: u128) -> bool {
+        self.partitions(id) != Ok(0)
     }
 
     fn partitions(&self, topic: u128) -> Result<usize, Error> {
@@ -294,7 +328,9 @@ impl sql::Outside for OutsideTables {
             let hint = "An administrator can grant database:* to a role of the user.";
             return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint));
         }
-        if !self.shared.sessions.stop(session.number, ends_session) {
+        // The call arrives later, and would cancel the next statement of an idle session.
+        let has_work = ends_session || !session.state.starts_with("idle");
+        if !self.shared.sessions.stop(session.number, ends_session) && has_work {
             let (node, call) =
                 (self.node.clone(), SessionCall::Stop { number: session.number, ends_session });
             let passing = async move { session_calls::pass_on(&node, &call).await };
@@ -302,6 +338,10 @@ impl sql::Outside for OutsideTables {
         }
         Ok(true)
     }
+}
+
+pub(crate) fn check_topic_budget(node: &NodeHandle, topic: &str) -> Result<(), Error> {
+    node.check_budgets("topics", Some(topic)).map_err(budget_error)
 }
 
 /// Refuses what the topic would refuse from a Kafka client.

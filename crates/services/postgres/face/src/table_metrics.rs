@@ -15,7 +15,7 @@ use store::StoreFailure;
 const STATES: [&str; 4] = ["active", "idle", "idle in transaction", "waiting"];
 
 /// Follows the lanes of the outbox.
-pub(crate) struct OutboxWatch(Mutex<[(Lane, LaneWatch); 3]>);
+pub(crate) struct OutboxWatch(Mutex<[(Lane, LaneWatch); Lane::ALL.len()]>);
 
 impl Default for OutboxWatch {
     fn default() -> OutboxWatch {
@@ -58,6 +58,7 @@ fn target(lane: Lane) -> &'static str {
         Lane::Topics => "topics",
         Lane::Keyspace => "keys",
         Lane::Workflows => "workflows",
+        Lane::Feeds => "feeds",
     }
 }
 
@@ -112,7 +113,7 @@ fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let help = "Outbox messages that this member could not deliver.";
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
     // The keyspace refuses no message permanently.
-    for lane in [Lane::Topics, Lane::Workflows] {
+    for lane in [Lane::Topics, Lane::Workflows, Lane::Feeds] {
         let (target, counts) = (target(lane), shared.tables.undelivered().of(lane));
         for (outcome, count) in [("dead_letter", counts.dead_letters), ("dropped", counts.dropped)]
         {

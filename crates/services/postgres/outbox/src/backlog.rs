@@ -4,6 +4,7 @@
 //! storage of their own, numbered in the order of their commits. The first ones form the batch that
 //! the partition gets now.
 
+use crate::effect::Lane;
 use crate::message::Message;
 use bytes::{BufMut, Bytes, BytesMut};
 use rows::{ReadError, Reader};
@@ -12,7 +13,7 @@ use store::{DecodeError, StoreFailure};
 use topics::TopicPartition;
 
 /// Holds the effects of all backlogs.
-pub(crate) const BACKLOG_STORAGE: u32 = 9;
+const BACKLOG_STORAGE: u32 = 9;
 
 /// Invariant: `first` < `batch_end` ≤ `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,23 +49,27 @@ impl Backlog {
     }
 }
 
-/// The row of an effect.
-pub(crate) fn row(partition: &TopicPartition, number: u64) -> Bytes {
-    let mut key = BytesMut::with_capacity(32);
+/// The row of an effect. Both lanes with records can have a backlog for one partition.
+pub(crate) fn row(lane: Lane, partition: &TopicPartition, number: u64) -> Bytes {
+    let mut key = BytesMut::with_capacity(33);
     key.put_u32(BACKLOG_STORAGE);
     key.put_u128(partition.topic);
     key.put_u32(partition.index);
     key.put_u64(number);
+    if lane == Lane::Feeds {
+        key.put_u8(b'f');
+    }
     key.freeze()
 }
 
 /// The effect with this number, which the backlog must have.
 pub(crate) fn read(
     reader: &Reader,
+    lane: Lane,
     partition: &TopicPartition,
     number: u64,
 ) -> Result<Bytes, StoreFailure> {
-    match reader.get(&row(partition, number), reader.clock()) {
+    match reader.get(&row(lane, partition, number), reader.clock()) {
         Ok(Some(effect)) => Ok(effect),
         Err(ReadError::Failed(failure)) => Err(failure),
         _ => Err(reader.corrupt("a backlog of effects")),
@@ -74,11 +79,13 @@ pub(crate) fn read(
 /// The messages of the batch that the partition gets now.
 pub(crate) fn read_batch(
     reader: &Reader,
+    lane: Lane,
     partition: &TopicPartition,
     backlog: &Backlog,
 ) -> Result<Vec<Message>, StoreFailure> {
     let message = |number| {
-        Message::decode(read(reader, partition, number)?).map_err(|_| reader.corrupt("an effect"))
+        Message::decode(read(reader, lane, partition, number)?)
+            .map_err(|_| reader.corrupt("an effect"))
     };
     (backlog.first..backlog.batch_end).map(message).collect()
 }

@@ -16,6 +16,8 @@ use store::{DecodeError, StoreFailure};
 
 /// Holds all dead letters, by id. Its rows stay in the first group.
 const DEAD_LETTER_STORAGE: u32 = 4;
+/// The lanes before that of changefeeds take ids in turn.
+const LANES_WITH_IDS: u64 = Lane::Feeds as u64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
@@ -111,7 +113,8 @@ pub(crate) fn keep(
         return Ok(None);
     }
     let reasons = undeliverable.iter().map(|one| one.reason.clone()).collect();
-    if reader.feature_level() < ENVELOPE_LEVEL {
+    // A changefeed without its topic has ended, and its records would only repeat the table.
+    if reader.feature_level() < ENVELOPE_LEVEL || lane == Lane::Feeds {
         return Ok(Some(Failures::Dropped(reasons)));
     }
     // Each lane counts its own, so that lanes never conflict. The row changes only with a round.
@@ -124,7 +127,7 @@ pub(crate) fn keep(
         Err(_) => return Err(corrupt()),
     };
     for Undeliverable { message, reason } in undeliverable {
-        let id = made * Lane::ALL.len() as u64 + lane as u64 + 1;
+        let id = made * LANES_WITH_IDS + lane as u64 + 1;
         writes.push(DeadLetter { id, failed_ms: now_ms, reason, message }.write());
         made += 1;
     }

@@ -11,10 +11,12 @@ pub enum Lane {
     Topics,
     Keyspace,
     Workflows,
+    /// The records of changefeeds. A bulk update thus delays no other record.
+    Feeds,
 }
 
 impl Lane {
-    pub const ALL: [Lane; 3] = [Lane::Topics, Lane::Keyspace, Lane::Workflows];
+    pub const ALL: [Lane; 4] = [Lane::Topics, Lane::Keyspace, Lane::Workflows, Lane::Feeds];
 }
 
 /// What a transaction does outside the tables once it commits.
@@ -47,12 +49,21 @@ impl Lane {
             Lane::Topics => 6,
             Lane::Keyspace => 7,
             Lane::Workflows => 14,
+            Lane::Feeds => 2,
         }
+    }
+
+    pub(crate) fn key(self, session: u64, number: u64) -> Bytes {
+        let mut key = BytesMut::with_capacity(20);
+        key.put_u32(self.storage());
+        key.put_u64(session);
+        key.put_u64(number);
+        key.freeze()
     }
 }
 
 impl Effect {
-    fn lane(&self) -> Lane {
+    pub(crate) fn lane(&self) -> Lane {
         match self {
             Effect::Send { .. } => Lane::Topics,
             Effect::Put { .. } => Lane::Keyspace,
@@ -65,17 +76,19 @@ impl Effect {
     /// in the order of their numbers.
     #[must_use]
     pub fn row(&self, session: u64, number: u64) -> (Bytes, Bytes) {
-        let mut value = BytesMut::new();
-        self.encode(&mut value);
-        (self.key(session, number), value.freeze())
+        self.row_in(self.lane(), session, number)
     }
 
-    pub(crate) fn key(&self, session: u64, number: u64) -> Bytes {
-        let mut key = BytesMut::with_capacity(20);
-        key.put_u32(self.lane().storage());
-        key.put_u64(session);
-        key.put_u64(number);
-        key.freeze()
+    /// The same for the record of a changefeed.
+    #[must_use]
+    pub fn feed_row(&self, session: u64, number: u64) -> (Bytes, Bytes) {
+        self.row_in(Lane::Feeds, session, number)
+    }
+
+    fn row_in(&self, lane: Lane, session: u64, number: u64) -> (Bytes, Bytes) {
+        let mut value = BytesMut::with_capacity(40 + self.bytes());
+        self.encode(&mut value);
+        (lane.key(session, number), value.freeze())
     }
 
     /// Bytes of key and value.
@@ -110,7 +123,11 @@ impl Effect {
         }
     }
 
-    pub(crate) fn decode(mut bytes: Bytes) -> Result<Effect, DecodeError> {
+    /// Reads the value of a row without an envelope.
+    ///
+    /// # Errors
+    /// If it is no effect.
+    pub fn decode(mut bytes: Bytes) -> Result<Effect, DecodeError> {
         let input = &mut bytes;
         let effect = match get_u8(input)? {
             SEND => {

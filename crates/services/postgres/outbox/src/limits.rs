@@ -24,3 +24,8 @@ const _: () = assert!(52 * (BACKLOGS_MAX + ROUND_EFFECTS) <= ROUND_BYTES);
 
 /// Rows of a lane that are followed to tell how long effects wait.
 pub const NOTED_ROWS_MAX: usize = 256;
+
+/// `max.message.bytes` of a changefeed's topic.
+pub const FEED_RECORD_BYTES: usize = 8 << 20;
+/// [`PATIENCE`] for changefeeds, whose bulk makes partitions slow.
+pub const FEED_PATIENCE: Duration = Duration::from_secs(5);

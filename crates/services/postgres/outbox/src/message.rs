@@ -56,7 +56,7 @@ impl Message {
     /// The row that a transaction writes. See [`Effect::row`].
     #[must_use]
     pub fn row(&self, session: u64, number: u64) -> (Bytes, Bytes) {
-        (self.effect.key(session, number), self.encode())
+        (self.effect.lane().key(session, number), self.encode())
     }
 
     pub(crate) fn partitioning(&self) -> Partitioning {

@@ -5,7 +5,7 @@
 
 use crate::backlog::{self, Backlog};
 use crate::dead_letter::Undeliverable;
-use crate::effect::Effect;
+use crate::effect::{Effect, Lane};
 use crate::limits::{ROUND_BYTES, ROUND_EFFECTS};
 use crate::message::Message;
 use crate::partitioner::Partitioning;
@@ -23,12 +23,14 @@ pub(crate) struct NextRound<'a> {
     pub(crate) writes: Vec<Write>,
     pub(crate) effects: Vec<(FeedPosition, Message)>,
     pub(crate) undeliverable: Vec<Undeliverable>,
+    lane: Lane,
     unanswered: &'a mut Unanswered,
 }
 
 impl<'a> NextRound<'a> {
     /// The round after `last`, in this term. `topics` are those of its effects.
     pub(crate) fn new(
+        lane: Lane,
         (last, term): (&RoundRecord, Term),
         topics: BTreeMap<u128, u32>,
         unanswered: &'a mut Unanswered,
@@ -38,7 +40,7 @@ impl<'a> NextRound<'a> {
         let backlogs = last.backlogs.clone();
         let record = RoundRecord { number, last: None, topics, backlogs };
         let (writes, effects, undeliverable) = (Vec::new(), Vec::new(), Vec::new());
-        NextRound { record, writes, effects, undeliverable, unanswered }
+        NextRound { record, writes, effects, undeliverable, lane, unanswered }
     }
 
     /// Deletes what partitions with a backlog have got, and begins their next batches. The one that
@@ -48,7 +50,7 @@ impl<'a> NextRound<'a> {
         reader: &Reader,
         mut written_bytes: usize,
     ) -> Result<(), StoreFailure> {
-        let mut answered = Vec::new();
+        let (lane, mut answered) = (self.lane, Vec::new());
         for (partition, backlog) in &mut self.record.backlogs {
             match self.unanswered.state(partition) {
                 None => answered.push((backlog.round, *partition)),
@@ -64,7 +66,7 @@ impl<'a> NextRound<'a> {
             }
             let backlog = self.record.backlogs[&partition];
             if self.unanswered.is_given_up(&partition) {
-                let messages = backlog::read_batch(reader, &partition, &backlog)?;
+                let messages = backlog::read_batch(reader, lane, &partition, &backlog)?;
                 let is_alone = written_bytes == 0;
                 written_bytes += messages.iter().map(Message::bytes).sum::<usize>();
                 if !is_alone && Threshold::RoundBytes.is_exceeded(written_bytes, ROUND_BYTES) {
@@ -74,12 +76,13 @@ impl<'a> NextRound<'a> {
                     .extend(messages.into_iter().map(Undeliverable::of_deleted_topic));
             }
             let Backlog { first, batch_end, end, .. } = backlog;
-            let delete = |number| Write { key: backlog::row(&partition, number), value: None };
+            let delete =
+                |number| Write { key: backlog::row(lane, &partition, number), value: None };
             self.writes.extend((first..batch_end).map(delete));
             deleted += (batch_end - first) as usize;
             let mut next = batch_end;
             while next < end && !is_full(begun, bytes) {
-                bytes += backlog::read(reader, &partition, next)?.len();
+                bytes += backlog::read(reader, lane, &partition, next)?.len();
                 begun += 1;
                 next += 1;
             }
@@ -150,7 +153,7 @@ impl<'a> NextRound<'a> {
 
     fn put_off(&mut self, partition: TopicPartition, effect: &Message) {
         let backlog = self.record.backlogs.get_mut(&partition).expect("it has a backlog");
-        let key = backlog::row(&partition, backlog.end);
+        let key = backlog::row(self.lane, &partition, backlog.end);
         backlog.end += 1;
         self.writes.push(Write { key, value: Some(effect.encode()) });
     }

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::Delivery;
 use mutants::Threshold;
-use rows::{Commit, FeedPosition, Read, ReadError, Reader, Span, Write};
+use rows::{Commit, FeedPosition, Lookahead, Read, Reader, Span, Write};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use store::StoreFailure;
 use topics::{Append, NewRecord, TopicPartition, new_batch, stamp_append_time};
@@ -92,6 +92,7 @@ pub struct Relay {
     waiting: VecDeque<(FeedPosition, Bytes)>,
     /// Where the feed goes on after them.
     next: FeedPosition,
+    ahead: Lookahead,
     topics: BTreeMap<u128, Topic>,
     /// The topics that were refreshed since the waiting effects were read.
     refreshed: BTreeSet<u128>,
@@ -112,6 +113,7 @@ impl Relay {
             unanswered: Unanswered::default(),
             waiting: VecDeque::new(),
             next: FeedPosition::default(),
+            ahead: Lookahead::default(),
             topics: BTreeMap::new(),
             refreshed: BTreeSet::new(),
         }
@@ -123,14 +125,7 @@ impl Relay {
     /// # Errors
     /// If the engine fails. The relay is of no use then.
     pub fn next(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
-        let recorded = match reader.get(&record_key(self.lane), reader.clock()) {
-            Ok(Some(record)) => {
-                RoundRecord::decode(record).map_err(|_| reader.corrupt("a round of effects"))?
-            }
-            Ok(None) => RoundRecord::default(),
-            Err(ReadError::Failed(failure)) => return Err(failure),
-            Err(_) => return Ok(Errand::Rest),
-        };
+        let Some(recorded) = RoundRecord::read(reader, self.lane)? else { return Ok(Errand::Rest) };
         if self.round != recorded {
             self.take_over(reader, recorded)?;
         }
@@ -142,7 +137,7 @@ impl Relay {
                 }
                 self.progress == Progress::Outdated
             }
-            Lane::Topics => {
+            Lane::Topics | Lane::Feeds => {
                 if let Some(errand) = self.deliver(reader, now_ms)? {
                     return Ok(errand);
                 }
@@ -242,7 +237,8 @@ impl Relay {
 
     /// Reads the next effects of the feed. Returns how many it has found.
     fn read(&mut self, reader: &Reader) -> Result<usize, StoreFailure> {
-        let feed = reader.feed(self.lane.storage(), &self.next, READ_BYTES)?;
+        let feed =
+            reader.follow_feed(self.lane.storage(), &self.next, READ_BYTES, &mut self.ahead)?;
         let found = feed.rows.len();
         self.waiting.extend(feed.rows);
         self.next = feed.next;
@@ -299,12 +295,12 @@ impl Relay {
             let Some(round) = round.filter(|_| !load.is_full) else { continue };
             let records = match self.round.backlogs.get(&partition) {
                 Some(backlog) => {
-                    let messages = backlog::read_batch(reader, &partition, backlog)?;
+                    let messages = backlog::read_batch(reader, self.lane, &partition, backlog)?;
                     messages.iter().filter_map(Message::record).collect()
                 }
                 None => shares.remove(&partition).expect("its effects are in the round"),
             };
-            let mut batch = new_batch(producer(self.outbox, round), &records);
+            let mut batch = new_batch(producer(self.outbox, self.lane, round), &records);
             if topic.keeps_append_time {
                 batch = stamp_append_time(&batch, now_ms);
             }
@@ -336,7 +332,8 @@ impl Relay {
     fn must_wait(&self, can_leave: bool) -> bool {
         let is_late = |partition| can_leave && self.unanswered.is_slow(partition);
         let own = self.unanswered.states();
-        let mut own = own.filter(|(partition, _)| !self.round.backlogs.contains_key(partition));
+        let is_awaited = |one| self.lane == Lane::Feeds || !self.round.backlogs.contains_key(one);
+        let mut own = own.filter(|(partition, _)| is_awaited(*partition));
         own.any(|(partition, state)| state != State::Outdated && !is_late(partition))
     }
 
@@ -347,8 +344,11 @@ impl Relay {
             |partition| matches!(self.unanswered.state(partition), None | Some(State::Outdated));
         let is_delivered = self.round.last.is_none();
         let left_bytes = self.left_bytes();
-        let count = self.next_effects(left_bytes);
-        if count == 0 && is_delivered && !self.round.backlogs.keys().any(has_answered) {
+        let may_drain = self.round.backlogs.keys().any(has_answered);
+        // Behind a bulk write, a backlog would never end, and each record would be written twice.
+        let drains_first = may_drain && self.lane == Lane::Feeds;
+        let count = if drains_first { 0 } else { self.next_effects(left_bytes) };
+        if count == 0 && is_delivered && !may_drain {
             return Ok(Errand::Rest);
         }
         let effects = decoded(reader, self.waiting.iter().take(count).cloned())?;
@@ -371,7 +371,7 @@ impl Relay {
         }
         self.waiting.drain(..count);
         let last = (&self.round, reader.applied().term);
-        let mut next = NextRound::new(last, topics, &mut self.unanswered);
+        let mut next = NextRound::new(self.lane, last, topics, &mut self.unanswered);
         next.go_on_with_backlogs(reader, left_bytes)?;
         let mut refusals = std::mem::take(&mut self.refusals);
         for (place, effect) in self.effects.drain(..).enumerate() {

@@ -49,15 +49,16 @@ pub(crate) fn record_key(lane: Lane) -> Bytes {
 }
 
 /// The producer of a round. `outbox` is the group of the rows; no group of topics has the same
-/// number, and so none assigns these ids.
-pub(crate) fn producer(outbox: GroupId, round: u64) -> Producer {
-    let id = (i64::from(outbox.0) << 40) + 1 + (round >> EPOCH_BITS) as i64;
+/// number, and so none assigns these ids. Changefeeds have the upper half of them.
+pub(crate) fn producer(outbox: GroupId, lane: Lane, round: u64) -> Producer {
+    let first = (i64::from(outbox.0) << 40) + (i64::from(lane == Lane::Feeds) << 39);
+    let id = first + 1 + (round >> EPOCH_BITS) as i64;
     Producer { id, epoch: (round & ((1 << EPOCH_BITS) - 1)) as i16 }
 }
 
 /// The last round of each lane, as the group of the rows has recorded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LastRounds([Option<Bytes>; 3]);
+pub struct LastRounds(Vec<Option<Bytes>>);
 
 /// Reads the last rounds. As long as they stay the same, no receiver knows a later one; and all
 /// have what earlier ones brought them.
@@ -71,10 +72,22 @@ pub fn last_rounds(reader: &Reader) -> Result<LastRounds, StoreFailure> {
         // No transaction over several groups writes it.
         Err(_) => Ok(None),
     };
-    Ok(LastRounds([read(Lane::Topics)?, read(Lane::Keyspace)?, read(Lane::Workflows)?]))
+    Lane::ALL.into_iter().map(read).collect::<Result<_, _>>().map(LastRounds)
 }
 
 impl RoundRecord {
+    /// The last one of a lane. `None` while it cannot be read.
+    pub(crate) fn read(reader: &Reader, lane: Lane) -> Result<Option<RoundRecord>, StoreFailure> {
+        match reader.get(&record_key(lane), reader.clock()) {
+            Ok(Some(record)) => RoundRecord::decode(record)
+                .map(Some)
+                .map_err(|_| reader.corrupt("a round of effects")),
+            Ok(None) => Ok(Some(RoundRecord::default())),
+            Err(ReadError::Failed(failure)) => Err(failure),
+            Err(_) => Ok(None),
+        }
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u64(self.number);
@@ -202,7 +215,7 @@ mod tests {
     #[test]
     fn epochs_grow_until_another_producer_takes_over() {
         let producer = |number| {
-            let Producer { id, epoch } = producer(GroupId(2), number);
+            let Producer { id, epoch } = producer(GroupId(2), Lane::Topics, number);
             (id - (2 << 40), epoch)
         };
         assert_eq!([0, 1, 32_767, 32_768].map(producer), [(1, 0), (1, 1), (1, 32_767), (2, 0)]);

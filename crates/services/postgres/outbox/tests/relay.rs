@@ -583,3 +583,56 @@ fn the_age_of_effects_grows_only_while_one_of_them_stays() {
     world.finish(&mut workers);
     assert_eq!(look(&world, 1000), (0, 0));
 }
+
+/// Trap: both lanes number their rounds and their backlogs from the same start.
+#[test]
+fn changefeeds_and_other_records_share_a_partition_that_does_not_answer() {
+    let (mut world, mut workers) = (World::of_level(ENVELOPE_LEVEL), Workers::new());
+    let waiting = |world: &World| {
+        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        [Lane::Topics, Lane::Feeds].map(|lane| outbox::waiting_count(&reader, lane).unwrap())
+    };
+    world.partitions = 1;
+    world.silent.extend(GROUPS);
+    for _ in 0..2 {
+        world.commit_one(TOPICS[0], Some("a"));
+        world.commit_changes(TOPICS[0], "b", 3);
+        world.finish(&mut workers);
+    }
+    assert_eq!(waiting(&world), [2, 6]);
+    world.silent.clear();
+    world.finish(&mut Workers::new());
+    world.check("after the partition has answered");
+}
+
+#[test]
+fn the_age_of_effects_grows_while_the_relay_is_gone_or_behind() {
+    let (mut world, mut workers) = (World::new(), Workers::new());
+    let mut watch = LaneWatch::new(Lane::Topics);
+    let mut age = |world: &World, second: u64| {
+        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        let now = Monotonic(0).after(Duration::from_secs(second));
+        watch.look(&reader, now).expect("memory does not fail").oldest.as_secs()
+    };
+    world.commit_many(TOPICS[0], Some("a"), 3 * ROUND_EFFECTS);
+    assert_eq!([age(&world, 0), age(&world, 5)], [0, 5]);
+    while world.waiting() > 2 * ROUND_EFFECTS as u64 {
+        world.step(&mut workers);
+    }
+    assert_eq!(age(&world, 9), 9);
+}
+
+#[test]
+fn a_changefeeds_backlog_ends_before_further_records_join_it() {
+    let (mut world, mut workers) = (World::of_level(ENVELOPE_LEVEL), Workers::new());
+    world.partitions = 1;
+    world.silent.extend(GROUPS);
+    world.commit_changes(TOPICS[0], "a", 1);
+    world.finish(&mut workers);
+    world.silent.clear();
+    world.commit_changes(TOPICS[0], "a", ROUND_EFFECTS);
+    world.most_changes = 0;
+    world.finish(&mut Workers::new());
+    world.check("after the backlog");
+    assert_eq!(world.most_changes, 1 + ROUND_EFFECTS, "no record was written again");
+}

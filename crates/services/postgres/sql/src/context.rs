@@ -62,6 +62,7 @@ use crate::access::SessionRoles;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
+use crate::changefeeds::KnownFeeds;
 use crate::effects::{Nothing, Outside};
 use crate::limits;
 use crate::locks::{Locks, Owner};
@@ -146,6 +147,7 @@ pub(crate) struct Context {
     pub(crate) secrets: SecretNumbers,
     pub(crate) outside: Arc<dyn Outside>,
     pub(crate) notifications: Notifications,
+    pub(crate) feeds: KnownFeeds,
     pub(crate) tally: Tally,
     /// Effects of all the session's transactions.
     pub(crate) effects_made: u64,
@@ -195,6 +197,7 @@ impl Context {
             secrets: SecretNumbers::new(login.random_key),
             outside: Arc::new(Nothing),
             notifications: Notifications::default(),
+            feeds: KnownFeeds::default(),
             tally: Tally::default(),
             effects_made: 0,
             write_refusal: None,
@@ -461,6 +464,7 @@ impl Context {
         self.numbers.asked = 0;
         self.sequences.end_transaction();
         self.tuple_ids.end_transaction();
+        self.feeds.end_transaction();
         self.transaction.end();
         self.statement.end_transaction();
     }

@@ -224,6 +224,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     let defaults = binder.defaults(&table)?;
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);
+    context.feeds.expect_bulk();
     context.use_table(table.oid, crate::context::TableUse::Write)?;
     // Later rows may come with a newer view than that which the writer knows the partitions from.
     for leaf in crate::partitions::leaves(&*context.catalog()?, &table) {

@@ -50,6 +50,7 @@ pub(crate) use databases::change_databases;
 pub(crate) use drops::drop_temporary;
 pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring};
+pub(crate) use objects::changefeeds::check_changefeeds;
 pub(crate) use objects::collated::settle_collations;
 pub(crate) use objects::collations::warn_of_ignored_collation;
 pub(crate) use sequences::alter_sequence;
@@ -209,6 +210,7 @@ fn change_object(context: &mut Context, change: &ObjectChange) -> Result<String>
         ObjectChange::CreateMaterialized { create, with_data } => {
             return materialized::create(context, create, *with_data);
         }
+        ObjectChange::Changefeed(statement) => objects::changefeeds::run(context, statement)?,
         ObjectChange::Collation(statement) => objects::collations::run(context, statement)?,
         ObjectChange::CreateDomain(create) => {
             domains::create(context, create)?;

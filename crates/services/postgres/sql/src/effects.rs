@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outbox::Message;
+use outbox::{Effect, Message};
 use rows::Timestamp;
 use sql_types::error::Error;
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
@@ -59,6 +59,21 @@ pub trait Outside: Send + Sync {
     /// How many partitions the topic with this id has.
     fn partitions(&self, _topic: u128) -> Result<usize, Error> {
         Err(Error::unsupported("A partition here"))
+    }
+
+    /// Whether the user may create a topic of this name, and none exists.
+    fn check_new_topic(&self, _name: &str) -> Result<(), Error> {
+        Err(Error::unsupported("A topic here"))
+    }
+
+    /// Whether the storage budgets let the topic of a changefeed grow.
+    fn check_feed_budget(&self, _topic: &str) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Whether the topic with this id exists, as far as the host knows.
+    fn has_topic(&self, _id: u128) -> bool {
+        true
     }
 
     /// Whether the user may write this to etcd's keyspace.
@@ -155,6 +170,14 @@ impl Context {
     pub(crate) fn add_effect(&mut self, message: &Message) -> Result<()> {
         self.effects_made += 1;
         let (key, value) = message.row(self.session_number(), self.effects_made);
+        self.transaction()?.put(key, value);
+        Ok(())
+    }
+
+    /// The same for the record of a changefeed.
+    pub(crate) fn add_change(&mut self, record: &Effect) -> Result<()> {
+        self.effects_made += 1;
+        let (key, value) = record.feed_row(self.session_number(), self.effects_made);
         self.transaction()?.put(key, value);
         Ok(())
     }

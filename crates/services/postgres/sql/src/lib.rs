@@ -55,6 +55,7 @@ mod access;
 mod activity;
 mod bind;
 mod catalog;
+mod changefeeds;
 mod context;
 mod copy;
 mod ddl;
@@ -86,6 +87,7 @@ mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, ClusterActivity, StatementCost};
+pub use changefeeds::CopyStep;
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use notifications::RENAME_CHANNEL;

@@ -178,3 +178,19 @@ pub const COUNTED_STATEMENTS: usize = 2_000;
 
 /// How much it keeps of the text of each, and of its plan.
 pub const COUNTED_TEXT_BYTES: usize = 4 << 10;
+
+/// Changefeeds of one table. Each costs its writers a record.
+pub const FEEDS_PER_TABLE: usize = 16;
+
+/// Partitions of a changefeed's topic, unless the statement names a number …
+pub const FEED_PARTITIONS: u32 = 3;
+/// … and at most.
+pub const FEED_PARTITIONS_MAX: u32 = 1_000;
+
+/// Rows that one step of a changefeed's copy sends …
+pub const COPIED_ROWS: usize = 1_000;
+/// … and their bytes, about. So its commit is not staged.
+pub const COPIED_BYTES: usize = 384 << 10;
+
+/// A transaction that writes more uncopied rows has the changefeed's copy wait for it.
+pub const UNCOPIED_WRITES: usize = 1_000;

@@ -6,6 +6,7 @@
 
 pub(crate) mod access;
 mod atomic_bodies;
+mod changefeeds;
 mod collations;
 mod database;
 mod escapes;
@@ -33,6 +34,7 @@ use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
+pub(crate) use changefeeds::{ChangefeedStatement, NewChangefeed};
 pub(crate) use collations::{
     CollationChange, CollationSource, CollationStatement, LocaleOptions, collated_type,
     split_collation,

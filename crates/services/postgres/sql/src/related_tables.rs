@@ -14,7 +14,7 @@ use crate::outcome::Result;
 /// divided at any key.
 pub type Family = BTreeSet<u32>;
 
-/// The tables of all databases. `None` if they cannot be read now.
+/// The tables of all databases that may move by themselves. `None` if they cannot be read now.
 pub fn families(view: Arc<dyn RowView>) -> Option<Vec<Family>> {
     all(&mut Transaction::new(view)).ok()
 }
@@ -42,6 +42,8 @@ fn of(catalog: &Catalog) -> Vec<Family> {
         }
         related.push(family);
     }
+    // Their transactions also write the outbox, which stays in the first group.
+    related.retain(|family| catalog.changefeeds().all(|(table, _)| !family.contains(&table.oid)));
     let storages = |family: BTreeSet<u32>| {
         let tables = family.iter().filter_map(|oid| catalog.relation(*oid));
         let storages = tables.flat_map(|table| {

@@ -327,6 +327,10 @@ impl Session {
                 }
                 Err(text) => Task::Text(text),
             },
+            Request::CopyChangefeed(step) => {
+                let command = parser::Command::Utility(parser::Utility::CopyChangefeed(step));
+                self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
+            }
             request => Task::Extended(request),
         });
     }

@@ -33,6 +33,12 @@ pub enum Format {
 pub enum Request {
     /// Opens the database of the login, which must be the first request.
     Connect,
+    /// The same for a session of the server itself. No client can send this, or the next one.
+    OpenDatabase {
+        oid: u32,
+    },
+    /// Runs one transaction of a changefeed's initial snapshot.
+    CopyChangefeed(crate::CopyStep),
     /// Any number of statements, which are one transaction unless they say otherwise.
     Query {
         text: String,

@@ -40,6 +40,7 @@ pub(crate) use updates::{Change, in_turn};
 
 use crate::bind;
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
+use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
 use crate::execute::evaluate::{evaluate, is_true};
 use crate::execute::{row_key, stored_row};
@@ -347,6 +348,7 @@ impl TableWriter {
         self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
         context.put_row(key.clone(), &row)?;
+        capture::record(context, &self.table, &key, RowChange::Create(&row))?;
         context.tally.of(self.table.oid).inserted += 1;
         context.note_written(&key)?;
         self.queue_references(&row, None, context)?;
@@ -448,6 +450,7 @@ impl TableWriter {
         self.take_row("deleted", key, row, context)?;
         self.remove_entries(key, row, None, true, context)?;
         context.transaction()?.delete(key.clone());
+        capture::record(context, &self.table, key, RowChange::Delete(row))?;
         context.tally.of(self.table.oid).deleted += 1;
         self.remove_witness(key, context)?;
         self.queue_referring(row, moved, context)?;

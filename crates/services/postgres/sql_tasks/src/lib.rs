@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod feed_copier;
 mod history;
 mod limits;
 mod runner;
@@ -17,5 +18,6 @@ mod shared_locks;
 mod table_answers;
 
 pub use client::{Client, Right, Turn};
+pub use feed_copier::{BudgetCheck, FeedCopier};
 pub use runner::{Answered, SessionRunner, passed};
 pub use shared_locks::{SessionList, SharedLocks};

@@ -30,3 +30,16 @@ pub(crate) const LOCK_WAIT: Duration = Duration::from_millis(sql::limits::LOCK_W
 pub(crate) const BOOKKEEPING_BYTES: i64 = 64;
 /// It may do so for this many rows, since workers claim jobs in batches.
 pub(crate) const BOOKKEEPING_ROWS: i64 = 1000;
+
+/// How often the leader looks for new changefeeds.
+pub(crate) const COPY_POLL: Duration = Duration::from_millis(250);
+/// The copier pauses while so many records of changefeeds wait …
+pub(crate) const COPY_WAITING_RECORDS: u64 = 4_000;
+/// … for this long at a time.
+pub(crate) const FULL_LANE_PAUSE: Duration = Duration::from_millis(10);
+/// How long a step waits for a lock. The first step keeps new writers waiting meanwhile.
+pub(crate) const COPY_LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+/// The pause after a step that has failed.
+pub(crate) const FAILED_COPY_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a row that is too large for a record.
+pub(crate) const BLOCKED_COPY_PAUSE: Duration = Duration::from_secs(60);

@@ -7,6 +7,7 @@
 
 mod attempts;
 mod balancer;
+mod changefeeds;
 mod commit;
 mod holds;
 pub mod limits;
@@ -30,15 +31,17 @@ mod workflow_starts;
 
 pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
+pub use changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
 pub use commit::{Blocked, Blocker, Ending, Refused};
 pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
-pub use outbox::{Notification, last_rounds};
+pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use settlement::{MetObstacle, Obstacle};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
 pub use staging::{Staging, Unstaged};
+pub use topic_tasks::check_topic_name;
 pub use undelivered::{Undelivered, UndeliveredCounts};
 
 use crate::limits::{CLUSTER_TIMEOUT, COPY_TIMEOUT, OPENING_INTERVAL, PART_BYTES};
@@ -124,7 +127,8 @@ pub fn leader_tasks(
         tasks.push(Box::pin(lock_leader::run(shared())));
         tasks.push(Box::pin(notifications::remove(shared())));
     }
-    for lane in Lane::ALL {
+    // That of changefeeds comes with their copier: see `feed_relay`.
+    for lane in [Lane::Topics, Lane::Keyspace, Lane::Workflows] {
         tasks.push(Box::pin(relay::run(shared(), lane)));
     }
     if let Some(limits) = spread {

@@ -7,11 +7,11 @@
 use crate::limits::{DELIVERY_TIMEOUT, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
 use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
-use outbox::limits::PATIENCE;
+use outbox::limits::{FEED_PATIENCE, PATIENCE};
 use outbox::{Errand, Failures, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
 use rows::Reader;
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use store::{Caller, Proposal, StoreFailure};
 use tasks::join::{UnderWay, first_of};
@@ -59,11 +59,12 @@ async fn deliver(
     host.barrier_within(outbox, DELIVERY_TIMEOUT).await?;
     let mut relay = Relay::new(lane, outbox);
     let mut under_way = UnderWay::new();
-    let mut is_silent_at = host.now().after(PATIENCE);
+    let patience = if lane == Lane::Feeds { FEED_PATIENCE } else { PATIENCE };
+    let mut is_silent_at = host.now().after(patience);
     while host.leads(outbox) == Some(term) {
         if host.now() >= is_silent_at {
             relay.on_silence();
-            is_silent_at = host.now().after(PATIENCE);
+            is_silent_at = host.now().after(patience);
         }
         let (seen, now) = (host.visible(outbox), host.wall_ms());
         // It may read many rows.
@@ -76,7 +77,11 @@ async fn deliver(
         match errand {
             Errand::Record(command) => {
                 record(host, tables, (outbox, lane), command, relay.take_failures()).await?;
-                is_silent_at = host.now().after(PATIENCE);
+                // Otherwise no backlog would be sent while further effects keep coming.
+                for _ in 0..under_way.len() {
+                    hear(&mut relay, &mut under_way, ready(())).await?;
+                }
+                is_silent_at = host.now().after(patience);
             }
             Errand::Describe(topics) => describe(host, &mut relay, topics).await?,
             Errand::Refresh(topics) => {

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UndeliveredCounts {
     pub dead_letters: u64,
-    /// Below the feature level of dead letters.
+    /// Below the feature level of dead letters, and for a changefeed whose topic was deleted.
     pub dropped: u64,
 }
 
@@ -34,6 +34,10 @@ impl Undelivered {
     /// The log is all that is left of these, so it names each reason.
     pub(crate) fn on_dropped(&self, lane: Lane, reasons: &[String]) {
         lock(&self.0).entry(lane).or_default().dropped += reasons.len() as u64;
+        // Every write of its table would add a line. `quorate_changefeeds` shows the state.
+        if lane == Lane::Feeds {
+            return;
+        }
         for same in reasons.chunk_by(|one, next| one == next) {
             tracing::warn!(
                 count = same.len(),

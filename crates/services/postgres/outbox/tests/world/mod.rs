@@ -19,7 +19,7 @@ pub(crate) const GROUPS: [GroupId; 3] = [GroupId(17), GroupId(18), GroupId(19)];
 pub(crate) const TOPICS: [u128; 2] = [5, 7];
 const DELETED_TOPIC: u128 = 6;
 /// Where effects are while they wait.
-const STORAGES: [u32; 4] = [6, 7, 9, 14];
+const STORAGES: [u32; 5] = [2, 6, 7, 9, 14];
 
 pub(crate) struct Group {
     pub(crate) engine: Arc<dyn Engine>,
@@ -101,7 +101,7 @@ pub(crate) struct Worker {
 }
 
 /// One relay for each lane.
-pub(crate) struct Workers(pub(crate) [Worker; 3]);
+pub(crate) struct Workers(pub(crate) [Worker; Lane::ALL.len()]);
 
 impl Workers {
     pub(crate) fn new() -> Workers {
@@ -183,6 +183,16 @@ impl World {
         let mut writes = Vec::new();
         (0..count).for_each(|_| self.send(topic, key, &mut writes));
         self.write(writes);
+    }
+
+    /// Commits a transaction with so many records of a changefeed.
+    pub(crate) fn commit_changes(&mut self, topic: u128, key: &'static str, count: usize) {
+        let mut writes = Vec::new();
+        (0..count).for_each(|_| self.send(topic, Some(key), &mut writes));
+        let change = |(number, (_, row)): (u64, (Bytes, Bytes))| {
+            Effect::decode(row).expect("it was just made").feed_row(self.session, number)
+        };
+        self.write((0..).zip(writes).map(change).collect());
     }
 
     /// Commits a transaction with effects of all kinds.

@@ -6,6 +6,7 @@ use sql_types::value::data_type::DataType;
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
 use crate::access::{Access, RowSecurity};
+use crate::changefeeds::Changefeed;
 use crate::plan::indexed::Known;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +67,8 @@ pub(crate) struct Relation {
     pub(crate) constraints: Vec<Constraint>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) triggers: Vec<Trigger>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) changefeeds: Vec<Changefeed>,
     /// DISABLE TRIGGER ALL: foreign keys, its own or to it, that writers of this table ignore.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) disabled_references: Vec<u32>,
@@ -466,6 +469,7 @@ impl Relation {
             collated_copies: Vec::new(),
             constraints: Vec::new(),
             triggers: Vec::new(),
+            changefeeds: Vec::new(),
             disabled_references: Vec::new(),
             query: None,
             sequence: None,

@@ -57,8 +57,8 @@ impl Footprint {
     }
 
     fn add_object(&mut self, object: &Value) {
-        let indexes = object["indexes"].as_array().into_iter().flatten();
-        for own in std::iter::once(object).chain(indexes) {
+        let parts = ["indexes", "changefeeds"].map(|field| object[field].as_array());
+        for own in std::iter::once(object).chain(parts.into_iter().flatten().flatten()) {
             self.oids.extend(own["oid"].as_u64());
             let name = own["name"].as_str().unwrap_or_default().to_owned();
             self.names.insert((object["schema"].as_u64(), name));

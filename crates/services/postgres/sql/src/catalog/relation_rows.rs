@@ -5,6 +5,7 @@
 
 mod access;
 mod activity;
+mod changefeeds;
 mod collations;
 mod constraints;
 mod dead_letters;
@@ -141,15 +142,7 @@ pub(crate) fn rows(
         "pg_partitioned_table" => partitions::partitioned(&catalog, &mut table),
         "pg_attribute" => relations::attributes(&catalog, &mut table),
         "pg_attrdef" => relations::defaults(&catalog, &mut table),
-        "pg_namespace" => {
-            for schema in catalog.schemas.values() {
-                table.add(&[
-                    ("oid", number(schema.oid)),
-                    ("nspname", Datum::text(&schema.name)),
-                    ("nspowner", number(OWNER)),
-                ]);
-            }
-        }
+        "pg_namespace" => schemas(&catalog, &mut table),
         "pg_type" => types(&catalog, &mut table),
         "pg_range" => user_types::ranges(&catalog, &mut table),
         "pg_enum" => enum_labels(&catalog, &mut table),
@@ -162,6 +155,7 @@ pub(crate) fn rows(
         "pg_database" => database_rows(context, &mut table)?,
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
+        "quorate_changefeeds" => changefeeds::rows(context, &catalog, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "pg_am" => access_methods(&catalog, &mut table),
         "pg_proc" => {
@@ -190,6 +184,16 @@ pub(crate) fn rows(
     }
     access::complete(context, &catalog, &mut table)?;
     Ok(table.rows)
+}
+
+fn schemas(catalog: &Catalog, table: &mut Table) {
+    for schema in catalog.schemas.values() {
+        table.add(&[
+            ("oid", number(schema.oid)),
+            ("nspname", Datum::text(&schema.name)),
+            ("nspowner", number(OWNER)),
+        ]);
+    }
 }
 
 fn access_methods(catalog: &Catalog, table: &mut Table) {

@@ -86,6 +86,16 @@ impl Context {
         Ok(())
     }
 
+    /// For a session of the server itself, which needs no login and takes no settings.
+    pub(crate) fn open_own_database(&mut self, oid: u32) -> Result<()> {
+        let databases = Databases::load(self.transaction()?, Check::Never)?;
+        let found = databases.all().find(|(known, _)| *known == oid);
+        let dropped = || Error::new(state::INVALID_DATABASE, "the database was dropped");
+        found.ok_or_else(dropped)?.1.clone_into(&mut self.database);
+        Arc::make_mut(&mut self.known_catalog).database = oid;
+        self.reload_roles(true)
+    }
+
     /// Changes descriptors, and locks the tables that this concerns.
     pub(crate) fn change_catalog<T>(
         &mut self,
@@ -108,6 +118,7 @@ impl Context {
             Ok(result)
         })?;
         crate::ddl::access::settle(self, &before, &mut after)?;
+        crate::ddl::check_changefeeds(&before, &after)?;
         self.refuse_tables_in_use(&before, &after)?;
         crate::ddl::lock_changed(self, &before, &after)?;
         let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));

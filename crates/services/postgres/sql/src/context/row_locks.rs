@@ -21,6 +21,15 @@ impl Context {
         self.lock_row(key, strength.into(), waits)
     }
 
+    /// Keeps away those who lock a row exclusively. At READ COMMITTED the statement begins anew if
+    /// the row has changed; otherwise the caller's checks at commit decide.
+    pub(crate) fn share_row(&mut self, key: &Bytes) -> Result<()> {
+        match self.transaction.isolation {
+            Isolation::ReadCommitted => self.lock(key, Strength::Shared, true).map(drop),
+            _ => self.lock_here(key, Strength::Shared, true).map(drop),
+        }
+    }
+
     /// Locks all rows that a statement writes, unless there are very many.
     pub(crate) fn lock_all(&mut self, keys: &[Bytes], mode: LockMode) -> Result<()> {
         if self.transaction.held.len() + keys.len() > LOCKED_ROWS {

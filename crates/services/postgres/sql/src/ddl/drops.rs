@@ -9,6 +9,7 @@ use sqlparser::ast::{CascadeOption, ObjectName, ObjectType, Truncate, TruncateId
 use transactions::{Check, Direction};
 
 use super::inheritance::children;
+use super::objects::changefeeds;
 use super::{dependents, find_in, kind_name, rebuild, sequences, skipping};
 use crate::bind::{views_of, views_of_column};
 use crate::catalog::{
@@ -187,6 +188,8 @@ pub(super) fn drop_relations(
             (name, what.clone())
         };
         let mut dependents: Vec<_> = referring.iter().map(constraint).collect();
+        let feeds = relation.changefeeds.iter();
+        dependents.extend(feeds.map(|feed| (format!("changefeed {}", feed.name), what.clone())));
         let path = context.settings.search_path.clone();
         let users: Vec<Arc<Routine>> =
             catalog.routines_with_rows_of(relation.oid).map(|one| Arc::new(one.clone())).collect();
@@ -646,6 +649,11 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
     for table in &tables {
         fire_for_truncate(context, table, true)?;
     }
+    // The triggers may have changed the definitions.
+    let catalog = context.catalog()?;
+    let tables: Vec<_> =
+        tables.iter().filter_map(|one| catalog.relation(one.oid).cloned()).collect();
+    tables.iter().try_for_each(|table| changefeeds::before_truncate(context, table))?;
     remove_rows(context, &tables)?;
     // Writers come to the tables first, and so does the lock.
     if truncate.identity == Some(TruncateIdentityOption::Restart) {

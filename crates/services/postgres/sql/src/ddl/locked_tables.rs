@@ -161,13 +161,14 @@ fn referred(constraint: &Constraint) -> Option<u32> {
     }
 }
 
-/// Whether a table differs only in indexes, triggers and foreign keys, so that its rows can be
-/// locked and referred to meanwhile.
+/// Whether a table differs only in indexes, triggers, changefeeds and foreign keys, so that its
+/// rows can be locked and referred to meanwhile.
 fn has_same_rows(old: &Relation, new: &Relation) -> bool {
     let form = |table: &Relation| {
         let mut table = table.clone();
         (table.indexes, table.triggers, table.witness) = (Vec::new(), Vec::new(), None);
         (table.lacks_witnesses, table.disabled_references) = (false, Vec::new());
+        table.changefeeds.clear();
         table.constraints.retain(|constraint| referred(constraint).is_none());
         serde_json::to_vec(&table).ok()
     };

@@ -1,5 +1,6 @@
 //! Views, schemas, enum types, comments, and names of indexes.
 
+pub(super) mod changefeeds;
 pub(super) mod collated;
 pub(super) mod collations;
 

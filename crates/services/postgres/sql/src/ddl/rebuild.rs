@@ -17,6 +17,7 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 use transactions::{Check, Direction, Phase, RowSorter};
 
+use super::objects::changefeeds;
 use crate::catalog::{
     ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Index, Relation, Structure,
     storage_prefix,
@@ -110,8 +111,9 @@ pub(super) fn abandon(context: &mut Context, storage: u32) -> Result<()> {
     Ok(())
 }
 
-/// Has the rows of a table and its indexes deleted in time.
+/// Has the rows of a dropped table, its indexes and its changefeeds deleted in time.
 pub(super) fn abandon_all(context: &mut Context, table: &Relation) -> Result<()> {
+    table.changefeeds.iter().try_for_each(|feed| changefeeds::remove(context, feed))?;
     let indexes = table.stored_indexes().filter(|index| !index.primary).map(|index| index.storage);
     let mut storages = std::iter::once(table.storage).chain(table.witness).chain(indexes);
     storages.try_for_each(|storage| abandon(context, storage))
@@ -165,6 +167,7 @@ pub(super) fn finish(context: &mut Context, before: &Relation, work: &Work) -> R
 fn change_rows(context: &mut Context, before: &Relation, work: &Work) -> Result<()> {
     finish_witnesses(context, work)?;
     let Some(table) = context.catalog()?.relation(before.oid).cloned() else { return Ok(()) };
+    changefeeds::check_rewrite(before, &table, &work.values)?;
     let mut work = work.clone();
     for index in table.indexes.iter().filter(|one| one.structure == Some(Structure::Nothing)) {
         work.new_indexes.retain(|oid| *oid != index.oid);
@@ -258,7 +261,7 @@ pub(super) fn check_domains(context: &mut Context, table: &Relation) -> Result<(
     })
 }
 
-fn each_row(
+pub(super) fn each_row(
     context: &mut Context,
     table: &Relation,
     check: Check,
@@ -296,6 +299,9 @@ fn new_row(
     }
     if work.validate || work.rewrite {
         row = writer.completed(row, context).map_err(|fail| explained(fail, table))?;
+    }
+    if work.rewrite {
+        changefeeds::check_generated(table, &old, &row)?;
     }
     Ok(row)
 }

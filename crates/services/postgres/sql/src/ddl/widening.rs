@@ -76,7 +76,7 @@ pub(super) fn is_wider(from: DataType, to: DataType) -> bool {
 }
 
 /// Whether a new value is the column itself, or its cast to wider types.
-fn is_column(value: &Expr, column: usize) -> bool {
+pub(super) fn is_column(value: &Expr, column: usize) -> bool {
     match value {
         Expr::Cast { value, from, to, .. } => is_wider(*from, *to) && is_column(value, column),
         value => *value == Expr::Column(column),

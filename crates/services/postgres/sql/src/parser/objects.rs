@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::changefeeds::ChangefeedStatement;
 use super::collations::{CollationStatement, collated_type};
 use super::indexes::{self, IndexChange};
 use super::utility::{SequenceChange, Utility, parse_sequence_change, take_words};
@@ -17,6 +18,7 @@ type Parsing<T> = Result<T, ParserError>;
 #[derive(Debug)]
 pub(crate) enum ObjectChange {
     CreateMaterialized { create: Box<CreateView>, with_data: bool },
+    Changefeed(ChangefeedStatement),
     Collation(CollationStatement),
     CreateDomain(Box<NewDomain>),
     AlterDomain { name: ObjectName, change: Box<DomainChange> },

@@ -13,11 +13,14 @@ use super::objects::{self, ObjectChange};
 use super::reindex::{self, Reindex};
 use super::routine::{self, Program};
 use super::shards::{self, MoveRows};
-use super::{collations, leftovers};
+use super::{changefeeds, collations, leftovers};
+use crate::changefeeds::CopyStep;
 
 #[derive(Debug)]
 pub(crate) enum Utility {
     Copy(Copy),
+    /// The server's own request. No text stands for it.
+    CopyChangefeed(CopyStep),
     /// VACUUM and others that keep PostgreSQL's files in order: accepted without effect.
     Maintenance {
         tag: &'static str,
@@ -213,6 +216,9 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
             return parser.expected("DEFERRED or IMMEDIATE", parser.peek_token());
         }
         return Ok(Some(Utility::SetConstraints { names, deferred }));
+    }
+    if let Some(statement) = changefeeds::parse(parser)? {
+        return Ok(Some(statement));
     }
     if let Some(statement) = access::parse(parser)? {
         return Ok(Some(statement));

@@ -28,7 +28,7 @@ use crate::plan::{OutputColumn, Plan};
 use crate::plpgsql::cursors::OpenCursor;
 use crate::prepared::{Prepared, check_columns};
 use crate::settings::without_effect;
-use crate::{bind, copy, ddl, explain};
+use crate::{bind, changefeeds, copy, ddl, explain};
 
 impl Session {
     /// Runs a statement up to its first row, or to its end.
@@ -99,6 +99,9 @@ impl Session {
     fn execute_utility(&mut self, utility: &Utility) -> Result<Running> {
         match utility {
             Utility::Copy(copy) => copy::start(&mut self.context, copy),
+            Utility::CopyChangefeed(step) => {
+                changefeeds::run_step(&mut self.context, step).map(|()| Running::Empty)
+            }
             Utility::Fetch { cursor, motion, moves } => self.fetch(cursor, *motion, *moves),
             Utility::Database(change) if change.needs_own_transaction() => {
                 if self.block.as_ref().is_some_and(|block| block.explicit) {

@@ -96,6 +96,7 @@ impl Session {
 
     fn end_commit(&mut self) -> Result<End> {
         self.committing = false;
+        self.context.feeds.on_outcome(matches!(self.outcome, Some(Outcome::Conflict)));
         match self.outcome.take().unwrap_or(Outcome::Unknown) {
             Outcome::Committed(_) => {
                 self.context.keep_catalog();

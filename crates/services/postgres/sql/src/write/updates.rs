@@ -10,6 +10,7 @@ use transactions::Phase;
 
 use super::{Queue, Queued, TableWriter};
 use crate::catalog::TriggerEvent;
+use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
 use crate::plan::RowCheck;
@@ -262,7 +263,18 @@ impl TableWriter {
             context.transaction()?.delete(change.key.clone());
             self.remove_witness(&change.key, context)?;
         }
+        if self.changes_record_key(change, context)? {
+            capture::record(context, &self.table, &change.key, RowChange::Delete(&change.old))?;
+        }
         self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)
+    }
+
+    /// Whether changefeeds see a deletion and a new row. All deletions come first, or a tombstone
+    /// would erase the row that has taken over its key.
+    fn changes_record_key(&self, change: &Change, context: &Context) -> Result<bool> {
+        let Change { old, new, .. } = change;
+        Ok(!self.table.changefeeds.is_empty()
+            && (self.moves(old, new) || capture::has_other_key(context, &self.table, old, new)?))
     }
 
     /// Writes a changed row whose old entries are gone.
@@ -276,6 +288,11 @@ impl TableWriter {
         self.write_changed_entries(&key, change, context)?;
         let kept = (key == change.key).then_some(&change.old[..]);
         self.queue_key_checks(&key, &change.new, kept, context)?;
+        let captured = match self.changes_record_key(change, context)? {
+            true => RowChange::Create(&change.new),
+            false => RowChange::Update { old: &change.old, new: &change.new },
+        };
+        capture::record(context, &self.table, &key, captured)?;
         context.put_row(key, &change.new)?;
         context.tally.of(self.table.oid).updated += 1;
         self.queue_references(&change.new, Some(&change.old), context)?;

@@ -1,5 +1,7 @@
 //! What transactions do outside the tables: only once they commit.
 
+mod changefeeds;
+
 use crate::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 

@@ -295,6 +295,14 @@ impl Outside for OneTopic {
         if name == "orders" { Ok(7) } else { Err(Error::new(state::UNDEFINED_OBJECT, message)) }
     }
 
+    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+        if name == "orders" {
+            Err(Error::new(state::DUPLICATE_OBJECT, "it exists"))
+        } else {
+            Ok(())
+        }
+    }
+
     fn check_put(&self, _: &Bytes, _: &Bytes) -> Result<(), Error> {
         Ok(())
     }
@@ -434,6 +442,29 @@ impl MemoryHost {
             is_piece && versions.last().is_some_and(|(_, value)| value.is_some())
         };
         store.rows.iter().filter(is_there).count()
+    }
+
+    pub(crate) fn pending_copies(&self) -> Vec<outbox::PendingCopy> {
+        let Span { start, end } = Span::prefix(&8_u32.to_be_bytes());
+        let store = self.locks.store.lock().unwrap();
+        let values = store.rows.range(start..end).filter_map(|(_, all)| all.last()?.1.clone());
+        values.map(|value| outbox::PendingCopy::decode(value).unwrap()).collect()
+    }
+
+    /// Key and value of all records of changefeeds, in the order of their commits.
+    pub(crate) fn feed_records(&self) -> Vec<(String, Option<String>)> {
+        let Span { start, end } = Span::prefix(&2_u32.to_be_bytes());
+        let mut rows: Vec<_> = {
+            let store = self.locks.store.lock().unwrap();
+            store.rows.range(start..end).map(|(_, versions)| versions[0].clone()).collect()
+        };
+        rows.sort_by_key(|(committed, _)| *committed);
+        let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
+        let record = |(_, row): (_, Option<Bytes>)| match outbox::Effect::decode(row.unwrap()) {
+            Ok(outbox::Effect::Send { key, value, .. }) => (text(key.unwrap()), value.map(text)),
+            other => panic!("{other:?}"),
+        };
+        rows.into_iter().map(record).collect()
     }
 
     pub(crate) fn connect(&mut self) -> Client {

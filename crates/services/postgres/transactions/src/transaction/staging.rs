@@ -17,7 +17,7 @@ use crate::spill::SpillError;
 use crate::{Bulk, KeyStream, SortedKeys};
 
 /// The outbox's effects and the notifications. A transaction can have any number of them.
-pub const OUTBOX_STORAGES: [u32; 4] = [6, 7, 11, 14];
+pub const OUTBOX_STORAGES: [u32; 5] = [2, 6, 7, 11, 14];
 
 struct BulkKeys {
     writes: Frozen,

@@ -19,7 +19,7 @@ use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::parser::access::AccessChange;
 use crate::parser::routine::{Commented, Program};
-use crate::parser::{CollationStatement, ObjectChange, Reindexed, Utility};
+use crate::parser::{ChangefeedStatement, CollationStatement, ObjectChange, Reindexed, Utility};
 
 /// What a name is looked up as.
 #[derive(Clone, Copy)]
@@ -90,6 +90,7 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
     let (lookup, name) = match utility {
         // These change nothing, or make their own checks.
         Utility::Copy(_)
+        | Utility::CopyChangefeed(_)
         | Utility::Maintenance { .. }
         | Utility::Ignored { .. }
         | Utility::Fetch { .. }
@@ -127,7 +128,11 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
             | Program::AlterComposite { name: table, .. } => (Lookup::Relation, table),
         },
         Utility::Object(change) => match change {
+            ObjectChange::Changefeed(ChangefeedStatement::Create(new)) => {
+                (Lookup::Relation, &new.table)
+            }
             ObjectChange::CreateMaterialized { .. }
+            | ObjectChange::Changefeed(_)
             | ObjectChange::CreateDomain(_)
             | ObjectChange::Collation(_) => {
                 return Ok(());

@@ -1,0 +1,155 @@
+//! Envelope: a change as Debezium's JSON without schemas.
+//!
+//! Invariant: a value's form depends on no setting of the session, so each `before` equals the
+//! `after` of the record before it.
+
+use std::fmt::Write;
+
+use outbox::limits::FEED_RECORD_BYTES;
+use sql_types::error::{Error, state};
+use sql_types::value::data_type::{DataType, is_integer, oid};
+use sql_types::value::datum::Datum;
+use sql_types::value::json::write_string;
+use sql_types::value::text_form::{Forms, Style, to_text};
+use sql_types::work::bytes_of;
+
+use super::{Changefeed, key_columns};
+use crate::catalog::Relation;
+use crate::context::Context;
+
+/// Of key and value. The batch around them takes the rest.
+const RECORD_BYTES: usize = FEED_RECORD_BYTES - 1024;
+
+/// What has happened to a row.
+#[derive(Clone, Copy)]
+pub(crate) enum RowChange<'a> {
+    /// The initial snapshot has found it.
+    Read(&'a [Datum]),
+    Create(&'a [Datum]),
+    Update {
+        old: &'a [Datum],
+        new: &'a [Datum],
+    },
+    Delete(&'a [Datum]),
+}
+
+/// The primary key, as an object.
+pub(super) fn key(context: &Context, table: &Relation, row: &[Datum]) -> Result<String, Error> {
+    let mut out = String::new();
+    write_row(context, table, key_columns(table), row, &mut out)?;
+    Ok(out)
+}
+
+/// Key and value. Fails with 54000 if they are too large.
+pub(super) fn record(
+    context: &Context,
+    table: &Relation,
+    feed: &Changefeed,
+    change: RowChange<'_>,
+) -> Result<(String, String), Error> {
+    let (operation, row, before, after) = match change {
+        RowChange::Read(row) => ('r', row, None, Some(row)),
+        RowChange::Create(row) => ('c', row, None, Some(row)),
+        RowChange::Update { old, new } => ('u', new, Some(old), Some(new)),
+        RowChange::Delete(row) => ('d', row, Some(row), None),
+    };
+    let (key, mut out) = (key(context, table, row)?, String::with_capacity(256));
+    for (field, row) in [("{\"before\":", before), (",\"after\":", after)] {
+        out.push_str(field);
+        match row {
+            Some(row) => write_row(context, table, feed.sent_columns(table), row, &mut out)?,
+            None => out.push_str("null"),
+        }
+    }
+    out.push_str(",\"source\":{\"connector\":\"quorate\"");
+    let schema = context.known_catalog.schema_name(table.schema);
+    for (field, name) in [("db", &*context.database), ("schema", schema), ("table", &table.name)] {
+        let _ = write!(out, ",\"{field}\":");
+        write_string(name, &mut out);
+    }
+    let (is_snapshot, time) = (operation == 'r', context.unix_millis());
+    let _ = write!(out, ",\"snapshot\":\"{is_snapshot}\",\"ts_ms\":{time}}}");
+    let _ = write!(out, ",\"op\":\"{operation}\",\"ts_ms\":{time}}}");
+    if key.len() + out.len() > RECORD_BYTES { Err(too_large(table)) } else { Ok((key, out)) }
+}
+
+fn too_large(table: &Relation) -> Error {
+    let (name, most) = (&table.name, FEED_RECORD_BYTES >> 20);
+    let message = format!("a changefeed's record of table \"{name}\" would exceed {most} MiB");
+    Error::new(state::PROGRAM_LIMIT, message)
+        .detail("The record of an update has the old row and the new one.")
+        .hint("A changefeed with a list of columns can leave out the large ones.")
+}
+
+fn write_row(
+    context: &Context,
+    table: &Relation,
+    columns: impl Iterator<Item = usize>,
+    row: &[Datum],
+    out: &mut String,
+) -> Result<(), Error> {
+    let style = Style::default();
+    let forms = Forms { style: &style, roles: None, search_path: &[], ..context.forms() };
+    out.push('{');
+    for (number, position) in columns.enumerate() {
+        if out.len() + bytes_of(&row[position..=position]) / 8 > RECORD_BYTES {
+            return Err(too_large(table));
+        }
+        out.push_str(if number > 0 { "," } else { "" });
+        write_string(&table.columns[position].name, out);
+        out.push(':');
+        write_value(&row[position], table.columns[position].data_type, &forms, out);
+    }
+    out.push('}');
+    Ok(())
+}
+
+fn write_value(value: &Datum, kind: DataType, forms: &Forms<'_>, out: &mut String) {
+    match (value, kind.oid) {
+        (Datum::Null, _) => out.push_str("null"),
+        (Datum::Bool(value), _) => out.push_str(if *value { "true" } else { "false" }),
+        (Datum::Int(value), _) if is_integer(kind.oid) || kind.oid == oid::OID => {
+            let _ = write!(out, "{value}");
+        }
+        (Datum::Float(number), _) if number.is_finite() => {
+            out.push_str(&to_text(value, kind, forms));
+        }
+        (Datum::Text(text), oid::TEXT | oid::VARCHAR) => write_string(text, out),
+        (Datum::Bytes(bytes), oid::BYTEA) => {
+            write_string(&data_encoding::BASE64.encode(bytes), out);
+        }
+        (Datum::Array(array), _) => {
+            let element = DataType { oid: array.element, ..kind };
+            write_array(&array.values, &array.dimensions, element, forms, out);
+        }
+        (_, oid::TIMESTAMP | oid::TIMESTAMPTZ) => {
+            write_string(&iso_8601(to_text(value, kind, forms)), out);
+        }
+        _ => write_string(&to_text(value, kind, forms), out),
+    }
+}
+
+fn write_array(
+    values: &[Datum],
+    dimensions: &[(i32, i32)],
+    element: DataType,
+    forms: &Forms<'_>,
+    out: &mut String,
+) {
+    let inner = dimensions.get(1..).unwrap_or_default();
+    let each: usize = inner.iter().map(|(length, _)| length.unsigned_abs() as usize).product();
+    out.push('[');
+    for (number, part) in values.chunks(each.max(1)).enumerate() {
+        out.push_str(if number > 0 { "," } else { "" });
+        match inner {
+            [] => write_value(&part[0], element, forms, out),
+            _ => write_array(part, inner, element, forms, out),
+        }
+    }
+    out.push(']');
+}
+
+/// Of a timestamp in UTC. One before the year 1 keeps its text.
+fn iso_8601(text: String) -> String {
+    if text.ends_with("BC") { text } else { text.replacen(' ', "T", 1).replace("+00", "Z") }
+}

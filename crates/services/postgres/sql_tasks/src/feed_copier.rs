@@ -1,0 +1,189 @@
+//! Feed Copier: sends the initial snapshot of each new changefeed, at the first group's leader.
+//!
+//! Each step is one transaction in a session of its own, and all progress lies in rows. So a new
+//! leader goes on where the last one stopped, and two copiers at once only conflict. Not here: what
+//! a step does (`sql::changefeeds`).
+
+use crate::client::{Client, Right, Turn};
+use crate::limits::{
+    BLOCKED_COPY_PAUSE, COPY_LOCK_TIMEOUT, COPY_POLL, COPY_WAITING_RECORDS, FAILED_COPY_PAUSE,
+    FULL_LANE_PAUSE,
+};
+use crate::runner::{Answered, SessionRunner};
+use crate::shared_locks::SharedLocks;
+use clocks::Monotonic;
+use sql::{
+    CopyStep, Error, Interrupter, Login, Request, Session, SharedCatalogs, Step, TransactionStatus,
+    state,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use table_tasks::{NoTopic, PendingCopy, Tables, create_feed_topic, feed_relay};
+use tasks::{Pending, SharedHost};
+
+/// Whether the topic of this name may grow.
+pub type BudgetCheck = Box<dyn Fn(&str) -> Result<(), Error> + Send + Sync>;
+
+/// What the sessions of a member share.
+pub struct FeedCopier {
+    pub host: SharedHost,
+    pub tables: Arc<Tables>,
+    pub locks: Arc<SharedLocks>,
+    pub catalogs: Arc<SharedCatalogs>,
+    pub check_budget: BudgetCheck,
+}
+
+impl FeedCopier {
+    /// All that a member does for changefeeds. The tasks work until they are dropped.
+    #[must_use]
+    pub fn into_tasks(self) -> [Pending<()>; 2] {
+        [feed_relay(&self.host, &self.tables), Box::pin(self.run())]
+    }
+
+    async fn run(self) {
+        // By feed: when its next step is due, if that is not at once.
+        let mut postponed: BTreeMap<u32, Monotonic> = BTreeMap::new();
+        let mut last_feed = 0;
+        loop {
+            // A node whose engine fails stops by itself.
+            let work = self.tables.copy_work(&*self.host).unwrap_or_default();
+            let now = self.host.now();
+            postponed.retain(|_, due| *due > now);
+            let due = work.copies.iter().filter(|copy| !postponed.contains_key(&copy.feed));
+            let in_turn = due.min_by_key(|copy| (copy.feed <= last_feed, copy.feed));
+            match in_turn {
+                None => self.host.pause(COPY_POLL).await,
+                Some(_) if work.waiting_records >= COPY_WAITING_RECORDS => {
+                    self.host.pause(FULL_LANE_PAUSE).await;
+                }
+                Some(copy) => {
+                    last_feed = copy.feed;
+                    if let Some(pause) = self.advance(copy).await {
+                        postponed.insert(copy.feed, self.host.now().after(pause));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Runs one step. Returns how long the copy is to pause.
+    async fn advance(&self, copy: &PendingCopy) -> Option<Duration> {
+        let topic = match copy.is_started {
+            true => (self.check_budget)(&copy.topic)
+                .map_err(|full| NoTopic::Refused(full.message.clone())),
+            false => create_feed_topic(&*self.host, copy).await,
+        };
+        let topic_problem = match topic {
+            Ok(()) => None,
+            Err(NoTopic::Refused(why)) => Some(why),
+            Err(NoTopic::Unanswered) => return Some(FAILED_COPY_PAUSE),
+        };
+        let lacks_topic = topic_problem.is_some();
+        let step = CopyStep { feed: copy.feed, topic_problem };
+        if let Err(error) = self.run_step(copy.database, step).await {
+            tracing::debug!(topic = copy.topic, "a changefeed's copy goes on later: {error}");
+            return Some(FAILED_COPY_PAUSE);
+        }
+        if lacks_topic {
+            return Some(FAILED_COPY_PAUSE);
+        }
+        let work = self.tables.copy_work(&*self.host).unwrap_or_default();
+        let blocked = work.copies.iter().find(|one| one.feed == copy.feed)?;
+        (blocked.is_started && !blocked.problem.is_empty()).then(|| {
+            tracing::warn!(topic = copy.topic, "a changefeed is blocked: see quorate_changefeeds");
+            BLOCKED_COPY_PAUSE
+        })
+    }
+
+    async fn run_step(&self, database: u32, step: CopyStep) -> Result<(), Error> {
+        let (host, number) = (Arc::clone(&self.host), self.host.random() as u64);
+        let (tables, locks) = (Arc::clone(&self.tables), Arc::clone(&self.locks));
+        let mut runner = SessionRunner::new(Arc::clone(&host), tables, locks, number);
+        let login = Login {
+            user: "postgres".to_owned(),
+            database: "postgres".to_owned(),
+            process_id: 0,
+            session: number,
+            random_key: host.random().to_be_bytes(),
+        };
+        let settings = [("lock_timeout".to_owned(), COPY_LOCK_TIMEOUT.as_millis().to_string())];
+        let mut session = Box::new(Session::new(&login, &settings, runner.session_locks())?);
+        session.set_catalogs(Arc::clone(&self.catalogs));
+        let mut client = NoClient(Arc::clone(&host));
+        for request in [Request::OpenDatabase { oid: database }, Request::CopyChangefeed(step)] {
+            let now = host.wall_ms().saturating_mul(1_000);
+            let Answered { session: after, result } =
+                runner.answer(&mut client, session, request, now).await?;
+            session = after;
+            runner.get_ready(session.transaction_status()).await;
+            result.map_err(|error| *error)?;
+        }
+        Ok(())
+    }
+}
+
+/// Stands for the client of a session that has none. It has all rights, and takes no answer.
+struct NoClient(SharedHost);
+
+fn take_turn(session: &mut Session, now: i64) -> Turn {
+    loop {
+        match session.next(now) {
+            Step::Need(need) => return Turn::Need(need),
+            Step::Done => return Turn::Done,
+            Step::Failed(error) => return Turn::Failed(error),
+            _ => {}
+        }
+    }
+}
+
+impl Client for NoClient {
+    type Ended = Error;
+
+    async fn begin_answer(&mut self, _: TransactionStatus) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
+        take_turn(session, now)
+    }
+
+    async fn take_turn_apart(
+        &mut self,
+        mut session: Box<Session>,
+        _: Option<Monotonic>,
+        now: i64,
+    ) -> Result<(Box<Session>, Option<Turn>), Error> {
+        let worked = self.0.read(move |_| {
+            session.begin_turn(None);
+            let turn = take_turn(&mut session, now);
+            session.end_turn();
+            (session, Some(turn))
+        });
+        worked.await.ok_or_else(|| Error::new(state::ADMIN_SHUTDOWN, "the node stops"))
+    }
+
+    fn hash_answer(&mut self, _: Option<&Error>) -> u64 {
+        0
+    }
+
+    fn discard_answer(&mut self) {}
+
+    async fn send_answer(&mut self, _: Option<Monotonic>) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn receive_copy(&mut self, _: &mut Session, _: Option<Monotonic>) -> Result<(), Error> {
+        unreachable!("no step runs COPY")
+    }
+
+    fn check_right(&self, _: Right) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn interrupted(&mut self, _: &Interrupter) {
+        std::future::pending().await
+    }
+
+    fn show_waiting(&self, _: bool) {}
+}
