@@ -20,6 +20,7 @@
 //! | A fenced lock loses no update | [`fencing`] | online |
 //! | What is counted is counted once | [`tally`] | online |
 //! | Partitions of topics lose, double and reorder nothing; transactions count whole | [`record_log`] | online and final logs |
+//! | A changefeed has each change of a row once, in order | [`change_chain`] | final logs |
 //! | Counters count, transfers keep the sum | [`balance`] | online |
 //! | Transactions take effect one after the other, in the order of time | [`serializability`] | final histories |
 //! | Replicas end equal, with every acknowledged update | [`convergence`] | final histories |
@@ -37,6 +38,7 @@ pub mod agreement;
 pub mod balance;
 pub mod campaign_delay;
 pub mod causality;
+pub mod change_chain;
 pub mod convergence;
 mod dependency_cycle;
 pub mod durability;

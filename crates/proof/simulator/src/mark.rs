@@ -133,6 +133,10 @@ marks! {
     SqlConstraintViolated,
     /// A process stood still during a migration, for longer than its locks last.
     MigrationStalled,
+    /// `create changefeed` was acknowledged.
+    ChangefeedCreated,
+    /// The topic of a changefeed was replayed, and equalled its table.
+    ChangefeedReplayed,
     /// Records that transactions on tables have sent were found in their topic.
     EffectSent,
     /// Committed: effects wait for a partition that does not answer, and others go on.

@@ -13,7 +13,7 @@ mod members;
 pub(crate) mod redis;
 pub(crate) mod roster;
 mod slots;
-mod sql;
+pub(crate) mod sql;
 mod tables;
 mod tallies;
 mod topics;

@@ -34,6 +34,7 @@ macro_rules! caught {
 
 const AGREE: &str = "members agree";
 const LINEARIZABLE: &str = "operations are linearizable";
+const CHAIN: &str = "a changefeed has each change once, in order";
 const LEASES: &str = "leases live as long as promised";
 const KEPT: &str = "what is acknowledged survives a crash";
 const ONCE: &str = "a numbered request takes effect once";

@@ -13,7 +13,7 @@ use crate::faults::mutant_worlds::{coups, shape_for};
 use crate::faults::slot_worlds;
 use crate::feature::Feature;
 use crate::swarm::Swarm;
-use crate::workloads::{backups, redis};
+use crate::workloads::{backups, redis, sql};
 use determinism::{Chance, MILLISECOND, SECOND};
 use mutants::Bug;
 
@@ -134,8 +134,7 @@ impl Mutant {
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
-            Mutant::Core(Bug::MigrationUnchecked) => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
-            Mutant::Core(Bug::RowLocksNotHandedOver) => &[Feature::SQL],
+            Mutant::Core(bug) if !sql::features_of(bug).is_empty() => sql::features_of(bug),
             Mutant::Core(bug) => available_worlds::features(bug),
             _ => &[],
         }

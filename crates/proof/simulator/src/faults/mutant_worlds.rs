@@ -242,6 +242,15 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.nodes = 3;
             swarm.disk.mean_latency = 5 * MILLISECOND;
         }
+        Bug::FeedMarkUnchecked
+        | Bug::FeedCopyUnchecked
+        | Bug::UncopiedRowsSend
+        | Bug::FeedMarkCommitsApart => {
+            // A copy takes many steps, which meet many writers.
+            swarm.thresholds.insert(Threshold::IndexedRows, 2);
+            swarm.faults.clear();
+            swarm.nodes = 3;
+        }
         Bug::MigrationUnchecked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();

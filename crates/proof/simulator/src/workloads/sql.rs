@@ -6,6 +6,8 @@
 mod audits;
 mod closing;
 mod connection;
+mod feed_judge;
+mod feeds;
 mod handover;
 mod ledger;
 mod migrations;
@@ -20,6 +22,7 @@ use crate::feature::Feature;
 use crate::workloads::Workload;
 use crate::workloads::roster::Roster;
 use ledger::SharedLedger;
+use mutants::Bug;
 use sql_client::{Role, SqlClient};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,28 +37,40 @@ impl Feature {
     pub const STALLED_MIGRATIONS: Feature = Feature::new(51, "StalledMigrations", 30);
     /// A second client migrates the same tables.
     pub const RIVAL_MIGRATIONS: Feature = Feature::new(52, "RivalMigrations", 60);
+    /// Changefeeds are created for a table that is being written.
+    pub const CHANGEFEEDS: Feature = Feature::new(53, "Changefeeds", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 5] = [
+const ROLES: [(Feature, Role, usize); 7] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::RIVAL_MIGRATIONS, Role::Migrator, 1),
     (Feature::SQL, Role::Auditor, 1),
     (Feature::SQL_SHARDS, Role::Mover, 1),
+    (Feature::CHANGEFEEDS, Role::FeedWriter, 3),
+    (Feature::CHANGEFEEDS, Role::FeedManager, 1),
 ];
 
 pub(super) struct Sql;
 
 impl Workload for Sql {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::SQL, Feature::SQL_SHARDS, Feature::STALLED_MIGRATIONS, Feature::RIVAL_MIGRATIONS]
+        &[
+            Feature::SQL,
+            Feature::SQL_SHARDS,
+            Feature::STALLED_MIGRATIONS,
+            Feature::RIVAL_MIGRATIONS,
+            Feature::CHANGEFEEDS,
+        ]
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
-        runs(features).then(|| rows::kind_with(RETENTION)).into_iter().collect()
+        let rows = runs(features).then(|| rows::kind_with(RETENTION));
+        let lacks_topics = has_feeds(features) && !features.contains(&Feature::TOPICS);
+        rows.into_iter().chain(lacks_topics.then(topics::kind)).collect()
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
@@ -92,6 +107,23 @@ impl Workload for Sql {
     }
 }
 
+/// The features with which a bug of SQL shows; none for other bugs.
+pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
+    match bug {
+        Bug::MigrationUnchecked => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
+        Bug::RowLocksNotHandedOver => &[Feature::SQL],
+        Bug::FeedMarkUnchecked
+        | Bug::FeedCopyUnchecked
+        | Bug::UncopiedRowsSend
+        | Bug::FeedMarkCommitsApart => &[Feature::SQL, Feature::CHANGEFEEDS],
+        _ => &[],
+    }
+}
+
 fn runs(features: &BTreeSet<Feature>) -> bool {
     features.contains(&Feature::SQL) && !features.contains(&Feature::TABLES)
+}
+
+fn has_feeds(features: &BTreeSet<Feature>) -> bool {
+    runs(features) && features.contains(&Feature::CHANGEFEEDS)
 }

@@ -1,5 +1,6 @@
 //! The closing: once all faults have ended, each kind of migration must end, while a writer works
 //! at every member. Then the locks of a table are handed over, and every member is audited.
+//! Changefeeds are judged meanwhile.
 
 use super::connection::Member;
 use super::handover::Handover;
@@ -34,7 +35,7 @@ struct Closing {
 struct Progress {
     /// The next one is the last.
     migrations: Vec<Migration>,
-    /// Members that were not audited yet.
+    /// Members that were not audited yet, and one for changefeeds that were not judged.
     audits: usize,
     /// Of a migration or an audit.
     last_failure: String,
@@ -95,6 +96,11 @@ fn begin(world: &mut World) {
     let slot = world.rng.pick(&slots);
     let migrator = visitor(world, slot, 1);
     world.begin_background(slot, Box::pin(closing.clone().migrate(migrator)));
+    if super::has_feeds(&world.swarm.features) {
+        closing.progress().audits += 1;
+        let judge = visitor(world, slot, 2);
+        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeFeeds)));
+    }
     *world.workloads.of() = Some(closing);
 }
 
@@ -135,7 +141,11 @@ impl Closing {
         if self.handover.has_begun() {
             drop(visitor.run(Work::Contend(self.handover.clone())).await);
         }
-        while let Err(why) = visitor.run(Work::Audit).await {
+        self.audit(visitor, Work::Audit).await;
+    }
+
+    async fn audit(self, mut visitor: Visitor, work: Work) {
+        while let Err(why) = visitor.run(work.clone()).await {
             self.progress().last_failure = why;
             rest(&mut visitor).await;
         }

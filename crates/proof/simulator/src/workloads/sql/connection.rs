@@ -1,7 +1,8 @@
 //! Connections: SQL sessions at a simulated member. They take the place of PostgreSQL's protocol:
 //! a query goes in as text, and its rows come out as text.
 
-use super::RETENTION;
+use super::feeds::FreeTopics;
+use super::{RETENTION, has_feeds};
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
@@ -11,7 +12,9 @@ use sql::{
     Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, Step,
     TransactionStatus, state,
 };
-use sql_tasks::{Answered, Client, Right, SessionList, SessionRunner, SharedLocks, Turn};
+use sql_tasks::{
+    Answered, Client, FeedCopier, Right, SessionList, SessionRunner, SharedLocks, Turn,
+};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -69,7 +72,7 @@ struct Output {
 /// Begins what a member does for sessions, its own and those of others.
 pub(super) fn begin_member(world: &mut World, slot: Slot) {
     let spread = world.swarm.features.contains(&Feature::SQL_SHARDS).then_some(SPREAD);
-    let id = world.nodes[slot].id;
+    let (id, has_feeds) = (world.nodes[slot].id, has_feeds(&world.swarm.features));
     let process = world.process(slot);
     let tables = match process.tasks.chance(IN_PARTS) {
         true => Tables::with_parts_of(PART_BYTES),
@@ -83,9 +86,19 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
     let called = Arc::clone(&tables);
     process.tasks.answer_calls(id, move |host, content| called.on_call(host, content));
     let host = process.tasks.host();
-    let tasks = table_tasks::leader_tasks(&host, &tables, sql::families, spread);
+    let mut tasks = table_tasks::leader_tasks(&host, &tables, sql::families, spread);
     let member =
         Member { host, tables, locks, sessions, catalogs: Arc::default(), idle: Mutex::default() };
+    if has_feeds {
+        let copier = FeedCopier {
+            host: Arc::clone(&member.host),
+            tables: Arc::clone(&member.tables),
+            locks: Arc::clone(&member.locks),
+            catalogs: Arc::clone(&member.catalogs),
+            check_budget: Box::new(|_| Ok(())),
+        };
+        tasks.extend(copier.into_tasks());
+    }
     *process.workloads.of::<Option<Arc<Member>>>() = Some(Arc::new(member));
     for task in tasks {
         world.begin_background(slot, task);
@@ -130,6 +143,7 @@ impl Member {
             random_key: u128::from(number).to_be_bytes(),
         };
         let mut session = Box::new(Session::new(&login, &[], runner.session_locks())?);
+        session.set_outside(Arc::new(FreeTopics));
         session.set_catalogs(Arc::clone(&self.catalogs));
         lock(&self.sessions.0).push((number, session.interrupter()));
         let mut output = Output { host: Arc::clone(&host), answer: Answer::default() };

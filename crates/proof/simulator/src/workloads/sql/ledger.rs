@@ -3,6 +3,7 @@
 //! Invariant: a row is `Unknown` before the statement is sent that can commit a change of its fate.
 //! Clients note that from within their tasks, which can end at any wait.
 
+use super::feeds::FeedLedger;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use sql::{Error, SqlState, state};
@@ -31,6 +32,7 @@ pub(super) struct Ledger {
     pub(super) last_id: u64,
     /// A client has seen the tables.
     pub(super) has_tables: bool,
+    pub(super) feeds: FeedLedger,
     marks: Marks,
     violation: Option<Violation>,
 }

@@ -2,6 +2,8 @@
 
 use super::audits::audit;
 use super::connection::{Connection, Member};
+use super::feed_judge::judge_feeds;
+use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
@@ -39,6 +41,8 @@ pub(super) enum Role {
     Migrator,
     Auditor,
     Mover,
+    FeedWriter,
+    FeedManager,
 }
 
 /// One transaction.
@@ -49,6 +53,9 @@ pub(super) enum Work {
     Migrate(Migration),
     Audit,
     Move,
+    WriteItems,
+    ManageFeeds { may_move: bool },
+    JudgeFeeds,
 }
 
 /// A client within its member.
@@ -84,6 +91,8 @@ impl Client for SqlClient {
             Role::Migrator => Work::Migrate(self.rng.pick(&Migration::ALL)),
             Role::Auditor => Work::Audit,
             Role::Mover => Work::Move,
+            Role::FeedWriter => Work::WriteItems,
+            Role::FeedManager => Work::ManageFeeds { may_move: false },
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -95,6 +104,8 @@ impl Client for SqlClient {
 
     fn pause(&mut self, _: Instant) -> u64 {
         self.rng.exponential(match self.role {
+            Role::FeedWriter => 60 * MILLISECOND,
+            Role::FeedManager => 900 * MILLISECOND,
             Role::Writer => 150 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::Migrator | Role::Mover => 1_500 * MILLISECOND,
@@ -108,7 +119,10 @@ impl Call for SqlCall {
     }
 
     fn begin(self: Box<Self>, world: &mut World, sent: &Sent) {
-        let SqlCall { work, mut rng } = *self;
+        let SqlCall { mut work, mut rng } = *self;
+        if let Work::ManageFeeds { may_move } = &mut work {
+            *may_move = world.swarm.features.contains(&Feature::SQL_SHARDS);
+        }
         let ledger = world.judges.of::<SharedLedger>().clone();
         // A stall before the first rows would only delay the writers.
         let has_rows = !ledger.lock().free.is_empty();
@@ -158,12 +172,18 @@ impl Visitor {
     async fn work(&mut self, connection: &mut Connection, work: Work) -> Result<(), Stop> {
         let Visitor { ledger, rng, .. } = self;
         create_tables(connection, ledger).await?;
+        if matches!(work, Work::WriteItems | Work::ManageFeeds { .. } | Work::JudgeFeeds) {
+            create_items(connection, ledger).await?;
+        }
         match work {
             Work::Write => write(connection, ledger, rng).await,
             Work::Contend(handover) => handover.write(connection, ledger, rng).await,
             Work::Migrate(migration) => migration.run(connection, ledger, rng).await,
             Work::Audit => audit(connection, ledger).await,
             Work::Move => move_rows(connection, ledger, rng).await,
+            Work::WriteItems => write_items(connection, ledger, rng).await,
+            Work::ManageFeeds { may_move } => manage_feeds(connection, ledger, rng, may_move).await,
+            Work::JudgeFeeds => judge_feeds(connection, ledger).await,
         }
     }
 

@@ -1,0 +1,114 @@
+//! Judges changefeeds once their writers have ended: replays each topic, and compares it with the
+//! table. The topic of a dropped feed only has to be a whole chain.
+
+use super::connection::Connection;
+use super::feeds::ROW;
+use super::ledger::{SharedLedger, Stop};
+use crate::cluster::witness::Violation;
+use crate::mark::Mark;
+use checkers::change_chain::{self, Change, ChangeChain};
+use clocks::GroupId;
+use determinism::MILLISECOND;
+use serde_json::Value;
+use sql::{Error, state};
+use std::collections::BTreeMap;
+use store::StoreFailure;
+use tasks::Host;
+use topics::{BatchContents, BatchHeader};
+
+const CHAIN: &str = "a changefeed has each change once, in order";
+
+/// Records may be under way, so a topic that lags behind is read so often …
+const LOOKS: usize = 60;
+/// … with so many nanoseconds in between.
+const PAUSE: u64 = 500 * MILLISECOND;
+
+pub(super) async fn judge_feeds(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+) -> Result<(), Stop> {
+    let mut lag = String::new();
+    for _ in 0..LOOKS {
+        match compare(connection, ledger).await? {
+            None => return Ok(()),
+            Some(found) => lag = found,
+        }
+        connection.pause(PAUSE).await;
+    }
+    Err(Violation { invariant: CHAIN, detail: lag }.into())
+}
+
+/// Returns what a topic lacks so far.
+async fn compare(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+) -> Result<Option<String>, Stop> {
+    let pair = |row: Vec<String>| (row[0].clone(), row[1].clone());
+    let feeds = connection.query("select name, state from quorate_changefeeds").await?.rows;
+    let feeds: BTreeMap<_, _> = feeds.into_iter().map(pair).collect();
+    let table = connection.query(&format!("select id, {ROW} from items")).await?.rows;
+    let table: BTreeMap<_, _> = table.into_iter().map(pair).collect();
+    let last_feed = ledger.lock().feeds.last_feed;
+    for name in (1..=last_feed).map(|number| format!("feed_{number}")) {
+        let mut chain = ChangeChain::default();
+        for change in changes(&*connection.host, name.clone()).await? {
+            let broken = |why| Violation { invariant: CHAIN, detail: format!("{name}: {why}") };
+            chain.apply(change).map_err(broken)?;
+        }
+        let Some(state) = feeds.get(&name) else { continue };
+        if state != "live" {
+            return Ok(Some(format!("{name} is {state}")));
+        }
+        if let Err(lag) = chain.check_table(&table).and(check_written(&chain, ledger, &name)) {
+            return Ok(Some(format!("{name}: {lag}")));
+        }
+        ledger.reach(Mark::ChangefeedReplayed);
+    }
+    Ok(None)
+}
+
+fn check_written(
+    chain: &ChangeChain,
+    ledger: &SharedLedger,
+    name: &str,
+) -> Result<(), change_chain::Violation> {
+    let feeds = &ledger.lock().feeds;
+    let Some(since) = feeds.live_since.get(name) else { return Ok(()) };
+    let mut rows = feeds.written.range(since + 1..).flat_map(|(_, rows)| rows);
+    rows.try_for_each(|row| chain.check_sent(row))
+}
+
+/// The records of a topic, partition by partition. One that does not exist has none.
+async fn changes(host: &dyn Host, name: String) -> Result<Vec<Change>, Error> {
+    let unread = |why: String| Error::new(state::IO_ERROR, why);
+    host.barrier(GroupId::CONSISTENT_CORE).await.map_err(|why| unread(why.to_string()))?;
+    let topic = host.cluster().and_then(|core| core.topic_named(&name));
+    let topic = topic.map_err(|why| unread(why.to_string()))?;
+    let mut changes = Vec::new();
+    for place in topic.into_iter().flat_map(|topic| topic.partitions) {
+        host.barrier(place.group).await.map_err(|why| unread(why.to_string()))?;
+        let read = host.read(move |engine| -> Result<_, StoreFailure> {
+            topics::Reader::open(engine, place.group)?.fetch(place.id, 0, u64::MAX, usize::MAX)
+        });
+        let read = read.await.ok_or_else(|| unread("the member stops".to_owned()))?;
+        for batch in read.map_err(|why| unread(why.to_string()))?.batches {
+            let header = BatchHeader::read(&batch).expect("the partition has checked it");
+            let contents = BatchContents::of(&batch, header).expect("the relay has made it");
+            changes.extend(contents.records().filter_map(|one| Some(change(one.key?, one.value?))));
+        }
+    }
+    Ok(changes)
+}
+
+fn change(key: &[u8], value: &[u8]) -> Change {
+    let [key, value] =
+        [key, value].map(|text| serde_json::from_slice::<Value>(text).expect("records are JSON"));
+    let row = |row: &Value| {
+        Some(format!("{} {} {}", row["id"], row["version"], row["filler"].as_str()?.len()))
+    };
+    Change {
+        key: key["id"].to_string(),
+        before: row(&value["before"]),
+        after: row(&value["after"]),
+    }
+}
