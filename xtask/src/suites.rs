@@ -152,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 38] = [
+pub(crate) const DEEP: [(&str, Suite); 40] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -162,6 +162,7 @@ pub(crate) const DEEP: [(&str, Suite); 38] = [
     ("kubernetes", Suite::deep(deep::KUBERNETES)),
     ("postgres", Suite::deep(deep::POSTGRES)),
     ("plans", Suite::deep(deep::PLANS)),
+    ("sql-seeds", Suite::deep(deep::SQL_SEEDS)),
     ("moves", Suite::deep(deep::MOVES)),
     ("applications", Suite::deep(deep::APPLICATIONS)),
     ("one-address", Suite::deep(client_suites::one_address::DEEP)),
@@ -177,6 +178,7 @@ pub(crate) const DEEP: [(&str, Suite); 38] = [
     ("healing", Suite::deep(deep::HEALING)),
     ("archive", Suite::deep(client_suites::archive::DEEP)),
     ("import", Suite::deep(client_suites::import::DEEP)),
+    ("changefeeds", Suite::deep(client_suites::changefeeds::DEEP)),
     ("upgrade", Suite::deep(client_suites::upgrade::DEEP)),
     ("lab", Suite::deep(lab_steps::DEEP)),
     ("console", Suite::deep(client_suites::console::DEEP)),

@@ -5,6 +5,7 @@
 //! check: `ok <name>` or `FAIL <name>: <why>`. With `--etcd-binary`, it runs against etcd.
 
 pub(super) mod archive;
+pub(super) mod changefeeds;
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;

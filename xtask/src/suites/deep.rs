@@ -37,6 +37,9 @@ pub(super) const SLOT_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_
 /// Simulated clusters with files.
 pub(super) const FILE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::files)];
 
+/// Simulated clusters with SQL sessions and changefeeds.
+pub(super) const SQL_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::sql)];
+
 /// Simulated clusters with shared documents.
 pub(super) const DOCUMENT_SEEDS: &[Step] =
     &[("build", build), ("seeds", simulation_steps::documents)];

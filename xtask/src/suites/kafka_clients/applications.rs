@@ -3,14 +3,15 @@
 //! Each counts what arrived, while a node is killed: everything has to be there exactly once. The
 //! programs are in `xtask/clients/kafka/applications`, with a list of packages for each class path.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use super::remove;
 use crate::suites::Context;
 use crate::suites::client_cluster::ClientCluster;
 use crate::suites::client_suites::{bounded, python_program, told};
-use crate::suites::shell::{ensure_installed, output};
+use crate::suites::java_programs::class_path_of;
+use crate::suites::shell::ensure_installed;
 use crate::suites::tally::Tally;
 
 /// Flink looks into classes of the Java library.
@@ -77,21 +78,9 @@ fn java(class_path: &str) -> Command {
 
 /// Fetches the packages of a list, and compiles programs with them.
 fn class_path(context: &Context, list: &str, programs: &[&str]) -> Result<String, String> {
-    ensure_installed("javac", "default-jdk-headless")?;
-    ensure_installed("mvn", "maven")?;
     let sources = context.root.join("xtask/clients/kafka/applications");
-    let directory = context.target.join("ci").join(format!("kafka-{list}-java"));
-    let (packages, classes) = (directory.join("packages"), directory.join("classes"));
-    let mut copy = Command::new("mvn");
-    copy.args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"]);
-    copy.arg(sources.join(format!("{list}.xml")));
-    output(copy.arg(format!("-DoutputDirectory={}", packages.display())))?;
-    let packages = format!("{}/*", packages.display());
-    if !programs.is_empty() {
-        let programs = programs.iter().chain(&["Nodes.java"]).map(|program| sources.join(program));
-        let mut compile = Command::new("javac");
-        compile.args(["-cp", &packages, "-d"]).arg(&classes);
-        output(compile.args(programs.collect::<Vec<PathBuf>>()))?;
-    }
-    Ok(format!("{}:{packages}", classes.display()))
+    let shared = (!programs.is_empty()).then_some(&"Nodes.java");
+    let programs: Vec<_> = programs.iter().chain(shared).map(|name| sources.join(name)).collect();
+    let project = sources.join(format!("{list}.xml"));
+    class_path_of(context, &format!("kafka-{list}"), &project, &programs)
 }
