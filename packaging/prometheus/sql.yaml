@@ -61,6 +61,7 @@ groups:
           runbook: docs/operate/troubleshooting.md
 
       # Until an upgrade to feature level 6 is finalized, such messages are lost. The node's log has the reasons.
+      # The target `feeds` means that the topic of a changefeed was deleted.
       - alert: QuorateEffectsDropped
         expr: sum by (instance, target) (increase(quorate_effects_failed_total{outcome="dropped"}[1h])) > 0
         labels:
