@@ -15,8 +15,8 @@ use transactions::Transaction;
 use super::Context;
 use crate::outcome::Result;
 
-/// Offsets count from 1.
-const OFFSETS: u64 = u16::MAX as u64;
+/// Offsets count from 1. DuckDB reads them with a sign.
+const OFFSETS: u64 = i16::MAX as u64;
 
 /// Memory that an id takes besides its key, about.
 const ENTRY_BYTES: usize = 80;
