@@ -246,15 +246,18 @@ async def coroutines_use_a_pool():
             equal(await cursor.fetchone(), (1,))
 
 
-def writers_of_one_row_at_two_nodes_lose_nothing():
+def writers_of_one_row_at_two_nodes_wait_for_each_other():
     with connect(0) as one, connect(1, autocommit=True) as other:
         one.execute("create table met (id int primary key, n int)")
         one.execute("insert into met values (1, 0)")
         one.commit()
         one.execute("update met set n = n + 1 where id = 1")
-        # The lock of the first is unknown at this node, so it commits first.
-        other.execute("update met set n = n + 10 where id = 1")
+        second = threading.Thread(target=other.execute, args=["update met set n = n + 10 where id = 1"])
+        second.start()
+        second.join(1)
+        assert second.is_alive(), "the second writer does not wait"
         one.commit()
+        second.join()
         equal(other.execute("select n from met").fetchone(), (11,))
 
 
@@ -366,7 +369,7 @@ def listeners_at_two_nodes_hear_the_same():
 
 
 AT_TWO_NODES = [
-    writers_of_one_row_at_two_nodes_lose_nothing,
+    writers_of_one_row_at_two_nodes_wait_for_each_other,
     a_lock_for_update_guards_other_rows_at_two_nodes,
     a_queue_of_all_nodes_hands_out_each_job_once,
     listeners_at_two_nodes_hear_the_same,
