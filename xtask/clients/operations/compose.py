@@ -30,7 +30,7 @@ FILE = ROOT / "deploy/compose/compose.yaml"
 SERVICES = yaml.safe_load(FILE.read_text())["services"]
 VARIABLES = {"$job": "quorate", "$instance": ".*", "$__rate_interval": "1m"}
 # These members have no TLS.
-EMPTY_PANELS = ["Certificates last"]
+EMPTY_PANELS = ["Certificate expiry"]
 
 
 def container(name: str, address: str) -> Container:
