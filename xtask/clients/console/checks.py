@@ -105,7 +105,7 @@ class Checks:
         tab.until(leads, "its lead")
         first.get_by_role("button", name="Show").click()
         plan = tab.page.locator("section.card", has_text="of a recent call")
-        tab.until(lambda: re.search(r"Result.*at n3", plan.inner_text(), re.DOTALL), "its plan")
+        tab.until(lambda: re.search(r"Seq Scan on stock.*at n3", plan.inner_text(), re.DOTALL), "its plan")
         equal(tab.violations(self.axe), [])
         tab.close()
 
