@@ -38,7 +38,11 @@ pub(super) const SLOT_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_
 pub(super) const FILE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::files)];
 
 /// Simulated clusters with SQL sessions and changefeeds.
-pub(super) const SQL_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::sql)];
+pub(super) const SQL_SEEDS: &[Step] = &[
+    ("build", build),
+    ("slow-relay", simulation_steps::slow_relay),
+    ("seeds", simulation_steps::sql),
+];
 
 /// Simulated clusters with shared documents.
 pub(super) const DOCUMENT_SEEDS: &[Step] =

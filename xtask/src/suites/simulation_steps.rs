@@ -93,6 +93,13 @@ pub(super) fn restored_quorum(context: &Context, tally: &mut Tally) {
     tally.check("a restored cluster counts all founders in a quorum", || run_to_end(&mut run));
 }
 
+/// In this seed, a slow relay is still filling a topic when the judge of changefeeds begins.
+pub(super) fn slow_relay(context: &Context, tally: &mut Tally) {
+    let mut run = Command::new(context.binary());
+    run.args(["sim", "--nodes", "3", "--seed", "249", "--features", "Sql,Changefeeds"]);
+    tally.check("a changefeed is awaited while its records arrive", || run_to_end(&mut run));
+}
+
 /// So many seeds with each list of features.
 fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     let Some(mut base) = base_seed(context, tally) else { return };

@@ -18,49 +18,55 @@ use topics::{BatchContents, BatchHeader};
 
 const CHAIN: &str = "a changefeed has each change once, in order";
 
-/// Records may be under way, so a topic that lags behind is read so often …
+/// Records may be under way, so a topic that lags is read until so many looks find no new one …
 const LOOKS: usize = 60;
-/// … with so many nanoseconds in between.
+/// … with so many nanoseconds in between. The closing's deadline bounds the whole wait.
 const PAUSE: u64 = 500 * MILLISECOND;
+
+/// What a topic lacks so far.
+struct Lag {
+    detail: String,
+    /// In all topics up to this one.
+    records: usize,
+}
 
 pub(super) async fn judge_feeds(
     connection: &mut Connection,
     ledger: &SharedLedger,
 ) -> Result<(), Stop> {
-    let mut lag = String::new();
-    for _ in 0..LOOKS {
-        match compare(connection, ledger).await? {
-            None => return Ok(()),
-            Some(found) => lag = found,
+    let (mut records, mut idle_looks) = (0, 0);
+    while let Some(lag) = compare(connection, ledger).await? {
+        idle_looks = if lag.records > records { 0 } else { idle_looks + 1 };
+        records = lag.records;
+        if idle_looks == LOOKS {
+            return Err(Violation { invariant: CHAIN, detail: lag.detail }.into());
         }
         connection.pause(PAUSE).await;
     }
-    Err(Violation { invariant: CHAIN, detail: lag }.into())
+    Ok(())
 }
 
-/// Returns what a topic lacks so far.
-async fn compare(
-    connection: &mut Connection,
-    ledger: &SharedLedger,
-) -> Result<Option<String>, Stop> {
+async fn compare(connection: &mut Connection, ledger: &SharedLedger) -> Result<Option<Lag>, Stop> {
     let pair = |row: Vec<String>| (row[0].clone(), row[1].clone());
     let feeds = connection.query("select name, state from quorate_changefeeds").await?.rows;
     let feeds: BTreeMap<_, _> = feeds.into_iter().map(pair).collect();
     let table = connection.query(&format!("select id, {ROW} from items")).await?.rows;
     let table: BTreeMap<_, _> = table.into_iter().map(pair).collect();
     let last_feed = ledger.lock().feeds.last_feed;
+    let mut records = 0;
     for name in (1..=last_feed).map(|number| format!("feed_{number}")) {
         let mut chain = ChangeChain::default();
         for change in changes(&*connection.host, name.clone()).await? {
             let broken = |why| Violation { invariant: CHAIN, detail: format!("{name}: {why}") };
             chain.apply(change).map_err(broken)?;
+            records += 1;
         }
         let Some(state) = feeds.get(&name) else { continue };
         if state != "live" {
-            return Ok(Some(format!("{name} is {state}")));
+            return Ok(Some(Lag { detail: format!("{name} is {state}"), records }));
         }
         if let Err(lag) = chain.check_table(&table).and(check_written(&chain, ledger, &name)) {
-            return Ok(Some(format!("{name}: {lag}")));
+            return Ok(Some(Lag { detail: format!("{name}: {lag}"), records }));
         }
         ledger.reach(Mark::ChangefeedReplayed);
     }
