@@ -11,6 +11,7 @@ import time
 import boto3
 import botocore.config
 import botocore.exceptions
+import psycopg
 import redis
 from all_protocols import (
     DIRECTORY,
@@ -144,6 +145,26 @@ def replace(load, binary, nodes, how=signal.SIGTERM):
         go_on(load, f"after {node.name}")
 
 
+def new_features_wait_for_finalizing(node):
+    """The old release could not read what they store."""
+    lake, connection = s3(node), connect(node)
+    rules = {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["*"]}]}
+    uses = [
+        lambda: lake.put_bucket_cors(Bucket="lake", CORSConfiguration=rules),
+        lambda: lake.put_object(Bucket="lake", Key="new", ACL="public-read"),
+        lambda: lake.put_object(Bucket="lake", Key="new", Tagging="a=b"),
+        lambda: connection.execute("create changefeed feed for table sent"),
+    ]
+    with connection:
+        for number, use in enumerate(uses):
+            try:
+                use()
+            except (botocore.exceptions.ClientError, psycopg.Error) as error:
+                assert "feature level 6" in str(error), error
+            else:
+                raise AssertionError(f"use {number} is not rejected")
+
+
 def there_and_back(load):
     go_on(load, "at the start")
     replace(load, NEW, cluster.nodes[:2])
@@ -151,6 +172,7 @@ def there_and_back(load):
     assert "upgrade n3" in refusal or "older version" in refusal, refusal
     replace(load, NEW, cluster.nodes[2:])
     until(lambda: pending_upgrade()["can_finalize"], PATIENCE, "finalizing is not due")
+    new_features_wait_for_finalizing(cluster.nodes[0])
     before_backup.update(load.counts)
     cluster.run(*command("snapshot", "save", backup))
     # The old release also reads a log that was not closed in order.
