@@ -89,10 +89,12 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Unique values may be swapped under a deferrable constraint.
+    /// Unique values may be swapped under a deferrable constraint. No other session writes these
+    /// tables, so one snapshot serves all statements; a new one would cost each a read barrier.
     fn begin(&mut self) -> Result<()> {
         if !std::mem::replace(&mut self.is_in_transaction, true) {
-            self.new.execute("begin; set constraints all deferred")?;
+            let begin = "begin isolation level repeatable read; set constraints all deferred";
+            self.new.execute(begin)?;
         }
         Ok(())
     }
