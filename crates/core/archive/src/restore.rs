@@ -10,7 +10,6 @@ use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, WallTime};
 use cluster::Placements;
 use mutants::{Bug, planted};
-use replica::GROUP_VOTERS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -206,14 +205,16 @@ pub(crate) fn kind_of(kinds: &[Kind], code: u8) -> Result<Kind, Error> {
 }
 
 /// Spreads the founded groups of a cut over the members of a new cluster, each kind evenly. `kinds`
-/// has the kind of each. Empty if every member gets every group.
+/// has the kind of each. Empty if every member gets every group. A cluster with five replicas adds
+/// the last two once it runs.
 #[must_use]
 pub fn placements(kinds: &BTreeMap<GroupId, u8>, members: &BTreeSet<NodeId>) -> Placements {
-    if members.len() <= GROUP_VOTERS {
+    let voters = cluster::ReplicationFactor::Three.voters();
+    if members.len() <= voters {
         return Placements::new();
     }
     let mut groups: Vec<GroupId> = kinds.keys().copied().collect();
     groups.sort_by_key(|group| kinds[group]);
     let mut ring = members.iter().copied().cycle();
-    groups.into_iter().map(|group| (group, ring.by_ref().take(GROUP_VOTERS).collect())).collect()
+    groups.into_iter().map(|group| (group, ring.by_ref().take(voters).collect())).collect()
 }

@@ -8,6 +8,7 @@ use crate::member::{
 };
 use crate::member_table::{self, ListedMember, MembershipCommand, MembershipRefusal};
 use crate::partition_moves::{self, MoveCommand};
+use crate::replication_factor::{REPLICATION_LEVEL, ReplicationFactor};
 use crate::slot_map::{SLOT_COMMAND, SLOTS_LEVEL, SlotCommand};
 use crate::topic_table::{self, TopicCommand, TopicRefusal};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
@@ -40,6 +41,8 @@ pub enum Command {
         /// See [`FoundedGroup::placement`].
         placement: Vec<NodeId>,
     },
+    /// Placements follow it, one group at a time.
+    SetReplicationFactor(ReplicationFactor),
     /// Has a member lead no group, and vote in none that others can keep. Or lets it take its share
     /// again.
     DrainMember {
@@ -79,6 +82,7 @@ const PLACE_GROUP: u8 = 53;
 const DRAIN_MEMBER: u8 = 54;
 const DECLARE_DATABASE: u8 = 59;
 const SET_BUDGET: u8 = 61;
+const SET_REPLICATION_FACTOR: u8 = 62;
 
 impl Command {
     /// Reads a command.
@@ -101,6 +105,9 @@ impl Command {
             PLACE_GROUP => {
                 let id = GroupId(get_u32(input)?);
                 Command::PlaceGroup { id, placement: group_table::get_placement(input)? }
+            }
+            SET_REPLICATION_FACTOR => {
+                Command::SetReplicationFactor(ReplicationFactor::decode(&[get_u8(input)?])?)
             }
             DRAIN_MEMBER => {
                 let id = NodeId(get_u64(input)?);
@@ -159,6 +166,9 @@ impl Proposable for Command {
                 out.put_u32(id.0);
                 group_table::put_placement(out, placement);
             }
+            Command::SetReplicationFactor(factor) => {
+                out.put_slice(&[SET_REPLICATION_FACTOR, *factor as u8])
+            }
             Command::DrainMember { id, drains } => {
                 out.put_u8(DRAIN_MEMBER);
                 out.put_u64(id.0);
@@ -202,6 +212,7 @@ impl Proposable for Command {
                 Command::PlaceGroup { placement, .. } => 8 * placement.len(),
                 Command::RaiseFeatureLevel { .. }
                 | Command::FoundGroup { .. }
+                | Command::SetReplicationFactor(_)
                 | Command::DrainMember { .. }
                 | Command::DeclareDatabase { .. }
                 | Command::Moves(_) => 0,
@@ -220,6 +231,7 @@ impl Proposable for Command {
             | Command::Moves(_) => 3,
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
+            Command::SetReplicationFactor(_) => REPLICATION_LEVEL,
             Command::Slots(_) => SLOTS_LEVEL,
             Command::SetBudget { .. } => BUDGETS_LEVEL,
         };

@@ -9,7 +9,10 @@ use crate::member::{get_member, put_face_addresses, put_member};
 use crate::member_table::Table;
 use crate::refounding::NewBeginning;
 use crate::snapshot::RECORDS;
-use crate::{FaceAddress, Member, available_databases, budget_table, group_table, key_layout};
+use crate::{
+    FaceAddress, Member, available_databases, budget_table, group_table, key_layout,
+    replication_factor,
+};
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use std::sync::Arc;
@@ -91,6 +94,10 @@ impl Machine for ConsistentCore {
             }
             Command::PlaceGroup { id, placement } => {
                 Outcome::Groups(vec![group_table::place(batch, id, placement)?])
+            }
+            Command::SetReplicationFactor(factor) => {
+                replication_factor::set(batch, factor)?;
+                Outcome::Registered
             }
             Command::DrainMember { id, drains } => {
                 Table::at(batch)?.drain(id, drains)?;

@@ -30,6 +30,8 @@ pub(crate) const BUDGETS: u8 = 20;
 pub(crate) const META_TOPICS: u8 = b't';
 /// The single record of the map of slots.
 pub(crate) const META_SLOTS: u8 = b'r';
+/// The single record of the replication factor.
+pub(crate) const META_REPLICATION: u8 = b'v';
 /// The single record of the member table.
 pub(crate) const META_CLUSTER: u8 = b'c';
 

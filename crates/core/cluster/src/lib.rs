@@ -18,6 +18,7 @@ mod member_table;
 mod partition_moves;
 mod reader;
 mod refounding;
+mod replication_factor;
 mod slot_map;
 mod snapshot;
 mod topic_table;
@@ -32,6 +33,7 @@ pub use member_table::{ListedMember, MemberTable, MembershipCommand, MembershipR
 pub use partition_moves::{MoveCommand, PartitionMove};
 pub use reader::Reader;
 pub use refounding::{Placements, refound, refound_placed};
+pub use replication_factor::{REPLICATION_LEVEL, ReplicationFactor};
 pub use slot_map::{
     RANGES, RangeMove, RangePlace, RangeWork, SLOTS_KIND, SLOTS_LEVEL, Settled, SlotCommand,
     SlotMap,

@@ -22,6 +22,7 @@ use crate::member::{
     RACK, REGION, get_addresses, get_face_addresses, get_member, put_addresses, put_member,
     weigh_addresses,
 };
+use crate::replication_factor::{self, ReplicationFactor};
 use crate::{FaceAddress, Member, available_databases};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
@@ -88,7 +89,8 @@ pub enum MembershipRefusal {
     TooManyLearners = 6,
     /// The cluster has the most members allowed.
     TooManyMembers = 7,
-    /// After the change, the voters that have ever started would not be a majority.
+    /// After the change, the voters that have ever started would not be a majority. Or they are
+    /// fewer than the requested replication factor.
     NotEnoughStarted = 8,
     /// From the leader: the learner's log is too far behind in some group.
     LearnerNotReady = 9,
@@ -160,6 +162,7 @@ pub struct MemberTable {
     pub regions: BTreeMap<NodeId, String>,
     /// Whether an available database is declared. Its quorums restrict changes of members.
     pub has_available_databases: bool,
+    pub replication_factor: ReplicationFactor,
 }
 
 /// The record of the table in the engine, besides those of its members. It exists once the table
@@ -466,6 +469,7 @@ pub(crate) fn read_table(
         racks,
         regions,
         has_available_databases: !available_databases::read(snapshot, layout)?.is_empty(),
+        replication_factor: replication_factor::read(snapshot, layout)?,
     }))
 }
 

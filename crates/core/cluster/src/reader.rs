@@ -6,6 +6,7 @@ use crate::consistent_core::members;
 use crate::group_table::{self, GroupTable};
 use crate::member_table::{self, ListedMember, MemberTable};
 use crate::partition_moves::{self, PartitionMove};
+use crate::replication_factor::{self, ReplicationFactor};
 use crate::slot_map::{self, SlotMap};
 use crate::topic_table::{self, PartitionPlace, Topic};
 use crate::{FaceAddress, Member};
@@ -91,6 +92,14 @@ impl Reader {
     /// If the engine fails.
     pub fn member_table(&self) -> Result<Option<MemberTable>, StoreFailure> {
         member_table::read_table(self.view.snapshot(), self.view.layout())
+    }
+
+    /// How many members are to vote in each founded group.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn replication_factor(&self) -> Result<ReplicationFactor, StoreFailure> {
+        replication_factor::read(self.view.snapshot(), self.view.layout())
     }
 
     /// Whether `id` belongs to a removed member. Such ids are never used again.

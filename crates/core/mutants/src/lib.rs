@@ -76,6 +76,8 @@ pub enum Bug {
     NestedUncompared,
     /// A group gives up voters before those in their place have its log.
     VotesGivenUp,
+    /// A group that has a placement keeps it when the replication factor rises.
+    PlacementNotGrown,
     /// A new group begins with the founding members of the cluster, not with the current ones.
     FoundersVote,
     /// A partition forgets its producers at a restart.
@@ -319,7 +321,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 122] = [
+    pub const ALL: [Bug; 123] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -338,6 +340,7 @@ impl Bug {
         Bug::DamageUnmarked,
         Bug::NestedUncompared,
         Bug::VotesGivenUp,
+        Bug::PlacementNotGrown,
         Bug::FoundersVote,
         Bug::ProducersForgotten,
         Bug::SequenceUnchecked,

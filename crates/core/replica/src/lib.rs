@@ -49,7 +49,6 @@ pub use limits::{COMMAND_BYTES, ReplicaLimits};
 pub use log_machine::LogMachine;
 pub use log_replay::{LogContents, apply_whole_log, check_whole_log, discard_whole_log};
 pub use peer_message::PeerMessage;
-pub use placement::GROUP_VOTERS;
 pub use request::{
     Ask, FlowId, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request,
     RequestError, RequestId,

@@ -13,7 +13,7 @@
 //! Not here: deciding who is a member (`cluster`), the change of one group's membership
 //! (`consensus`), the log machine's part (`log_machine::membership`).
 
-use crate::placement::{GROUP_VOTERS, table_of};
+use crate::placement::table_of;
 use crate::{Reply, RequestId};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use cluster::{GroupTable, MemberTable, MembershipCommand};
@@ -280,7 +280,7 @@ pub(crate) fn adopts(table: &MemberTable, membership: &Membership) -> bool {
     let members: BTreeSet<NodeId> = table.voters.union(&table.learners).copied().collect();
     let staying: BTreeSet<NodeId> = membership.voters.difference(&table.voters).copied().collect();
     let lacking = table.voters.difference(&membership.voters).count()
-        + GROUP_VOTERS.saturating_sub(table.voters.len());
+        + table.replication_factor.voters().saturating_sub(table.voters.len());
     !membership.is_joint()
         && staying.is_disjoint(&table.removed)
         && staying.len() <= lacking
@@ -323,7 +323,7 @@ fn next_step(
     let votes = |id: &NodeId| membership.voters.contains(id) || caught_up(*id);
     let mut voters: BTreeSet<NodeId> =
         table.voters.iter().copied().filter(|id| votes(id)).collect();
-    let lacking = table.voters.len().max(GROUP_VOTERS) - voters.len();
+    let lacking = table.voters.len().max(table.replication_factor.voters()) - voters.len();
     if lacking > 0 && !planted(Bug::VotesGivenUp) {
         // Others go on voting until the new voters can, or until new ones are chosen in the place
         // of those that were removed. Those that keep up are the better ones.

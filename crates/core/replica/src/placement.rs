@@ -2,9 +2,9 @@
 //!
 //! Used by TiKV (its placement driver), CockroachDB (the allocator) and Kafka (replica assignment
 //! and preferred leaders). A cluster with many members commits no faster if all of them vote in
-//! every group, and has no more room if all of them keep every group. So each group is on three
-//! members, and the groups are spread. The others serve its clients, too (`copy_state`). The three
-//! are in different racks as far as the members have said where they are.
+//! every group, and has no more room if all of them keep every group. So each group is on three or
+//! five members, and the groups are spread. The others serve its clients, too (`copy_state`). Its
+//! voters are in different racks as far as the members have said where they are.
 //!
 //! Invariant: a placement changes only once its group has adopted the last one, so a group never
 //! loses more than the votes that one change moves.
@@ -14,10 +14,9 @@
 
 use clocks::{GroupId, NodeId};
 use cluster::{Duty, FoundedGroup, GroupTable, MemberTable};
+use mutants::{Bug, planted};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The number of members that vote in a founded group, if the cluster has as many.
-pub const GROUP_VOTERS: usize = 3;
 
 /// What the leader of the consistent core knows about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,8 +71,12 @@ pub(crate) fn next_placement(
     health: impl Fn(NodeId) -> Health,
     is_steady: impl Fn(GroupId) -> bool,
 ) -> Option<(GroupId, Vec<NodeId>)> {
-    let steady = || groups.values().filter(|group| is_steady(group.id));
-    if table.voters.len() <= GROUP_VOTERS {
+    let factor = table.replication_factor.voters();
+    let is_stuck = |group: &FoundedGroup| {
+        (1..factor).contains(&group.placement.len()) && planted(Bug::PlacementNotGrown)
+    };
+    let steady = || groups.values().filter(|group| is_steady(group.id) && !is_stuck(group));
+    if table.voters.len() <= factor {
         let placed = steady().find(|group| !group.placement.is_empty());
         return placed.map(|group| (group.id, Vec::new()));
     }
@@ -85,16 +88,22 @@ pub(crate) fn next_placement(
     let may_stay = |member: &&NodeId| health(**member) != Health::Lost;
     let staying: BTreeSet<NodeId> = voters().filter(may_stay).copied().collect();
     let is_complete = |group: &FoundedGroup| {
-        group.placement.len() == GROUP_VOTERS
+        group.placement.len() == factor
             && group.placement.iter().all(|member| staying.contains(member))
     };
     let incomplete = steady().filter(|group| !is_complete(group));
     let mut completed = incomplete.filter_map(|group| {
-        let kept = group.placement.iter().filter(|member| staying.contains(member));
-        let kept = kept.take(GROUP_VOTERS).copied().collect();
-        let placement = completed(group, kept, (groups, table), [&fit, &makeshift])?;
+        let kept = group.placement.iter().copied().filter(|member| staying.contains(member));
+        let mut kept: Vec<NodeId> = kept.collect();
+        let mut holders = BTreeSet::new();
+        if group.placement.len() > factor {
+            // The factor has fallen. The leader stays, and the best of the others that are up.
+            kept.retain(|member| fit.contains(member));
+            holders.extend(kept.split_off(kept.len().min(1)));
+        }
+        let placement = completed(group, kept, (groups, table), [&holders, &fit, &makeshift])?;
         let is_same = placement.iter().all(|member| group.placement.contains(member));
-        (!is_same || group.placement.len() < GROUP_VOTERS).then_some((group.id, placement))
+        (!is_same || group.placement.len() != factor).then_some((group.id, placement))
     });
     completed.next().or_else(|| {
         let movable = steady().filter(|group| is_complete(group) && group.duty != Duty::Idle);
@@ -105,13 +114,17 @@ pub(crate) fn next_placement(
     })
 }
 
-/// How many racks these members are in. Zero until all voters have said theirs: the first one to
-/// say it would be the only one in another rack, and get all groups.
-fn racks<'a>(table: &MemberTable, members: impl IntoIterator<Item = &'a NodeId>) -> usize {
+/// How many pairs of these members are in different racks. Counting racks would not do: five voters
+/// in three racks survive the loss of one as 2, 2 and 1, but not as 3, 1 and 1.
+///
+/// Zero until all voters have said their racks: the first one to say it would be the only one in
+/// another rack, and get all groups.
+fn rack_spread<'a>(table: &MemberTable, members: impl IntoIterator<Item = &'a NodeId>) -> usize {
     if !table.voters.iter().all(|voter| table.racks.contains_key(voter)) {
         return 0;
     }
-    members.into_iter().map(|member| table.racks.get(member)).collect::<BTreeSet<_>>().len()
+    let racks: Vec<_> = members.into_iter().map(|member| table.racks.get(member)).collect();
+    racks.iter().map(|rack| racks.iter().filter(|other| rack < *other).count()).sum()
 }
 
 /// The placement with another member in the place of one.
@@ -120,32 +133,31 @@ fn with(placement: &[NodeId], member: NodeId, other: NodeId) -> Vec<NodeId> {
     placement.iter().map(replace).collect()
 }
 
-/// Fills the free places of a group with the fit members that vote in the fewest groups, or else
-/// with members that should not vote but can. `None` if there are too few.
+/// Fills the free places of a group with the members that vote in the fewest groups. A set of
+/// candidates is used up before the next one. `None` if there are too few.
 fn completed(
     group: &FoundedGroup,
     mut placement: Vec<NodeId>,
     (groups, table): (&GroupTable, &MemberTable),
-    [fit, makeshift]: [&BTreeSet<NodeId>; 2],
+    candidates: [&BTreeSet<NodeId>; 3],
 ) -> Option<Vec<NodeId>> {
     let others =
         || groups.values().filter(|other| other.id != group.id && other.duty != Duty::Idle);
-    while placement.len() < GROUP_VOTERS {
+    while placement.len() < table.replication_factor.voters() {
         let load = |member: &NodeId| {
             let (mut of_kind, mut all) = (0, 0);
             for other in others().filter(|other| other.placement.contains(member)) {
                 all += 1;
                 of_kind += usize::from(other.kind == group.kind);
             }
-            let is_in_same_rack =
-                racks(table, placement.iter().chain([member])) == racks(table, &placement);
-            (is_in_same_rack, of_kind, all, *member)
+            let spread = rack_spread(table, placement.iter().chain([member]));
+            (Reverse(spread), of_kind, all, *member)
         };
         let free = |members: &BTreeSet<NodeId>| {
             let free = members.iter().filter(|member| !placement.contains(member)).copied();
             free.min_by_key(|member| load(member))
         };
-        placement.push(free(fit).or_else(|| free(makeshift))?);
+        placement.push(candidates.into_iter().find_map(free)?);
     }
     Some(placement)
 }
@@ -166,7 +178,7 @@ fn loads<'a>(
     loads
 }
 
-/// Moves one vote of a group to a member in a rack where the group is not yet.
+/// Moves one vote of a group to a member in a rack where the group has fewer.
 fn spread_over_racks(
     movable: &[&FoundedGroup],
     (groups, table): (&GroupTable, &MemberTable),
@@ -179,8 +191,8 @@ fn spread_over_racks(
             let others = fit.iter().filter(|other| !group.placement.contains(other));
             others.map(|other| (*other, with(&group.placement, *member, *other)))
         });
-        let better =
-            replaced.filter(|(_, next)| racks(table, next) > racks(table, &group.placement));
+        let better = replaced
+            .filter(|(_, next)| rack_spread(table, next) > rack_spread(table, &group.placement));
         let (_, next) = better.min_by_key(|(other, _)| votes[other])?;
         Some((group.id, next))
     })
@@ -204,8 +216,9 @@ fn levelled(
                     (votes[member] - votes[other], with(&group.placement, *member, *other))
                 })
             });
-            let allowed =
-                moves.filter(|(_, next)| racks(table, next) >= racks(table, &group.placement));
+            let allowed = moves.filter(|(_, next)| {
+                rack_spread(table, next) >= rack_spread(table, &group.placement)
+            });
             if let Some((_, next)) = allowed.max_by_key(|(difference, _)| *difference) {
                 return Some((group.id, next));
             }
@@ -265,6 +278,7 @@ fn led_along_a_chain(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cluster::ReplicationFactor;
     use proptest::prelude::*;
 
     fn table(voters: impl IntoIterator<Item = u64>) -> MemberTable {
@@ -292,7 +306,8 @@ mod tests {
             let drained = |member: &NodeId| table.drained.contains(member);
             let unfit = |member: &&NodeId| drained(member) || !up(**member);
             let gone = group.placement.iter().filter(|member| !placement.contains(member)).count();
-            let most = group.placement.iter().filter(unfit).count().max(1);
+            let surplus = group.placement.len().saturating_sub(placement.len());
+            let most = group.placement.iter().filter(unfit).count().max(surplus).max(1);
             assert!(placement.is_empty() || gone <= most, "no vote moves without need");
             group.placement = placement;
             assert!(changes < 1000, "it never ends");
@@ -332,7 +347,7 @@ mod tests {
         table.racks = (1..).map(NodeId).zip(racks).collect();
         settle(&table, &mut groups, |_| true);
         let in_racks = |table: &MemberTable, groups: &GroupTable| {
-            groups.values().map(|group| super::racks(table, &group.placement)).min()
+            groups.values().map(|group| rack_spread(table, &group.placement)).min()
         };
         assert_eq!(in_racks(&table, &groups), Some(3));
         let votes = |id| groups.values().filter(|group| group.placement.contains(&id)).count();
@@ -341,6 +356,28 @@ mod tests {
         assert_eq!(in_racks(&table, &groups), Some(2), "a rack was lost");
         settle(&table, &mut groups, |_| true);
         assert_eq!(in_racks(&table, &groups), Some(3));
+    }
+
+    #[test]
+    fn no_rack_has_three_of_five_voters() {
+        let (mut table, mut groups) = (table(1..=9), groups(&[4; 9]));
+        table.replication_factor = ReplicationFactor::Five;
+        settle(&table, &mut groups, |_| true);
+        table.racks = (1..).map(NodeId).zip("aaaaaabbc".chars().map(String::from)).collect();
+        settle(&table, &mut groups, |_| true);
+        for group in groups.values() {
+            assert_eq!(group.placement.iter().filter(|id| table.racks[id] == "a").count(), 2);
+        }
+    }
+
+    #[test]
+    fn a_lower_factor_keeps_the_leader_and_voters_that_are_up() {
+        let (table, mut groups) = (table(1..=7), groups(&[4]));
+        let five = [7, 3, 4, 5, 6].map(NodeId).into();
+        groups.get_mut(&GroupId(16)).expect("it exists").placement = five;
+        let health = |id: NodeId| if [3, 4].contains(&id.0) { Health::Unclear } else { Health::Up };
+        let (_, three) = next_placement(&table, &groups, health, |_| true).expect("it shrinks");
+        assert_eq!(three, [7, 5, 6].map(NodeId));
     }
 
     #[test]
@@ -435,6 +472,21 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn groups_follow_the_factor_and_stay_level(members in 5_u64..10, count in 1_usize..12) {
+            use ReplicationFactor::{Five, Three};
+            let (mut table, mut groups) = (table(1..=members), groups(&vec![4; count]));
+            for factor in [Three, Five, Three] {
+                table.replication_factor = factor;
+                settle(&table, &mut groups, |_| true);
+                for group in groups.values() {
+                    prop_assert_eq!(table_of(group, &table).voters.len(), factor.voters());
+                }
+                let [fewest, most] = spread(&groups, &table, 4, false);
+                prop_assert!(most <= fewest + 1);
+            }
+        }
+
         #[test]
         fn each_member_leads_one_share_as_the_cluster_grows_and_shrinks(
             sizes in proptest::collection::vec(4_u64..13, 1..5),

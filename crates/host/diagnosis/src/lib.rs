@@ -19,6 +19,7 @@ mod panics;
 mod report;
 mod restart;
 mod throttles;
+mod tolerance;
 mod upgrade;
 mod verdict;
 
@@ -31,6 +32,7 @@ pub use panics::{Panics, ParkedApplier, TaskPanics};
 pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
 pub use restart::{MayRestart, Restart};
 pub use throttles::{GroupThrottle, ServiceThrottle, SlowReplica};
+pub use tolerance::Tolerance;
 pub use upgrade::PendingUpgrade;
 pub use verdict::lost_majority;
 
@@ -45,6 +47,8 @@ pub struct Diagnosis {
     pub findings: Vec<Finding>,
     /// One for each member, in their order.
     pub restarts: Vec<Restart>,
+    /// `None` if a running member has not reported, or a group has no majority.
+    pub tolerance: Option<Tolerance>,
     /// Whether writes are possible and what to do, in one sentence.
     pub verdict: String,
     /// `None` unless an upgrade waits to be finalized.
@@ -67,9 +71,20 @@ impl Diagnosis {
         let groups = groups::of(members);
         let findings = findings::of(members, &groups);
         let restarts = members.iter().map(|member| restart::of(member, members, &groups)).collect();
+        let tolerance = tolerance::of(members, &groups);
         let verdict = verdict::of(members, &findings);
         let (upgrade, hold) = (upgrade::of(members), hold::of(members));
         let (throttles, archive) = (throttles::of(members), archive::of(members).cloned());
-        Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles, archive }
+        Diagnosis {
+            groups,
+            findings,
+            restarts,
+            tolerance,
+            verdict,
+            upgrade,
+            hold,
+            throttles,
+            archive,
+        }
     }
 }

@@ -12,6 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rack: Option<String>,
+    /// `None` from builds of feature level 5 and below.
+    pub replication_factor: Option<usize>,
     pub groups: Vec<GroupReport>,
     /// `None` if the cluster has no available database.
     pub available: Option<AvailableReport>,

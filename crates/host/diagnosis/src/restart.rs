@@ -108,6 +108,15 @@ fn objection(
     (!can_lead).then(|| format!("the other members of {} do not reach each other", group.title()))
 }
 
+/// The voters of a group that the reports prove to be caught up and free of damage.
+pub(crate) fn fit_voters<'a>(members: &'a [Member], group: &GroupState) -> Vec<&'a Member> {
+    let fit = |lag: &Lag| {
+        let member = with_id(members, &lag.id);
+        member.filter(|_| lag.voter && unfitness(lag, member, group, Trust::Reported).is_none())
+    };
+    group.members.iter().filter_map(fit).collect()
+}
+
 /// Why a voter cannot be relied on. `member` is `None` if the list of members lacks it.
 fn unfitness(
     lag: &Lag,

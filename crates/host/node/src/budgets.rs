@@ -221,6 +221,14 @@ impl NodeHandle {
         self.shared.budgets.ledger().used(name)
     }
 
+    /// The logical bytes of one replica of each group, from a new measurement.
+    pub async fn group_bytes(&self, timeout: Duration) -> BTreeMap<GroupId, u64> {
+        self.refresh_usage(timeout).await;
+        let ledger = self.shared.budgets.ledger();
+        let groups = ledger.services.iter().flat_map(|service| &service.groups);
+        groups.map(|(group, usage)| (*group, usage.bytes)).collect()
+    }
+
     /// Waits for a measurement that begins after the call, and until the log machine is told of it.
     pub(crate) async fn refresh_usage(&self, timeout: Duration) {
         let budgets = &self.shared.budgets;

@@ -22,6 +22,7 @@ mod limits;
 mod machine;
 mod membership;
 mod pages;
+mod replication;
 mod routes;
 mod shard_service;
 mod strict_reconfiguration;

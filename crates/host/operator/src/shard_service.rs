@@ -10,7 +10,8 @@ use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, MovePartitionRequest, MovePartitionResponse,
-    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse, ThawRequest, ThawResponse,
+    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse, SetReplicationFactorRequest,
+    SetReplicationFactorResponse, ThawRequest, ThawResponse,
 };
 use node::{FinalizeError, Finalized, NodeHandle};
 use replica::{GroupRevival, GroupStatus, RequestError};
@@ -42,9 +43,16 @@ impl Shards for ShardService {
         let status = self.handle.status(deadline.timeout).await;
         let status = status.map_err(|error| refusal::status(deadline.explain(error)))?;
         let core = self.handle.cluster();
-        let read =
-            core.and_then(|core| Ok((core.groups()?, core.member_table()?, addresses(&core)?)));
-        let (founded, table, addresses) = read.map_err(|failure| refusal::failed_read(&failure))?;
+        let read = core.and_then(|core| {
+            Ok((
+                core.groups()?,
+                core.member_table()?,
+                core.replication_factor()?,
+                addresses(&core)?,
+            ))
+        });
+        let (founded, table, factor, addresses) =
+            read.map_err(|failure| refusal::failed_read(&failure))?;
         let holds = |group| self.handle.contents_of(group, founded.get(&group));
         let groups = status.groups.iter().map(|group| described(group, holds(group.group)));
         let drained = table.map(|table| table.drained).unwrap_or_default();
@@ -52,7 +60,18 @@ impl Shards for ShardService {
             groups: groups.collect(),
             drained: drained.into_iter().map(|member| member.0).collect(),
             addresses,
+            replication_factor: factor as u32,
         }))
+    }
+
+    async fn set_replication_factor(
+        &self,
+        request: Request<SetReplicationFactorRequest>,
+    ) -> Result<Response<SetReplicationFactorResponse>, Status> {
+        let deadline = Deadline::of(request.metadata(), &self.handle);
+        let deadline = Admitted::of(&request).require_root_now(&self.handle, deadline).await?;
+        crate::replication::set_factor(&self.handle, request.get_ref().factor, deadline).await?;
+        Ok(Response::new(SetReplicationFactorResponse {}))
     }
 
     async fn drain(
@@ -248,5 +267,6 @@ fn described(group: &GroupStatus, holds: &str) -> ReplicationGroup {
         copies: ids(&group.membership.learners),
         last_term: group.last_term.0,
         last_entry: group.last_index,
+        is_changing: !group.membership_settled,
     }
 }

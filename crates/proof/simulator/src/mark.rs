@@ -169,6 +169,8 @@ marks! {
     CommittedPlacement,
     /// Committed: a member is drained, or not any more.
     CommittedDrain,
+    /// A request for another replication factor was committed.
+    CommittedFactor,
     /// The addresses of a member were committed.
     CommittedAddresses,
     /// A count was committed.

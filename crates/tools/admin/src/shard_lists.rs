@@ -14,6 +14,7 @@ use etcd_api::quorate::{
 use serde::Serialize;
 
 use crate::member_names::named;
+use crate::replication::{factor_of, founded_groups};
 use crate::topic_lists::{Names, plain, table};
 
 /// Time limit of one request.
@@ -21,8 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to hand over what it leads, and its votes.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(300);
-/// So many members vote in a group, if the cluster has as many.
-const VOTERS: usize = 3;
 
 /// Members with one log and one leader. Members are shown by name, or by id if they have none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -214,10 +213,9 @@ fn votes_left(described: &DescribeShardsResponse, member: u64) -> Option<usize> 
     // The first group has all members of the cluster.
     let all: BTreeSet<u64> = groups.first()?.voters.iter().copied().collect();
     let others = all.iter().filter(|id| !described.drained.contains(id)).count();
-    let founded = groups.iter().filter(|group| !["cluster", "keys"].contains(&&*group.holds));
-    let votes = founded.filter(|group| group.voters.contains(&member)).count();
+    let votes = founded_groups(described).filter(|group| group.voters.contains(&member)).count();
     let leads = groups.iter().any(|group| group.leader == member || group.leader == 0);
-    let is_done = !leads && (votes == 0 || others < VOTERS);
+    let is_done = !leads && (votes == 0 || others < factor_of(described));
     is_done.then_some(votes)
 }
 
@@ -280,6 +278,7 @@ mod tests {
         let all = [1, 2, 3, 4, 5];
         let state = |leader, voters: &[u64], drained: &[u64]| DescribeShardsResponse {
             addresses: Vec::new(),
+            replication_factor: 3,
             groups: vec![group(0, "cluster", 1, &all), group(16, "tables", leader, voters)],
             drained: drained.to_vec(),
         };

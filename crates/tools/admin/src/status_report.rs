@@ -315,6 +315,7 @@ impl StatusReport {
             groups: Vec<GroupState>,
             findings: Vec<Finding>,
             restarts: Vec<Restart>,
+            tolerance: Option<diagnosis::Tolerance>,
             upgrade: Option<PendingUpgrade>,
             #[serde(skip_serializing_if = "Option::is_none")]
             hold: Option<diagnosis::OldestHold>,
@@ -323,8 +324,17 @@ impl StatusReport {
             #[serde(skip_serializing_if = "Option::is_none")]
             archive: Option<diagnosis::ArchiveReport>,
         }
-        let Diagnosis { groups, findings, restarts, verdict, upgrade, hold, throttles, archive } =
-            self.diagnosis();
+        let Diagnosis {
+            groups,
+            findings,
+            restarts,
+            tolerance,
+            verdict,
+            upgrade,
+            hold,
+            throttles,
+            archive,
+        } = self.diagnosis();
         let (members, frozen) = (&self.members, self.is_frozen());
         let whole = Whole {
             frozen,
@@ -333,6 +343,7 @@ impl StatusReport {
             groups,
             findings,
             restarts,
+            tolerance,
             upgrade,
             hold,
             throttles,
@@ -371,6 +382,9 @@ impl fmt::Display for StatusReport {
             writeln!(f, "throttled: {throttle}")?;
         }
         status_diagnosis::restarts(f, &diagnosis.restarts)?;
+        if let Some(tolerance) = &diagnosis.tolerance {
+            writeln!(f, "{tolerance}")?;
+        }
         writeln!(f, "{}", diagnosis.verdict)
     }
 }

@@ -52,7 +52,7 @@ pub use member_options::{MemberOptions, MemberTask};
 pub use observation_options::ObservationOptions;
 pub use role_options::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 pub use server_options::{ServerOptions, ServerTask, StartDevOptions};
-pub use shard_options::{DrainOptions, ReviveOptions, ShardsOptions};
+pub use shard_options::{DrainOptions, ReplicasOptions, ReviveOptions, ShardsOptions};
 pub use slot_options::{SlotTask, SlotsOptions};
 pub use start_options::{JoinOptions, StartOptions};
 pub use status_options::StatusOptions;
@@ -152,6 +152,8 @@ pub enum Task {
     Server(ServerOptions),
     /// Show the Raft groups, with their leaders and replicas.
     Shards(ShardsOptions),
+    /// Show the replication factor of the cluster, or change it online.
+    Replicas(ReplicasOptions),
     /// Show which Raft group owns each Redis Cluster slot, or move slots.
     Slots(SlotsOptions),
     /// Move all leadership off a node, and all voting replicas that other nodes can take. Use it

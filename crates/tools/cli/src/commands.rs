@@ -21,6 +21,7 @@ mod key_history;
 mod keys;
 mod lab;
 mod member;
+mod replicas;
 mod restore;
 mod restore_progress;
 mod role;
@@ -154,6 +155,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Batch(options) => batch_jobs::batch(binary, *options),
         Task::Worker(options) => batch_jobs::worker(*options),
         Task::Shards(options) => shards::list(&options),
+        Task::Replicas(options) => replicas::run(&options),
         Task::Slots(options) => slots::run(&options),
         Task::Drain(options) => shards::drain(&options),
         Task::Revive(options) => shards::revive(&options),

@@ -4,7 +4,7 @@ use crate::support::Core;
 use clocks::{GroupId, NodeId};
 use cluster::{
     ClusterError, Command, FaceAddress, FoundedGroup, Member, MembershipCommand, MembershipRefusal,
-    Outcome, QuorumView,
+    Outcome, QuorumView, ReplicationFactor,
 };
 
 fn register(core: &mut Core, id: u64) {
@@ -97,6 +97,30 @@ fn voters_of_the_cluster_are_placed_and_drained_and_that_travels_with_the_state(
         let table = core.reader().member_table().expect("memory does not fail").expect("founded");
         assert_eq!(table.drained, [NodeId(5)].into());
         assert_eq!(core.reader().groups().expect("memory does not fail")[&id], placed[0]);
+    }
+}
+
+#[test]
+fn five_replicas_need_five_started_voters_and_outlast_a_removal() {
+    let mut core = renewed();
+    let five = Command::SetReplicationFactor(ReplicationFactor::Five);
+    for id in [6, 7] {
+        let peer_addresses = vec![format!("n{id}:1")];
+        change(
+            &mut core,
+            MembershipCommand::Add { id: NodeId(id), peer_addresses, learner: false },
+        );
+        let too_few = ClusterError::Membership(MembershipRefusal::NotEnoughStarted);
+        assert_eq!(core.enter(&five), Err(too_few));
+        assert_eq!(core.reader().replication_factor(), Ok(ReplicationFactor::Three));
+        register(&mut core, id);
+    }
+    assert_eq!(core.enter(&five), Ok(Outcome::Registered));
+    change(&mut core, MembershipCommand::Remove { id: NodeId(3) });
+    let mut follower = Core::new();
+    follower.install(&core);
+    for core in [&core, &follower, &core.restarted()] {
+        assert_eq!(core.reader().replication_factor(), Ok(ReplicationFactor::Five));
     }
 }
 

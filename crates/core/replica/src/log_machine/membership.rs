@@ -82,7 +82,11 @@ impl LogMachine {
             Ok(Command::RaiseFeatureLevel { .. }) if self.reconciler.table.is_some() => {
                 (None, true)
             }
-            Ok(Command::PlaceGroup { .. } | Command::DrainMember { .. }) => (None, false),
+            Ok(
+                Command::PlaceGroup { .. }
+                | Command::DrainMember { .. }
+                | Command::SetReplicationFactor(_),
+            ) => (None, false),
             _ => return Review::Propose(bytes),
         };
         let later = Review::Later { sequence: envelope.sequence };

@@ -2,4 +2,5 @@
 
 mod cluster;
 mod lags;
+mod tolerance;
 mod verdicts;

@@ -1,5 +1,5 @@
 //! Usage Calls: a node asks another for its last measurement of a group. For the consistent core,
-//! the response has the node's own rejections instead. The encoding is in
+//! the response has the node's own rejections and free space instead. The encoding is in
 //! docs/internals/formats.md.
 
 use crate::NodeHandle;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use store::codec::{get_flags, get_string, get_u32, get_u64, put_bytes, put_count};
-use store::{DecodeError, Usage};
+use store::{DecodeError, Shortage, Usage};
 use tasks::join::all;
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ impl NodeHandle {
         let group = GroupId(u32::from_be_bytes(content.try_into().ok()?));
         if group == GroupId::CONSISTENT_CORE {
             let rejected = self.shared.budgets.rejected().clone();
-            return Some(encode(&Usage { rejected, ..Usage::default() }));
+            return Some(encode(&Usage { bytes: self.own_room(), rejected, ..Usage::default() }));
         }
         let ledger = self.shared.budgets.ledger();
         let usage = ledger.services.iter().find_map(|service| service.groups.get(&group))?;
@@ -43,6 +43,18 @@ impl NodeHandle {
         let ask = |member| self.usage_at(member, GroupId::CONSISTENT_CORE);
         let calls: Vec<_> = self.other_member_ids().into_iter().map(ask).collect();
         all(calls).await.into_iter().flatten().map(|usage| usage.rejected).collect()
+    }
+
+    /// The bytes that a member can add before it rejects writes. `None` if it does not respond.
+    pub async fn room_at(&self, member: NodeId) -> Option<u64> {
+        if member == self.member_id() {
+            return Some(self.own_room());
+        }
+        Some(self.usage_at(member, GroupId::CONSISTENT_CORE).await?.bytes)
+    }
+
+    fn own_room(&self) -> u64 {
+        self.engine().room_before(Shortage::Streams)
     }
 
     async fn usage_at(&self, member: NodeId, group: GroupId) -> Option<Usage> {

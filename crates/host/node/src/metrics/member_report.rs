@@ -7,6 +7,7 @@
 use crate::NodeHandle;
 use crate::metrics::readiness::votes_everywhere;
 use clocks::{GroupId, NodeId};
+use cluster::{RACK, ReplicationFactor};
 use diagnosis::{
     FeatureLevels, GroupReport, GroupThrottle, Progress, Report, Shortage, SlowReplica,
 };
@@ -61,17 +62,43 @@ impl NodeHandle {
         }
     }
 
+    /// Asks the leader of every group to confirm its majority, also where this member has no copy.
+    ///
+    /// # Errors
+    /// The groups that did not confirm it, in words for operators.
+    pub async fn confirm_majorities(&self) -> Result<(), String> {
+        let status = self.status(CAUGHT_UP_WITHIN).await.map_err(|error| error.to_string())?;
+        let founded = self.cluster().and_then(|core| core.groups());
+        let founded = &founded.map_err(|failure| failure.to_string())?;
+        let groups: Vec<GroupId> = status.groups.iter().map(|group| group.group).collect();
+        let reads = groups.into_iter().map(|group| async move {
+            let read = self.read_barrier(group, CAUGHT_UP_WITHIN).await;
+            let service = self.service_of(group, founded.get(&group));
+            let is_silent = read.is_err_and(|error| error != RequestError::Behind);
+            is_silent.then(|| format!("{service} (group {})", group.0))
+        });
+        let silent: Vec<String> = all(reads).await.into_iter().flatten().collect();
+        if silent.is_empty() {
+            Ok(())
+        } else {
+            Err(format!("no majority in {}", silent.join(", ")))
+        }
+    }
+
     async fn report_without_links(&self) -> Result<Report, RequestError> {
         let before = self.status(CAUGHT_UP_WITHIN).await?;
         let available = async { self.leaderless()?.report(self.clone(), CAUGHT_UP_WITHIN).await };
         let (progress, available) = tokio::join!(self.catch_up_with(&before), available);
         // Catching up may have brought news of further groups. They count as unconfirmed.
         let status = self.status(CAUGHT_UP_WITHIN).await?;
-        let founded = self.cluster().and_then(|core| core.groups());
-        let founded = founded.map_err(|_| RequestError::Stopping)?;
+        let us = self.member_id();
+        let known = self
+            .cluster()
+            .and_then(|core| Ok((core.groups()?, core.replication_factor()?, core.addresses(us)?)));
+        let (founded, factor, addresses) = known.map_err(|_| RequestError::Stopping)?;
         let groups = status.groups.iter().map(|group| {
             let lacks_log = status.damaged.contains(&group.group)
-                || group.is_recovering && group.membership.is_voter(self.member_id());
+                || group.is_recovering && group.membership.is_voter(us);
             let progress = match progress.get(&group.group) {
                 _ if !group.has_copy => Progress::NoCopy,
                 Some(Progress::CaughtUp) if lacks_log => Progress::Behind,
@@ -98,7 +125,9 @@ impl NodeHandle {
                 in_force,
                 supported: self.shared.supported_level,
             }),
-            id: self.member_id().to_string(),
+            id: us.to_string(),
+            rack: addresses.into_iter().find(|one| one.face == RACK).map(|rack| rack.address),
+            replication_factor: Some(factor.voters()),
             groups: groups.collect(),
             throttles: throttles.collect(),
             available,
@@ -108,7 +137,9 @@ impl NodeHandle {
             panics: self.meters().panics.report(),
             is_damaged,
             is_frozen: self.is_frozen(),
-            is_joining: !votes_everywhere(&status, self.member_id()) && !self.is_learner(),
+            // With the real factor, no member would be ready while the groups grow to five.
+            is_joining: !votes_everywhere(&status, us, ReplicationFactor::Three)
+                && !self.is_learner(),
         })
     }
 

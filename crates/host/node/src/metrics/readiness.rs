@@ -9,7 +9,8 @@
 
 use crate::NodeHandle;
 use clocks::{GroupId, NodeId};
-use replica::{GROUP_VOTERS, NodeStatus};
+use cluster::ReplicationFactor;
+use replica::NodeStatus;
 use std::ffi::OsStr;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -76,7 +77,10 @@ async fn tell_when_voting(handle: &NodeHandle) {
     while !handle.is_stopping() {
         let status = handle.status(VOTE_INTERVAL).await;
         let us = handle.member_id();
-        if status.is_ok_and(|status| votes_everywhere(&status, us)) && handle.has_leaderless_copy()
+        let factor =
+            handle.cluster().and_then(|core| core.replication_factor()).unwrap_or_default();
+        if status.is_ok_and(|status| votes_everywhere(&status, us, factor))
+            && handle.has_leaderless_copy()
         {
             // People wait for this line, also if the member has joined within a moment.
             let how = if waited { " now: it has joined" } else { "" };
@@ -91,10 +95,15 @@ async fn tell_when_voting(handle: &NodeHandle) {
     }
 }
 
-pub(crate) fn votes_everywhere(status: &NodeStatus, node: NodeId) -> bool {
+/// Whether the node votes in every group that has fewer than `enough` voters without it.
+pub(crate) fn votes_everywhere(
+    status: &NodeStatus,
+    node: NodeId,
+    enough: ReplicationFactor,
+) -> bool {
     status.groups.iter().all(|group| {
         // Larger clusters need only some members for a group of topics or tables.
-        let has_others = group.membership.voters.len() >= GROUP_VOTERS;
+        let has_others = group.membership.voters.len() >= enough.voters();
         match group.membership.is_voter(node) {
             true => !group.is_recovering,
             false => has_others && group.group > GroupId::KEYSPACE,

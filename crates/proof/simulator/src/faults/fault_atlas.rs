@@ -10,7 +10,7 @@ use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
 use crate::mark::Mark;
-use replica::GROUP_VOTERS;
+use cluster::ReplicationFactor;
 use std::collections::BTreeSet;
 use wal::FileId;
 
@@ -41,7 +41,7 @@ impl World {
         ];
         let founds = founding.iter().any(|feature| self.swarm.features.contains(feature));
         let members = self.nodes.len() - self.swarm.spares;
-        let voters = if founds { members.min(GROUP_VOTERS) } else { members };
+        let voters = if founds { members.min(ReplicationFactor::Three.voters()) } else { members };
         let is_minority = afflicted.len() <= (voters - 1) / 2;
         if is_minority && self.nodes[slot].disk.rot() {
             self.faults.atlas.afflicted = afflicted;

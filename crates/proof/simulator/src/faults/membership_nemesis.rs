@@ -21,7 +21,7 @@ use clocks::{GroupId, NodeId};
 use cluster::{ClusterError, Command, MemberTable, MembershipCommand, MembershipRefusal};
 use consensus::{Membership, Role};
 use determinism::{Instant, MILLISECOND, Rng, Seed};
-use replica::{Ask, GROUP_VOTERS, GroupStatus, LogEvent, Reply, Request, RequestError, RequestId};
+use replica::{Ask, GroupStatus, LogEvent, Reply, Request, RequestError, RequestId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::MemEngine;
@@ -347,18 +347,19 @@ impl World {
             return self.votes_are_spread();
         }
         let ids: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
-        let as_decided = |group: &GroupStatus| {
+        let as_decided = |group: &GroupStatus, factor: usize| {
             let Membership { voters, learners, .. } = &group.membership;
-            let has_voters = match is_founded(group.group) && ids.len() > GROUP_VOTERS {
-                true => voters.len() == GROUP_VOTERS && voters.is_subset(&ids),
+            let has_voters = match is_founded(group.group) && ids.len() > factor {
+                true => voters.len() == factor && voters.is_subset(&ids),
                 false => *voters == ids,
             };
             group.membership_settled && learners.is_empty() && has_voters
         };
         self.nemesis.stage == Stage::Idle
             && self.nodes.iter().all(|node| {
-                let groups = node.process.as_ref().map(|process| process.log.status().groups);
-                groups.is_some_and(|groups| groups.iter().all(as_decided))
+                let Some(process) = &node.process else { return false };
+                let factor = process.core().replication_factor().expect("memory does not fail");
+                process.log.status().groups.iter().all(|group| as_decided(group, factor.voters()))
             })
     }
 
@@ -372,7 +373,8 @@ impl World {
                 all.iter().filter(lives).all(|id| group.membership.voters.contains(id))
             };
             let table = process.core().member_table().expect("memory does not fail");
-            let is_large = table.is_some_and(|table| table.voters.len() > GROUP_VOTERS);
+            let is_large =
+                table.is_some_and(|table| table.voters.len() > table.replication_factor.voters());
             is_large || groups.iter().all(has_all)
         };
         let mut up = self.nodes.iter().filter_map(|node| node.process.as_ref());

@@ -23,7 +23,6 @@ use clocks::{GroupId, LogIndex, NodeId};
 use cluster::{Command, ListedMember, MemberTable, MembershipCommand, Outcome};
 use consensus::{Entry, Membership, Payload};
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use replica::GROUP_VOTERS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Machines that have no member at first.
@@ -405,7 +404,8 @@ impl World {
     pub(crate) fn check_adopted(&mut self, slot: Slot) {
         let groups = self.process(slot).log.status().groups;
         let placed = placed_groups(self.process(slot));
-        let was_large = self.judges.memberships.most_voters() > GROUP_VOTERS;
+        let was_large =
+            self.judges.memberships.most_voters() > cluster::ReplicationFactor::Three.voters();
         for group in groups {
             let Membership { voters, learners, .. } = &group.membership;
             let voters = voters.iter().map(|id| (id.0, false));

@@ -81,6 +81,7 @@ impl Mutant {
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],
             Mutant::Core(Bug::FoundersVote | Bug::VotesGivenUp | Bug::LeaverVotes) => NEW_GROUPS,
+            Mutant::Core(Bug::PlacementNotGrown) => &[Feature::FOUNDING, Feature::FIVE_REPLICAS],
             Mutant::GateIgnored => &[Feature::ROLLING_UPGRADE, Feature::LEASES],
             Mutant::LeaseClockFromOwn | Mutant::LeaseClockFromZero => &[Feature::LEASES],
             Mutant::RenewalRevives | Mutant::Core(Bug::SlackRemoved) => &[Feature::LEASES],

@@ -134,6 +134,7 @@ fn shape_for_state(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Replacement, 1_500)]);
         }
+        Bug::PlacementNotGrown => (swarm.nodes, swarm.faults) = (5, [].into()),
         Bug::VotesGivenUp => {
             // Votes move all the time, to members that come back or have just joined.
             swarm.nodes = 5;

@@ -136,6 +136,7 @@ fn of_core_command(command: &::cluster::Command) -> Option<Mark> {
         ::cluster::Command::RegisterAddresses { .. } => Mark::CommittedAddresses,
         ::cluster::Command::PlaceGroup { .. } => Mark::CommittedPlacement,
         ::cluster::Command::DrainMember { .. } => Mark::CommittedDrain,
+        ::cluster::Command::SetReplicationFactor(_) => Mark::CommittedFactor,
         // The workload of topics marks its own. Available databases are simulated where they are
         // merged. The workload of slots marks what their groups do.
         ::cluster::Command::Topics(_)

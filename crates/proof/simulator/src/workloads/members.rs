@@ -1,15 +1,19 @@
-//! Members: an operator adds and removes members, and leaders hand their groups over.
+//! Members: an operator adds and removes members and changes the replication factor, and leaders
+//! hand their groups over.
 //!
 //! Not here: the judge. The cluster checks every change of membership, whatever caused it.
 
+mod factor_client;
 mod handover_client;
 
 use crate::faults::membership_operator::{Operator, SPARES};
 use crate::feature::Feature;
 use crate::swarm::{KEYSPACES, Swarm};
 use crate::workloads::Workload;
+use crate::workloads::members::factor_client::FactorClient;
 use crate::workloads::members::handover_client::HandoverClient;
 use crate::workloads::roster::{Roster, Round};
+use cluster::ReplicationFactor;
 use determinism::Rng;
 use std::collections::BTreeSet;
 
@@ -18,13 +22,15 @@ impl Feature {
     pub const OPERATOR: Feature = Feature::new(5, "Operator", 20).busy();
     /// Leaders hand their groups over.
     pub const HANDOVERS: Feature = Feature::new(6, "Handovers", 20);
+    /// The replication factor changes between three and five, given five machines.
+    pub const FIVE_REPLICAS: Feature = Feature::new(139, "FiveReplicas", 70).late();
 }
 
 pub(super) struct Members;
 
 impl Workload for Members {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::OPERATOR, Feature::HANDOVERS]
+        &[Feature::OPERATOR, Feature::HANDOVERS, Feature::FIVE_REPLICAS]
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
@@ -34,6 +40,8 @@ impl Workload for Members {
         for group in KEYSPACES {
             roster.add(Feature::HANDOVERS, 1, move |_, rng| HandoverClient::new(group, rng));
         }
+        roster.round = Round::Last;
+        roster.add(Feature::FIVE_REPLICAS, 1, |_, rng| FactorClient::new(rng));
     }
 
     fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
@@ -56,6 +64,10 @@ impl Workload for Members {
     fn shape(&self, feature: Feature, swarm: &mut Swarm, _: &mut Rng) {
         if feature == Feature::OPERATOR {
             swarm.spares = SPARES;
+        }
+        let is_small = swarm.nodes + swarm.spares < ReplicationFactor::Five.voters();
+        if feature == Feature::FIVE_REPLICAS && is_small {
+            swarm.features.remove(&feature);
         }
     }
 }

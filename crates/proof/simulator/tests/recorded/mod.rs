@@ -20,6 +20,8 @@ macro_rules! recorded {
                 Mutant::TableForgotten, 2, "healed members converge";
             fn voters_given_up_too_early_are_caught() =
                 Mutant::Core(Bug::VotesGivenUp), 12, "members change as acknowledged";
+            fn groups_that_stay_below_the_replication_factor_are_caught() =
+                Mutant::Core(Bug::PlacementNotGrown), 0, "healed members converge";
             fn founders_that_vote_in_later_groups_are_caught() =
                 Mutant::Core(Bug::FoundersVote), 1, "healed members converge";
             fn a_correction_before_all_know_it_is_caught() = Mutant::CorrectedAtOnce, 0, AGREE;

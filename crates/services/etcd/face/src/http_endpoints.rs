@@ -55,7 +55,7 @@ fn common(router: Router<Endpoints>) -> Router<Endpoints> {
     for probe in Probe::LIVE {
         router = router.route(&format!("/livez/{}", probe.name()), get(one_probe(probe)));
     }
-    for probe in Probe::READY.into_iter().chain([Probe::CaughtUp]) {
+    for probe in Probe::READY.into_iter().chain([Probe::CaughtUp, Probe::Quorum]) {
         router = router.route(&format!("/readyz/{}", probe.name()), get(one_probe(probe)));
     }
     router

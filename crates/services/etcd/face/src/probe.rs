@@ -25,6 +25,9 @@ pub(super) enum Probe {
     /// This member has what all its groups have committed. Only Quorate has this check, and
     /// `/readyz` leaves it out.
     CaughtUp,
+    /// Every group of the cluster has a majority. `/readyz` leaves it out too: it fails at all
+    /// members at once, while they still serve the other groups.
+    Quorum,
 }
 
 impl Probe {
@@ -46,6 +49,7 @@ impl Probe {
             Probe::LinearizableRead => "linearizable_read",
             Probe::NonLearner => "non_learner",
             Probe::CaughtUp => "caught_up",
+            Probe::Quorum => "quorum",
         }
     }
 
@@ -70,6 +74,7 @@ impl Probe {
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
             Probe::CaughtUp => handle.await_groups().await,
+            Probe::Quorum => handle.confirm_majorities().await,
         }
     }
 }

@@ -12,7 +12,6 @@ use crate::wire::messages::{
 };
 use cluster::{Topic, TopicCommand};
 use keyspace::command::PermissionKind;
-use replica::GROUP_VOTERS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a topic was not changed: the error code, and a sentence for the operator.
@@ -93,7 +92,7 @@ impl Dispatch {
             let why = format!("Topic '{}' collides with existing topic: {other}", asked.name);
             return Err((ErrorCode::InvalidTopic, why));
         }
-        let replicas = self.directory().voters.clamp(1, GROUP_VOTERS) as i16;
+        let replicas = self.directory().replication_factor() as i16;
         let (topic_id, settings) = if validate_only {
             (0, plan.settings)
         } else {
@@ -159,8 +158,11 @@ impl Dispatch {
                 format!("Replication factor: {factor} larger than available brokers: {voters}.");
             return invalid(ErrorCode::InvalidReplicationFactor, why);
         }
-        if factor > GROUP_VOTERS as i16 {
-            let why = format!("Replication factor: {factor}; partitions have {GROUP_VOTERS}.");
+        let replicas = self.directory().replication_factor();
+        if factor > replicas as i16 {
+            let why = format!(
+                "Replication factor: {factor}; partitions have {replicas}. See quorate replicas."
+            );
             return invalid(ErrorCode::InvalidReplicationFactor, why);
         }
         let directory = self.directory();

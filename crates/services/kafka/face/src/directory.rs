@@ -33,6 +33,7 @@ pub(crate) struct Directory {
     pub(crate) brokers: Vec<BrokerAddress>,
     /// Voters of the cluster.
     pub(crate) voters: usize,
+    factor: cluster::ReplicationFactor,
 }
 
 impl Directory {
@@ -71,7 +72,13 @@ impl Directory {
                 .collect(),
             brokers,
             voters: members.iter().filter(|member| !member.learner).count(),
+            factor: core.replication_factor()?,
         })
+    }
+
+    /// The replicas that each partition has, or is getting.
+    pub(crate) fn replication_factor(&self) -> usize {
+        self.voters.clamp(1, self.factor.voters())
     }
 
     pub(crate) fn topic(&self, name: &str) -> Option<&Arc<Topic>> {

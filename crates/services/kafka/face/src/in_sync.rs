@@ -11,9 +11,9 @@ use crate::front_end::Shared;
 use crate::limits::CALL_TIMEOUT;
 use crate::wire::messages::ProducedTopic;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId};
-use cluster::Topic;
+use cluster::{ReplicationFactor, Topic};
 use node::{NodeHandle, monotonic_now};
-use replica::{GROUP_VOTERS, GroupStatus, NodeStatus};
+use replica::{GroupStatus, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,7 +170,8 @@ impl Dispatch {
         if in_sync(&self.node, directory, group).len() < replicas {
             return Err(ErrorCode::NotEnoughReplicas);
         }
-        let majority = directory.voters.min(GROUP_VOTERS) / 2 + 1;
+        // With a factor of five, the group may still have three voters.
+        let majority = directory.voters.min(ReplicationFactor::Three.voters()) / 2 + 1;
         Ok((replicas > majority).then_some(Demanding { group, replicas, answer }))
     }
 

@@ -7,7 +7,7 @@ use clocks::{GroupId, Monotonic};
 use files::exchange::{Answer, Ask, Call};
 use files::{Code, Failure, Reader, Refusal};
 use prost::Message;
-use replica::{GROUP_VOTERS, RequestError};
+use replica::RequestError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::Engine;
@@ -197,8 +197,10 @@ impl FileStore {
         let now = self.host.now();
         self.shared.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(group, now);
         let all = known_groups(self.host(), CHUNK_GROUPS).unwrap_or_default();
+        let factor = self.host().cluster().and_then(|core| core.replication_factor());
         // With no more groups than copies, each member has all of them.
-        let has_choice = all.len() > GROUP_VOTERS && !self.willing(all).contains(&group);
+        let has_choice =
+            all.len() > factor.unwrap_or_default().voters() && !self.willing(all).contains(&group);
         match error {
             Error::Cluster(RequestError::NoSpace) if has_choice => Error::GroupFull,
             other => other,

@@ -1,4 +1,4 @@
-//! Options of `shards`, `drain` and `revive`.
+//! Options of `shards`, `replicas`, `drain` and `revive`.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -11,6 +11,18 @@ pub struct ShardsOptions {
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub contact: Contact,
+}
+
+/// Options of `replicas`.
+#[derive(Debug, Args)]
+pub struct ReplicasOptions {
+    /// The new replication factor: 3 survives the loss of one node, 5 that of two.
+    pub factor: Option<u32>,
+    /// Return before the replicas have been added or removed.
+    #[arg(long, requires = "factor")]
+    pub no_wait: bool,
     #[command(flatten)]
     pub contact: Contact,
 }

@@ -145,8 +145,10 @@ impl Opening {
         }
         // Read after the groups. The feature level never falls, so it covers everything in them.
         let core = cluster::Reader::open(&self.engine)?;
-        if groups.len() == 1 && self.left_out == 0 && core.budgets()?.is_empty() {
-            // Without founded groups or budgets, nothing of the core is kept.
+        let has_settings = !core.budgets()?.is_empty()
+            || core.replication_factor()? != cluster::ReplicationFactor::default();
+        if groups.len() == 1 && self.left_out == 0 && !has_settings {
+            // Without founded groups or settings, nothing of the core is kept.
             groups.clear();
             snapshots.truncate(1);
         }

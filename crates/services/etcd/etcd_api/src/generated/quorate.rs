@@ -1998,7 +1998,18 @@ pub struct DescribeShardsResponse {
     pub drained: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "3")]
     pub addresses: ::prost::alloc::vec::Vec<ClientAddress>,
+    /// 0 from older versions, which have 3.
+    #[prost(uint32, tag = "4")]
+    pub replication_factor: u32,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplicationFactorRequest {
+    /// 3 or 5.
+    #[prost(uint32, tag = "1")]
+    pub factor: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplicationFactorResponse {}
 /// Where a member serves the clients of one protocol.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientAddress {
@@ -2032,6 +2043,9 @@ pub struct ReplicationGroup {
     pub last_term: u64,
     #[prost(uint64, tag = "7")]
     pub last_entry: u64,
+    /// Whether the change to these voters is not complete yet.
+    #[prost(bool, tag = "8")]
+    pub is_changing: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainRequest {
@@ -2192,6 +2206,31 @@ pub mod shards_client {
                 .insert(GrpcMethod::new("quorate.Shards", "DescribeShards"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns at once. DescribeShards shows how the groups follow.
+        pub async fn set_replication_factor(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetReplicationFactorRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetReplicationFactorResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.Shards/SetReplicationFactor",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.Shards", "SetReplicationFactor"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn drain(
             &mut self,
             request: impl tonic::IntoRequest<super::DrainRequest>,
@@ -2324,6 +2363,14 @@ pub mod shards_server {
             request: tonic::Request<super::DescribeShardsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DescribeShardsResponse>,
+            tonic::Status,
+        >;
+        /// Returns at once. DescribeShards shows how the groups follow.
+        async fn set_replication_factor(
+            &self,
+            request: tonic::Request<super::SetReplicationFactorRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetReplicationFactorResponse>,
             tonic::Status,
         >;
         async fn drain(
@@ -2466,6 +2513,51 @@ pub mod shards_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeShardsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Shards/SetReplicationFactor" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetReplicationFactorSvc<T: Shards>(pub Arc<T>);
+                    impl<
+                        T: Shards,
+                    > tonic::server::UnaryService<super::SetReplicationFactorRequest>
+                    for SetReplicationFactorSvc<T> {
+                        type Response = super::SetReplicationFactorResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetReplicationFactorRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shards>::set_replication_factor(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetReplicationFactorSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 77] = [
+pub(crate) const GUARDS: [(&str, Guard); 78] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -84,6 +84,7 @@ pub(crate) const GUARDS: [(&str, Guard); 77] = [
     ("/quorate.Topics/Describe", Guard::User),
     ("/quorate.Topics/DescribeGroups", Guard::User),
     ("/quorate.Shards/DescribeShards", Guard::User),
+    ("/quorate.Shards/SetReplicationFactor", Guard::Root),
     ("/quorate.Shards/Drain", Guard::Root),
     ("/quorate.Shards/MovePartition", Guard::Root),
     ("/quorate.Shards/ReviveGroup", Guard::Root),

@@ -18,7 +18,6 @@ use crate::transactions::transaction_service::TIMEOUT_MS_MAX;
 use bytes::Bytes;
 use clocks::GroupId;
 use node::{Access, NodeHandle};
-use replica::GROUP_VOTERS;
 use std::collections::BTreeMap;
 use store::StoreFailure;
 use topics::Reader;
@@ -156,7 +155,7 @@ impl Dispatch {
 
     /// What depends on the broker, or on the size of the cluster.
     fn own_settings(&self, directory: &Directory, id: &str) -> Vec<Shown> {
-        let replicas = directory.voters.clamp(1, GROUP_VOTERS);
+        let replicas = directory.replication_factor();
         let number = |name, value: usize| (name, Kind::Number(0), value.to_string());
         let text = |name, value: String| (name, Kind::Text, value);
         let broker = directory.brokers.iter().find(|broker| broker.id.to_string() == id);

@@ -13,6 +13,8 @@ use commands::Answer;
 use std::time::Duration;
 use store::StoreFailure;
 
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Whether a command may wait. Within EXEC it may not.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Blocking {
@@ -43,15 +45,21 @@ impl Connection {
         let voters = core.listed_members()?.into_iter().filter(|listed| !listed.learner);
         let voters: Vec<NodeId> = voters.map(|listed| listed.member.id).collect();
         let kind = if self.shared.slots.is_some() { cluster::SLOTS_KIND } else { structures::CODE };
-        let group = core.groups()?.into_values().find(|group| group.kind == kind);
+        let mut groups = core.groups()?;
+        groups.retain(|_, group| group.kind == kind);
+        let group = groups.values().next();
         drop(core);
         let available = &self.shared.available;
         let is_available = available.is_available(self.session.database);
         let replicas = match group.filter(|group| !is_available && !group.placement.is_empty()) {
-            Some(group) => group.placement.into_iter().collect(),
+            Some(group) => group.placement.clone(),
             None => voters,
         };
-        let most = if is_available { usize::MAX } else { replicas.len() / 2 };
+        let most = match replicas.len() / 2 {
+            _ if is_available => usize::MAX,
+            followers @ 0..2 => followers,
+            followers => followers.min(self.committing_followers(&groups).await),
+        };
         let copies = match &self.session.written {
             Some(written) => tokio::select! {
                 copies = available.copies_of(written, wanted.min(most), within) => copies,
@@ -64,5 +72,13 @@ impl Connection {
         let own = self.node.member_id();
         let is_connected = |id: &&NodeId| **id != own && self.node.connected_for(**id).is_some();
         Ok(copies.min(most).min(replicas.iter().filter(is_connected).count()))
+    }
+
+    /// The fewest followers that a commit of these groups needs. After the replication factor has
+    /// risen, a group keeps three voters until the others have its data.
+    async fn committing_followers(&self, groups: &cluster::GroupTable) -> usize {
+        let status = self.node.status(STATUS_TIMEOUT).await.unwrap_or_default();
+        let own = status.groups.iter().filter(|group| groups.contains_key(&group.group));
+        own.map(|group| group.membership.voters.len() / 2).min().unwrap_or(1)
     }
 }
