@@ -19,11 +19,16 @@ use store::{
 const REGIONAL: u8 = 1;
 /// From feature level 5 on.
 const CONDITIONS: u8 = 2;
+/// From feature level 6 on, as the next two.
+const READS_ALL: u8 = 4;
+const WRITES_ALL: u8 = 8;
+/// As a number of copies: one at every member.
+pub const ALL_COPIES: u8 = u8::MAX;
 
 /// A declared database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AvailableDatabase {
-    /// Members that must have a write before it is acknowledged. 0 for a view.
+    /// Members that must have a write before it is acknowledged, or [`ALL_COPIES`]. 0 for a view.
     pub copies: u8,
     pub view: Option<QuorumView>,
     /// Whether it takes conditions such as `NX`, which the client's member judges alone.
@@ -39,6 +44,17 @@ pub struct QuorumView {
     pub of: u8,
     /// Whether the quorum is one of the members in the client's region.
     pub is_regional: bool,
+    /// Whether a read needs all members instead of the quorum.
+    pub reads_all: bool,
+    pub writes_all: bool,
+}
+
+impl QuorumView {
+    /// Whether some of its commands need all members.
+    #[must_use]
+    pub fn needs_all(self) -> bool {
+        self.reads_all || self.writes_all
+    }
 }
 
 pub type AvailableDatabases = BTreeMap<u8, AvailableDatabase>;
@@ -83,15 +99,19 @@ fn put(batch: &mut Batch, index: u8, database: &AvailableDatabase) {
 
 /// Writes a view as the database with the keys, which is never 0, and the flags.
 pub(crate) fn put_options(out: &mut BytesMut, view: Option<QuorumView>, has_conditions: bool) {
-    let QuorumView { of, is_regional } = view.unwrap_or_default();
+    let QuorumView { of, is_regional, reads_all, writes_all } = view.unwrap_or_default();
     out.put_u8(of);
-    out.put_u8((u8::from(is_regional) * REGIONAL) | (u8::from(has_conditions) * CONDITIONS));
+    let all = (u8::from(reads_all) * READS_ALL) | (u8::from(writes_all) * WRITES_ALL);
+    out.put_u8((u8::from(is_regional) * REGIONAL) | (u8::from(has_conditions) * CONDITIONS) | all);
 }
 
 /// Also returns whether the database takes conditions.
 pub(crate) fn get_options(input: &mut Bytes) -> Result<(Option<QuorumView>, bool), DecodeError> {
-    let (of, flags) = (get_u8(input)?, get_flags(input, REGIONAL | CONDITIONS)?);
-    let view = QuorumView { of, is_regional: flags & REGIONAL != 0 };
+    let (of, flags) =
+        (get_u8(input)?, get_flags(input, REGIONAL | CONDITIONS | READS_ALL | WRITES_ALL)?);
+    let [is_regional, reads_all, writes_all] =
+        [REGIONAL, READS_ALL, WRITES_ALL].map(|flag| flags & flag != 0);
+    let view = QuorumView { of, is_regional, reads_all, writes_all };
     Ok(((of > 0).then_some(view), flags & CONDITIONS != 0))
 }
 

@@ -1,7 +1,7 @@
 //! The commands of the consistent core, their answers and errors. The encoding is in
 //! docs/internals/formats.md, Commands.
 
-use crate::available_databases::{QuorumView, get_options, put_options};
+use crate::available_databases::{ALL_COPIES, QuorumView, get_options, put_options};
 use crate::budget_table::{BUDGETS_LEVEL, get_budget, put_budget};
 use crate::member::{
     get_face_addresses, get_member, put_face_addresses, put_member, weigh_addresses,
@@ -229,6 +229,8 @@ impl Proposable for Command {
             | Command::DrainMember { .. }
             | Command::Topics(_)
             | Command::Moves(_) => 3,
+            Command::DeclareDatabase { copies: ALL_COPIES, .. } => 6,
+            Command::DeclareDatabase { view: Some(view), .. } if view.needs_all() => 6,
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
             Command::SetReplicationFactor(_) => REPLICATION_LEVEL,

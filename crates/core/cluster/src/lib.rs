@@ -23,7 +23,7 @@ mod slot_map;
 mod snapshot;
 mod topic_table;
 
-pub use available_databases::{AvailableDatabase, AvailableDatabases, QuorumView};
+pub use available_databases::{ALL_COPIES, AvailableDatabase, AvailableDatabases, QuorumView};
 pub use budget_table::{BUDGET_DOES_NOT_FIT, BUDGETS_LEVEL, BudgetTable};
 pub use command::{ClusterError, Command, Outcome};
 pub use consistent_core::kind;

@@ -126,8 +126,19 @@ fn a_quorum_view_shows_every_node_the_last_write_or_refuses() {
     assert!(say(0, "incr last").contains("is not linearizable"));
     assert_eq!(world.ask(2, (8, "get last")).expect("it answers"), "29");
 
+    world.until(0, (0, "config set database-10 \"view-of 8 w=quorum r=all\""), "OK");
+    world.until(0, (0, "config set database-11 \"available w=all\""), "OK");
+    assert_eq!(world.ask(2, (8, "set one-copy new")).expect("it answers"), "OK");
+    assert_eq!(world.ask(0, (10, "get one-copy")).expect("it answers"), "new");
+    assert_eq!(world.ask(0, (11, "incr all-copies")).expect("it answers"), "1");
+    nodes[2].signal("-STOP");
+    assert_eq!(world.ask(0, (10, "set two-copies new")).expect("it answers"), "OK");
+    for command in [(10, "get one-copy"), (11, "incr all-copies")] {
+        assert!(world.ask(0, command).expect("it answers").starts_with("NOREPLICAS"));
+    }
+
     world.until_state("n1", "up");
-    nodes[1..].iter().for_each(|node| node.signal("-STOP"));
+    nodes[1].signal("-STOP");
     assert!(say(0, "get last").starts_with("NOREPLICAS"));
     assert!(say(0, "set last 30").starts_with("NOREPLICAS"));
     assert_eq!(world.ask(0, (8, "set last alone")).expect("it answers alone"), "OK");

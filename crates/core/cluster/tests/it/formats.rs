@@ -50,9 +50,10 @@ fn command() -> impl Strategy<Value = Command> {
         member().prop_map(Command::RegisterMember),
         any::<u32>().prop_map(|level| Command::RaiseFeatureLevel { level }),
         change().prop_map(Command::Membership),
-        any::<(u8, u8, u8, [bool; 2])>().prop_map(
-            |(index, copies, of, [is_regional, has_conditions])| {
-                let view = (of > 0).then_some(QuorumView { of, is_regional });
+        any::<(u8, u8, u8, [bool; 4])>().prop_map(
+            |(index, copies, of, [is_regional, has_conditions, reads_all, writes_all])| {
+                let view =
+                    (of > 0).then_some(QuorumView { of, is_regional, reads_all, writes_all });
                 Command::DeclareDatabase { index, copies, view, has_conditions }
             }
         ),

@@ -165,7 +165,7 @@ fn available_databases_have_the_founders_of_the_first_one_and_travel_with_the_st
     for (index, copies) in [(9, 1), (8, 2)] {
         assert_eq!(core.enter(&declare(index, copies)), Ok(Outcome::Registered));
     }
-    let view = Some(QuorumView { of: 8, is_regional: true });
+    let view = Some(QuorumView { of: 8, is_regional: true, reads_all: true, writes_all: false });
     let declared =
         core.enter(&Command::DeclareDatabase { index: 10, copies: 0, view, has_conditions: false });
     assert_eq!(declared, Ok(Outcome::Registered));

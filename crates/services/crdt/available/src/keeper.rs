@@ -264,7 +264,7 @@ impl<H: Host> Keeper<H> {
         if self.is_leaving(self.host.now()) {
             return Some(LEAVING.to_owned());
         }
-        if copies > self.electorate.members.len() {
+        if self.electorate.copies(copies) > self.electorate.members.len() {
             return Some(FEW_MEMBERS.to_owned());
         }
         match program.frees_space() {
@@ -400,7 +400,7 @@ impl<H: Host> Keeper<H> {
         let now = self.host.now();
         for waiting in std::mem::take(&mut self.waiting) {
             let others = waiting.ran.rests_on.as_ref().map(|all| self.exchange.copies_of_all(all));
-            if others.is_none_or(|others| 1 + others >= waiting.copies) {
+            if others.is_none_or(|others| 1 + others >= self.electorate.copies(waiting.copies)) {
                 H::reply(waiting.done, Ok(waiting.ran));
             } else if waiting.until <= now {
                 H::reply(waiting.done, Err(NO_COPIES.to_owned()));

@@ -3,6 +3,7 @@
 
 use crate::{Host, Keeper};
 use clocks::{LogIndex, Monotonic, NodeId};
+use commands::limits::ALL_COPIES;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -21,6 +22,11 @@ pub struct Electorate {
 }
 
 impl Electorate {
+    /// The members that must have a write, for the number that its database declares.
+    pub(crate) fn copies(&self, declared: usize) -> usize {
+        if declared == usize::from(ALL_COPIES) { self.members.len() } else { declared }
+    }
+
     /// A number that two different lists do not share.
     pub(crate) fn number(&self) -> u64 {
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -40,7 +46,12 @@ impl<H: Host> Keeper<H> {
         let list = electorate.number();
         self.merger.adopt_list(list);
         self.exchange.set_members(list, &others);
-        self.views.calls.set_voters(own, &electorate.voters, &electorate.region);
+        self.views.calls.set_voters(
+            own,
+            &electorate.members,
+            &electorate.voters,
+            &electorate.region,
+        );
         self.electorate = electorate;
     }
 

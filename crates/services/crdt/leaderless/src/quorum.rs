@@ -19,13 +19,16 @@ use std::collections::BTreeSet;
 /// Rounds of questions that are open at the same time. Further calls share the next one.
 const ROUNDS_MAX: usize = 8;
 
-/// The members of which a call needs more than half.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The members that a call needs. A later scope asks all members that an earlier one asks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
+    /// More than half of the voters in the region of this member.
+    Region,
+    /// More than half of all voters.
     #[default]
     Cluster,
-    /// Those in the region of this member.
-    Region,
+    /// Every member. Learners count, since they take writes too.
+    All,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,7 +44,7 @@ impl Voters {
     }
 
     /// Whether this member and the others that agree are more than half.
-    fn is_quorum(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
+    fn is_majority(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         let own = usize::from(self.votes_itself);
         let others = self.others.iter().filter(|member| agrees(**member)).count();
         others + own > (self.others.len() + own) / 2 || planted(Bug::OneCopy)
@@ -61,6 +64,7 @@ pub struct QuorumCall<T> {
 pub struct QuorumCalls<T> {
     cluster: Voters,
     region: Voters,
+    all: Voters,
     /// The number of the last round of questions.
     round: u64,
     /// Calls that a quorum has not answered yet, with their rounds. 0: none was begun for them.
@@ -76,6 +80,7 @@ impl<T> Default for QuorumCalls<T> {
         QuorumCalls {
             cluster: Voters::default(),
             region: Voters::default(),
+            all: Voters::default(),
             round: 0,
             asking: Vec::new(),
             settling: Vec::new(),
@@ -89,10 +94,12 @@ impl<T> QuorumCalls<T> {
     pub fn set_voters(
         &mut self,
         own: NodeId,
+        all: &BTreeSet<NodeId>,
         cluster: &BTreeSet<NodeId>,
         region: &BTreeSet<NodeId>,
     ) {
         (self.cluster, self.region) = (Voters::new(cluster, own), Voters::new(region, own));
+        self.all = Voters::new(all, own);
         self.asking.iter_mut().for_each(|(round, _)| *round = 0);
         self.asks_anew = true;
     }
@@ -101,6 +108,15 @@ impl<T> QuorumCalls<T> {
         match scope {
             Scope::Cluster => &self.cluster,
             Scope::Region => &self.region,
+            Scope::All => &self.all,
+        }
+    }
+
+    fn is_quorum(&self, scope: Scope, agrees: impl Fn(NodeId) -> bool) -> bool {
+        match scope {
+            // Until the members are known, the list is empty.
+            Scope::All => self.all.votes_itself && self.all.others.iter().copied().all(agrees),
+            _ => self.voters(scope).is_majority(agrees),
         }
     }
 
@@ -123,13 +139,13 @@ impl<T> QuorumCalls<T> {
         let mut scopes = BTreeSet::new();
         for (round, call) in self.asking.iter_mut().filter(|(round, _)| *round == 0) {
             *round = self.round + 1;
-            scopes.insert(call.scope == Scope::Cluster);
+            scopes.insert(call.scope);
         }
         if std::mem::take(&mut self.asks_anew) {
             let settling = self.settling.iter();
-            scopes.extend(settling.map(|(_, call)| call.scope == Scope::Cluster));
+            scopes.extend(settling.map(|(_, call)| call.scope));
         }
-        let widest = if *scopes.last()? { Scope::Cluster } else { Scope::Region };
+        let widest = *scopes.last()?;
         self.round += 1;
         Some((self.round, self.voters(widest).others.clone()))
     }
@@ -153,7 +169,7 @@ impl<T> QuorumCalls<T> {
         let (mut answered, mut asking) = (Vec::new(), Vec::new());
         for (round, call) in std::mem::take(&mut self.asking) {
             let agrees = |member| exchange.is_merged(member, round, seen);
-            let is_answered = round > 0 && self.voters(call.scope).is_quorum(agrees);
+            let is_answered = round > 0 && self.is_quorum(call.scope, agrees);
             match is_answered && may_act(&call.work) {
                 true => answered.push(call),
                 false => asking.push((round, call)),
@@ -172,8 +188,7 @@ impl<T> QuorumCalls<T> {
     pub fn take_settled(&mut self, exchange: &Exchange) -> Vec<T> {
         let (mut settled, mut settling) = (Vec::new(), Vec::new());
         for (result, call) in std::mem::take(&mut self.settling) {
-            let voters = self.voters(call.scope);
-            match voters.is_quorum(|member| exchange.is_told(member, &result)) {
+            match self.is_quorum(call.scope, |member| exchange.is_told(member, &result)) {
                 true => settled.push(call.work),
                 false => settling.push((result, call)),
             }
@@ -212,7 +227,8 @@ mod tests {
     fn world() -> (QuorumCalls<&'static str>, Exchange) {
         let (mut calls, mut exchange) = (QuorumCalls::default(), Exchange::default());
         let others = [NodeId(2), NodeId(3)].into();
-        calls.set_voters(OWN, &[OWN, NodeId(2), NodeId(3)].into(), &[OWN].into());
+        let all = [OWN, NodeId(2), NodeId(3)].into();
+        calls.set_voters(OWN, &all, &all, &[OWN].into());
         exchange.set_members(5, &others);
         (calls, exchange)
     }
@@ -243,6 +259,22 @@ mod tests {
         assert!(calls.take_settled(&exchange).is_empty());
         exchange.on_answer(NodeId(3), answer(5, 5), 0, NOW);
         assert_eq!(calls.take_settled(&exchange), ["read"]);
+    }
+
+    #[test]
+    fn a_call_of_all_members_waits_for_the_last_one_in_both_phases() {
+        let (mut calls, mut exchange) = world();
+        calls.begin("write", Scope::All, NOW);
+        let (round, _) = calls.next_round().expect("a call waits");
+        exchange.on_answer(NodeId(2), answer(4, 5), round, NOW);
+        assert!(calls.take_answered(&exchange, &vector(4), |_| true).is_empty());
+        exchange.on_answer(NodeId(3), answer(4, 5), round, NOW);
+        let call = calls.take_answered(&exchange, &vector(4), |_| true).pop();
+        calls.settle(call.expect("all have answered"), vector(5));
+        exchange.on_answer(NodeId(2), answer(5, 5), 0, NOW);
+        assert!(calls.take_settled(&exchange).is_empty());
+        exchange.on_answer(NodeId(3), answer(5, 5), 0, NOW);
+        assert_eq!(calls.take_settled(&exchange), ["write"]);
     }
 
     #[test]

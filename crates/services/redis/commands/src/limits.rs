@@ -6,6 +6,8 @@ use std::time::Duration;
 pub const DATABASES: u8 = 16;
 /// Members that a write in an available database can wait for.
 pub const COPIES_MAX: u8 = 5;
+/// Stands for `w=all` among these numbers.
+pub const ALL_COPIES: u8 = u8::MAX;
 /// Longest key, field or member. The engine takes names of 65,535 bytes.
 pub const NAME_BYTES_MAX: usize = 60_000;
 /// Longest string or field's value in an available database. Members that write at the same time
@@ -113,6 +115,8 @@ pub(crate) const SETTINGS_FEATURE_LEVEL: u32 = 4;
 pub(crate) const SLOT_SETTINGS_FEATURE_LEVEL: u32 = 6;
 /// From this feature level on, an available database may take conditions.
 pub(crate) const CONDITIONS_FEATURE_LEVEL: u32 = 5;
+/// From it on, all members know `w=all` and `r=all`.
+pub(crate) const ALL_MEMBERS_FEATURE_LEVEL: u32 = 6;
 /// From this feature level on, all members know that a watched key has another value once its
 /// database was exchanged.
 pub(crate) const SWAPS_FEATURE_LEVEL: u32 = 4;

@@ -264,7 +264,9 @@ fn declare(
     let is_view = |declared| matches!(declared, Some(Declared::View { .. }));
     let declared = find(changed, name);
     if declared.is_some_and(|it| it.feature_level() > state.records.reader.feature_level()) {
-        return Ok(Err("conditions can be chosen once all members have been upgraded"));
+        return Ok(Err(
+            "this can be chosen once all members have been upgraded, and that is finalized",
+        ));
     }
     if let Some(Declared::View { of, .. }) = declared {
         let shown = find(changed, &format!("{DATABASE}{of}"));
@@ -309,7 +311,8 @@ fn check(kind: Kind, value: &Bytes, fixed: &str) -> std::result::Result<Bytes, &
         Kind::Database => match Declared::parse(value) {
             Some(declared) => Ok(declared.to_string().into()),
             None => Err("argument must be 'strong', 'available w=1', 'available w=1 \
-                 conditions=local' or such as 'view-of 8 w=quorum r=quorum'"),
+                 conditions=local' or such as 'view-of 8 w=quorum r=quorum'; w and a view's r may \
+                 be 'all'"),
         },
         Kind::Notices => match Notices::parse(value) {
             Some(notices) => Ok(notices.text().into()),

@@ -45,12 +45,17 @@ const DECLARED_WITHIN: Duration = Duration::from_secs(10);
 const BATCHES_WAITING: usize = 64;
 
 /// What a declared database is, in one number: the copies that its writes need, or the database
-/// that it shows and whether its quorum is one of a region, and whether it takes conditions. 0 if
-/// it is strong.
+/// that it shows and the members that it asks, and whether it takes conditions. 0 if it is strong.
 const COPIES: u16 = 0xff;
 const SHOWS: u32 = 8;
+const SHOWN: u16 = 0xf;
+const READS_ALL: u16 = 1 << 12;
+const WRITES_ALL: u16 = 1 << 13;
 const CONDITIONS: u16 = 1 << 14;
 const REGIONAL: u16 = 1 << 15;
+
+const _: () = assert!(commands::limits::DATABASES as u16 <= SHOWN + 1);
+const _: () = assert!(commands::limits::ALL_COPIES == cluster::ALL_COPIES);
 
 /// What the threads of a node share.
 pub(crate) struct Available {
@@ -115,8 +120,10 @@ impl Available {
         for (index, known) in databases {
             let kind = match known.view {
                 Some(view) => {
-                    let regional = if view.is_regional { REGIONAL } else { 0 };
-                    u16::from(view.of) << SHOWS | regional
+                    (u16::from(view.of) << SHOWS)
+                        | (u16::from(view.is_regional) * REGIONAL)
+                        | (u16::from(view.reads_all) * READS_ALL)
+                        | (u16::from(view.writes_all) * WRITES_ALL)
                 }
                 None => u16::from(known.copies) | (u16::from(known.has_conditions) * CONDITIONS),
             };
@@ -137,6 +144,15 @@ impl Available {
 
     fn conditions(&self, database: u8) -> Conditions {
         if self.kind(database) & CONDITIONS == 0 { Conditions::Refused } else { Conditions::Local }
+    }
+
+    fn scope(&self, view: u8, call: &Call) -> Scope {
+        let all = if call.only_reads() { READS_ALL } else { WRITES_ALL };
+        match self.kind(view) {
+            kind if kind & all != 0 => Scope::All,
+            kind if kind & REGIONAL != 0 => Scope::Region,
+            _ => Scope::Cluster,
+        }
     }
 
     fn is_any_declared(&self) -> bool {
@@ -171,7 +187,7 @@ impl Available {
 
     /// The database whose keys this one shows, if it is a quorum view.
     pub(crate) fn shown_by(&self, database: u8) -> Option<u8> {
-        let shown = (self.kind(database) & !(REGIONAL | CONDITIONS)) >> SHOWS;
+        let shown = (self.kind(database) >> SHOWS) & SHOWN;
         u8::try_from(shown).ok().filter(|shown| *shown > 0)
     }
 
@@ -186,8 +202,10 @@ impl Available {
     ) -> Result<(), String> {
         let (copies, view) = match declared {
             Declared::Available { copies, .. } => (copies, None),
-            Declared::View { of, is_regional } => {
-                (0, Some(cluster::QuorumView { of, is_regional }))
+            Declared::View { of, reads, writes } => {
+                let is_regional = reads.min(writes) == Scope::Region;
+                let (reads_all, writes_all) = (reads == Scope::All, writes == Scope::All);
+                (0, Some(cluster::QuorumView { of, is_regional, reads_all, writes_all }))
             }
         };
         let has_conditions =
@@ -247,8 +265,7 @@ impl Available {
     ) -> Result<(Ending, Option<Written>), String> {
         let shown = self.shown_by(view).ok_or("ERR this database is no view")?;
         calls.iter_mut().for_each(|call| call.database = shown);
-        let is_regional = self.kind(view) & REGIONAL != 0;
-        let scope = if is_regional { Scope::Region } else { Scope::Cluster };
+        let scope = calls.iter().map(|call| self.scope(view, call)).max().unwrap_or_default();
         let (done, ran) = oneshot::channel();
         let input = Input::View { program: ViewProgram::new(calls), scope, done };
         self.run_there(input, ran).await.map(ending_of)

@@ -117,7 +117,7 @@ impl<P: Programs> Client for AvailableClient<P> {
 
 fn declaration(index: u8) -> Command {
     let (copies, view) = match index {
-        VIEW => (0, Some(QuorumView { of: REGISTERS, is_regional: false })),
+        VIEW => (0, Some(QuorumView { of: REGISTERS, ..QuorumView::default() })),
         COPIED | COPIED_DOCUMENTS => (2, None),
         _ => (1, None),
     };

@@ -1,8 +1,12 @@
 //! Declarations: which databases each member changes alone, in the words of CONFIG SET.
 
 use crate::arguments::is_word;
-use crate::limits::{CONDITIONS_FEATURE_LEVEL, COPIES_MAX, DATABASES, SETTINGS_FEATURE_LEVEL};
+use crate::limits::{
+    ALL_COPIES, ALL_MEMBERS_FEATURE_LEVEL, CONDITIONS_FEATURE_LEVEL, COPIES_MAX, DATABASES,
+    SETTINGS_FEATURE_LEVEL,
+};
 use bytes::Bytes;
+use leaderless::Scope;
 use std::fmt;
 
 pub(crate) const DATABASE: &str = "database-";
@@ -11,15 +15,16 @@ pub(crate) const DATABASE: &str = "database-";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Declared {
     Available {
-        /// Members that must have a write before it is answered.
+        /// Members that must have a write before it is answered, or [`ALL_COPIES`].
         copies: u8,
         conditions: Conditions,
     },
     /// The keys of an available database, read and written by a quorum.
     View {
         of: u8,
-        /// The quorum is one of the members in the client's region.
-        is_regional: bool,
+        /// Equal to `writes`, unless one of them needs all members.
+        reads: Scope,
+        writes: Scope,
     },
 }
 
@@ -40,14 +45,14 @@ impl Declared {
             ["available", ref options @ ..] => Declared::available(options),
             ["view-of", of, one, other] => {
                 let of = of.parse().ok().filter(|of| (1..DATABASES).contains(of))?;
-                let quorum = match (one.split_once('=')?, other.split_once('=')?) {
+                let (reads, writes) = match (one.split_once('=')?, other.split_once('=')?) {
                     (("w", writes), ("r", reads)) | (("r", reads), ("w", writes)) => {
-                        (reads == writes).then_some(reads)?
+                        (scope_named(reads)?, scope_named(writes)?)
                     }
                     _ => return None,
                 };
-                let is_regional = quorum == "local-quorum";
-                (is_regional || quorum == "quorum").then_some(Declared::View { of, is_regional })
+                let overlap = reads == writes || reads.max(writes) == Scope::All;
+                overlap.then_some(Declared::View { of, reads, writes })
             }
             _ => None,
         }
@@ -57,7 +62,11 @@ impl Declared {
         let (mut copies, mut conditions) = (None, None);
         for option in options {
             let is_repeated = match option.split_once('=')? {
-                ("w", count) => copies.replace(count.parse().ok()?).is_some(),
+                ("w", "all") => copies.replace(ALL_COPIES).is_some(),
+                ("w", count) => {
+                    let count = count.parse().ok().filter(|count| (1..=COPIES_MAX).contains(count));
+                    copies.replace(count?).is_some()
+                }
                 ("conditions", "local") => conditions.replace(Conditions::Local).is_some(),
                 ("conditions", "refused") => conditions.replace(Conditions::Refused).is_some(),
                 _ => return None,
@@ -67,12 +76,15 @@ impl Declared {
             }
         }
         let (copies, conditions) = (copies.unwrap_or(1), conditions.unwrap_or_default());
-        (1..=COPIES_MAX).contains(&copies).then_some(Declared::Available { copies, conditions })
+        Some(Declared::Available { copies, conditions })
     }
 
     /// All members must speak it.
     pub(crate) fn feature_level(self) -> u32 {
         match self {
+            Declared::Available { copies: ALL_COPIES, .. }
+            | Declared::View { reads: Scope::All, .. }
+            | Declared::View { writes: Scope::All, .. } => ALL_MEMBERS_FEATURE_LEVEL,
             Declared::Available { conditions: Conditions::Local, .. } => CONDITIONS_FEATURE_LEVEL,
             _ => SETTINGS_FEATURE_LEVEL,
         }
@@ -84,14 +96,28 @@ impl fmt::Display for Declared {
         match self {
             Declared::Available { copies, conditions } => {
                 let local = if *conditions == Conditions::Local { " conditions=local" } else { "" };
-                write!(f, "available w={copies}{local}")
+                match *copies {
+                    ALL_COPIES => write!(f, "available w=all{local}"),
+                    _ => write!(f, "available w={copies}{local}"),
+                }
             }
-            Declared::View { of, is_regional } => {
-                let quorum = if *is_regional { "local-quorum" } else { "quorum" };
-                write!(f, "view-of {of} w={quorum} r={quorum}")
+            Declared::View { of, reads, writes } => {
+                write!(f, "view-of {of} w={} r={}", name_of(*writes), name_of(*reads))
             }
         }
     }
+}
+
+fn name_of(scope: Scope) -> &'static str {
+    match scope {
+        Scope::Region => "local-quorum",
+        Scope::Cluster => "quorum",
+        Scope::All => "all",
+    }
+}
+
+fn scope_named(name: &str) -> Option<Scope> {
+    [Scope::Region, Scope::Cluster, Scope::All].into_iter().find(|scope| name_of(*scope) == name)
 }
 
 /// What a call has declared, by the databases.
@@ -114,6 +140,9 @@ mod tests {
     fn declarations_are_read_as_written() {
         for text in [
             "available w=2",
+            "available w=all",
+            "view-of 8 w=all r=all",
+            "view-of 8 w=all r=local-quorum",
             "available w=1 conditions=local",
             "view-of 8 w=quorum r=quorum",
             "view-of 15 w=local-quorum r=local-quorum",
@@ -121,11 +150,15 @@ mod tests {
             let declared = Declared::parse(text.as_bytes()).expect(text);
             assert_eq!(declared.to_string(), text);
         }
-        let swapped = Declared::parse(b"VIEW-OF 8  R=quorum w=quorum");
-        assert_eq!(swapped, Some(Declared::View { of: 8, is_regional: false }));
+        let swapped = Declared::parse(b"VIEW-OF 8  R=all w=quorum");
+        assert_eq!(
+            swapped,
+            Some(Declared::View { of: 8, reads: Scope::All, writes: Scope::Cluster })
+        );
         for text in [
             "available w=0",
             "available w=9",
+            "available w=255",
             "available w=1 w=2",
             "available conditions=quorum",
             "view-of 8",

@@ -216,10 +216,15 @@ fn a_local_condition_holds_once_at_each_side_of_a_cut() {
 }
 
 #[test]
-fn conditions_are_chosen_only_once_all_members_know_them() {
-    for (level, expected) in [(4, "have been upgraded"), (5, "OK")] {
+fn options_are_chosen_only_once_all_members_know_them() {
+    for (level, kind, expected) in [
+        (4, "available conditions=local", "have been upgraded"),
+        (5, "available conditions=local", "OK"),
+        (5, "available w=all", "have been upgraded"),
+        (6, "available w=all", "OK"),
+    ] {
         let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, level);
-        let words = ["config", "set", "database-8", "available conditions=local"];
+        let words = ["config", "set", "database-8", kind];
         let calls = vec![Call { database: 0, arguments: words.map(Bytes::from).into() }];
         let answer = format!("{:?}", server.answer(&Program { calls, ..Program::default() }));
         assert!(answer.contains(expected), "{answer}");

@@ -102,7 +102,12 @@ impl Available {
 
 /// The most members that a command needs. A view of a region counts like one of the cluster.
 fn members_needed(list: &MemberList) -> Option<usize> {
-    let majority = list.members.iter().filter(|member| !member.learner).count() / 2 + 1;
-    let databases = list.available.values();
-    databases.map(|known| known.view.map_or(usize::from(known.copies), |_| majority)).max()
+    let voters = list.members.iter().filter(|member| !member.learner).count();
+    let needed = list.available.values().map(|known| match known.view {
+        Some(view) if view.needs_all() => voters,
+        Some(_) => voters / 2 + 1,
+        None if known.copies == cluster::ALL_COPIES => voters,
+        None => usize::from(known.copies),
+    });
+    needed.max()
 }

@@ -55,10 +55,14 @@ pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, Repo
     };
     let with_keys = databases.iter().filter(|(_, database)| database.view.is_none());
     let findings = with_keys.map(|(index, database)| {
+        let copies = match database.copies {
+            cluster::ALL_COPIES => "all".to_owned(),
+            copies => copies.to_string(),
+        };
         json!({
             "tone": tone,
             "subject": "Active-active",
-            "cause": format!("Database {index}, w={}: {state}", database.copies),
+            "cause": format!("Database {index}, w={copies}: {state}"),
             "remedy": remedy,
             "needs": format!("database:{index}"),
         })
