@@ -41,7 +41,10 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let keys = Service::of_keys(EtcdFace::new(authentication, operator::routes));
     let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
     let available = AvailableDatabases::default();
-    let spread = config.spread_tables.then(SpreadLimits::default);
+    let mut spread = SpreadLimits::default();
+    spread.large = config.spread_bytes.or(spread.large);
+    spread.interval = config.spread_interval.unwrap_or(spread.interval);
+    let spread = config.spread_tables.then_some(spread);
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);

@@ -114,6 +114,8 @@ pub enum Bug {
     ProducersLeftBehind,
     /// Rows move without what has changed while they were copied.
     LastChangesLeft,
+    /// Ranges of rows merge whatever their size, and are split again.
+    MergesUndoSplits,
     /// Readers do not wait until a group can no longer commit at their timestamp.
     GroupsReadBehind,
     /// A view of several groups reads at the last commit of the first one, not of all.
@@ -319,7 +321,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 122] = [
+    pub const ALL: [Bug; 123] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -357,6 +359,7 @@ impl Bug {
         Bug::PartitionLeftOpen,
         Bug::ProducersLeftBehind,
         Bug::LastChangesLeft,
+        Bug::MergesUndoSplits,
         Bug::GroupsReadBehind,
         Bug::FirstClockRead,
         Bug::CommitRepeated,

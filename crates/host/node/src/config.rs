@@ -42,6 +42,7 @@ use listeners::Listeners;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeTable, Deserializer, ValueDeserializer};
@@ -99,6 +100,10 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// The size from which tables spread over the nodes.
+    pub spread_mib: Option<NonZeroU32>,
+    /// How often the groups of tables are compared.
+    pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction may keep replaced versions of rows.
     pub max_snapshot_hours: Option<u32>,
     /// Finalize an upgrade as soon as all members run the new version.
@@ -272,6 +277,10 @@ pub struct NodeConfig {
     pub is_clone: bool,
     /// Whether rows of tables move by themselves to groups that have less to do.
     pub spread_tables: bool,
+    /// The size from which tables spread over the nodes; `None` for the default.
+    pub spread_bytes: Option<u64>,
+    /// How often the groups of tables are compared; `None` for the default.
+    pub spread_interval: Option<Duration>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
     /// Where to serve members; not empty.
@@ -410,7 +419,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
-            web_serves web_origins
+            spread_mib spread_seconds web_serves web_origins
             files_window_mib backup_files s3_domains
             archive archive_key archive_keep archive_endpoint archive_credentials
             auth_token auth_token_ttl bcrypt_cost
@@ -469,6 +478,8 @@ impl Settings {
             etcd: listeners.etcd,
             faces: listeners.faces,
             spread_tables: self.spread_tables.unwrap_or(true),
+            spread_bytes: self.spread_mib.map(|mib| u64::from(mib.get()) << 20),
+            spread_interval: self.spread_seconds.map(|one| Duration::from_secs(one.get().into())),
             longest_snapshot: self.max_snapshot_hours.map(hours),
             peer: listeners.peer,
             peer_is_said,

@@ -105,6 +105,10 @@ marks! {
     ClientDied,
     /// All rows of a span arrived in another group.
     RowsMoved,
+    /// Rows that were split off by size have moved.
+    RangeSplit,
+    /// They have moved back to the group that they were split off from.
+    RangeReturned,
     /// A range of slots has moved to another group.
     RangeMoved,
     /// The target of a range of slots dropped the copy of an earlier attempt.

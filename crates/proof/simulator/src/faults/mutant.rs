@@ -133,6 +133,7 @@ impl Mutant {
                 | Bug::FirstClockRead
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
+            Mutant::Core(Bug::MergesUndoSplits) => &[Feature::TABLES, Feature::SIZE_SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
             Mutant::Core(bug) if !sql::features_of(bug).is_empty() => sql::features_of(bug),
             Mutant::Core(bug) => available_worlds::features(bug),

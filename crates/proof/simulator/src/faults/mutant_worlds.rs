@@ -197,7 +197,7 @@ fn shape_for_space(bug: Bug, swarm: &mut Swarm) {
             let faults = [(FaultKind::Kill, 1_500), (FaultKind::Partition, 1_000)];
             often(swarm, &faults);
         }
-        Bug::LastCopyLeft => {
+        Bug::LastCopyLeft | Bug::MergesUndoSplits => {
             // More members than vote in a group.
             swarm.nodes = 5;
             swarm.faults.clear();

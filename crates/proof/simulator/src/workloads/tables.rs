@@ -8,8 +8,11 @@ mod groups;
 mod judge;
 mod lists;
 mod shard_mover;
+mod size_shards;
 mod sums;
 mod table_client;
+
+pub(crate) use size_shards::spread_limits;
 
 use crate::cluster::front_end::Origin;
 use crate::cluster::judges::Judges;
@@ -38,6 +41,8 @@ impl Feature {
     pub const TABLES: Feature = Feature::new(20, "Tables", 20).busy();
     /// The rows of tables are in several groups, and move between them.
     pub const SHARDS: Feature = Feature::new(21, "Shards", 50);
+    /// Tables, also those of SQL, split and merge by size if not all members have all groups.
+    pub const SIZE_SHARDS: Feature = Feature::new(143, "SizeShards", 60).late();
     /// Clients of tables add to the same few rows, and do nothing else.
     pub const HOT_ROWS: Feature = Feature::new(25, "HotRows", 30);
     /// Transactions on tables write keys and send records.
@@ -60,7 +65,13 @@ pub(super) struct Tables;
 
 impl Workload for Tables {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::TABLES, Feature::SHARDS, Feature::HOT_ROWS, Feature::EFFECTS]
+        &[
+            Feature::TABLES,
+            Feature::SHARDS,
+            Feature::SIZE_SHARDS,
+            Feature::HOT_ROWS,
+            Feature::EFFECTS,
+        ]
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
@@ -103,6 +114,7 @@ impl Workload for Tables {
     ) -> Result<(), Violation> {
         for command in committed.commands(rows::CODE).flat_map(rows::Command::decode) {
             judges.marks.reach(mark_of(&command));
+            size_shards::on_committed(judges, committed, &command)?;
         }
         Ok(())
     }
@@ -117,7 +129,8 @@ impl Workload for Tables {
 
     fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
         if !drawn.contains(&Feature::TABLES) {
-            drawn.retain(|feature| !self.features().contains(feature));
+            let of_sql = drawn.contains(&Feature::SQL).then_some(Feature::SIZE_SHARDS);
+            drawn.retain(|one| !self.features().contains(one) || Some(*one) == of_sql);
         }
     }
 
@@ -137,7 +150,7 @@ impl Workload for Tables {
     }
 
     fn is_settled(&self, world: &mut World) -> bool {
-        judge::tables_are_settled(world)
+        size_shards::is_settled(world) && judge::tables_are_settled(world)
     }
 }
 

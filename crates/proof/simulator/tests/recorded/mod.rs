@@ -237,6 +237,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::MovedRowsTaken), 0, SUM;
             fn a_move_without_the_last_changes_is_caught() =
                 Mutant::Core(Bug::LastChangesLeft), 0, SERIALIZABLE;
+            fn merges_that_undo_splits_are_caught() =
+                Mutant::Core(Bug::MergesUndoSplits), 0, "ranges come to rest";
             fn a_write_that_passes_the_fence_of_its_slot_is_caught() =
                 Mutant::Core(Bug::WritePassesFence), 0, "what is counted is counted once";
             fn a_read_that_ignores_the_fence_of_its_slot_is_caught() =

@@ -1,7 +1,8 @@
 //! What a group of rows has to keep, and what was changed there last. Groups are compared by it.
 
+use crate::Direction;
 use crate::collection::read_changes;
-use crate::key_layout::{self, COUNTS, NOW, changed_at};
+use crate::key_layout::{self, COUNTS, changed_at};
 use crate::limits::{SAMPLED_CHANGES_MAX, STORAGE_BYTES};
 use crate::reader::Reader;
 use crate::row_counts::RowCount;
@@ -9,7 +10,6 @@ use crate::span::Span;
 use bytes::Bytes;
 use clocks::LogPosition;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
 
 impl Reader {
@@ -64,23 +64,22 @@ impl Reader {
         Ok(transactions)
     }
 
-    /// The first rows of a storage that take about `bytes` together. `None` if it has fewer.
+    /// The keys of a span's first rows, with their bytes as [`Reader::sizes`] counts them: none for
+    /// a deleted row. It reads about `bytes`, and at least one row if there is any.
     ///
     /// # Errors
     /// If the engine fails.
-    pub fn beginning(&self, storage: u32, bytes: u64) -> Result<Option<Span>, StoreFailure> {
-        let all = Span::prefix(&storage.to_be_bytes());
-        let bound = |key| self.view.layout().key(NOW, key);
-        let bounds = (Bound::Included(bound(&all.start)), Bound::Excluded(bound(&all.end)));
-        let (from, to) = as_slices(&bounds);
-        let mut left = bytes;
-        for pair in self.view.snapshot().scan(from, to) {
-            let (key, record) = pair?;
-            left = left.saturating_sub((key.len() - PREFIX_LENGTH + record.len()) as u64);
-            if left == 0 {
-                return Ok(Some(Span { end: key.slice(PREFIX_LENGTH..), ..all }));
+    pub fn row_sizes(&self, span: &Span, bytes: u64) -> Result<Vec<(Bytes, u64)>, StoreFailure> {
+        let (mut sizes, mut read) = (Vec::new(), 0);
+        for pair in self.newest_versions(span, Direction::Ascending) {
+            let (key, version) = pair?;
+            let size = version.value.map_or(0, |value| key.len() + value.len());
+            read += size.max(key.len()) as u64;
+            sizes.push((key, size as u64));
+            if read >= bytes {
+                break;
             }
         }
-        Ok(None)
+        Ok(sizes)
     }
 }

@@ -3,18 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use transactions::{Check, RowView, Transaction};
+use transactions::{Check, OUTBOX_STORAGES, RowView, Transaction};
 
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, ConstraintKind, load};
 use crate::outcome::Result;
 
 /// A table with its indexes, and all tables that foreign keys connect with it: the numbers of their
-/// storages. A table alone, without other indexes than its primary key, has only one, and can be
-/// divided at any key.
+/// storages. With a changefeed, the outbox is among them, which stays in the first group.
 pub type Family = BTreeSet<u32>;
 
-/// The tables of all databases that may move by themselves. `None` if they cannot be read now.
+/// The tables of all databases. `None` if they cannot be read now.
 pub fn families(view: Arc<dyn RowView>) -> Option<Vec<Family>> {
     all(&mut Transaction::new(view)).ok()
 }
@@ -42,15 +41,15 @@ fn of(catalog: &Catalog) -> Vec<Family> {
         }
         related.push(family);
     }
-    // Their transactions also write the outbox, which stays in the first group.
-    related.retain(|family| catalog.changefeeds().all(|(table, _)| !family.contains(&table.oid)));
     let storages = |family: BTreeSet<u32>| {
         let tables = family.iter().filter_map(|oid| catalog.relation(*oid));
         let storages = tables.flat_map(|table| {
             let indexes = table.stored_indexes().map(|index| index.storage);
             indexes.chain(table.witness).chain([table.storage])
         });
-        storages.filter(|storage| *storage != 0).collect()
+        let has_feed = catalog.changefeeds().any(|(table, _)| family.contains(&table.oid));
+        let outbox = OUTBOX_STORAGES.into_iter().filter(|_| has_feed);
+        storages.filter(|storage| *storage != 0).chain(outbox).collect()
     };
     related.into_iter().map(storages).collect()
 }

@@ -230,6 +230,10 @@ impl RowView for SessionView {
         }
     }
 
+    fn count_in(&self, group: u32, storage: u32) -> Result<RowCount, Unready> {
+        if is_number(storage) { self.count(storage) } else { self.shared.count_in(group, storage) }
+    }
+
     fn count(&self, storage: u32) -> Result<RowCount, Unready> {
         if !is_number(storage) {
             return self.shared.count(storage);

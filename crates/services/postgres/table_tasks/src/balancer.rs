@@ -2,19 +2,23 @@
 //! all members keep all groups, much more to keep.
 //!
 //! It works at the leader of the first group, and moves one part at a time. What moves is decided
-//! in `transactions`, relief.
+//! in `transactions`, relief. Not here: moves by size (`size_balancer`), which go first.
 
+use crate::limits::SPREAD_INTERVAL;
 use crate::settlement::MetObstacle;
 use crate::shard_moves::older_members;
+use crate::size_balancer::SizeBalancer;
 use crate::{Tables, found_groups};
 use clocks::GroupId;
-use rows::{Reader, Span};
+use rows::{Reader, Span, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Engine, StoreFailure};
-use tasks::SharedHost;
-use transactions::{Changed, Relief, Route, RowView, Weights, from, middle, relief, weigh};
+use tasks::{Host, SharedHost};
+use transactions::{
+    Changed, Relief, Route, RowView, Weights, from, is_anchored, middle, relief, weigh,
+};
 
 /// When rows move by themselves.
 #[derive(Clone, Copy, Debug)]
@@ -23,13 +27,13 @@ pub struct SpreadLimits {
     pub interval: Duration,
     /// Entries of its log that a busy group writes in a second, at least, twice in a row.
     pub busy: u64,
-    /// Bytes that a large group has more than a small one.
-    pub large: u64,
+    /// Bytes from which tables spread by size. `None`: they neither split nor merge by size.
+    pub large: Option<u64>,
 }
 
 impl Default for SpreadLimits {
     fn default() -> SpreadLimits {
-        SpreadLimits { interval: Duration::from_secs(60), busy: 1000, large: 1 << 30 }
+        SpreadLimits { interval: SPREAD_INTERVAL, busy: 1000, large: Some(1 << 30) }
     }
 }
 
@@ -39,29 +43,28 @@ pub type Family = BTreeSet<u32>;
 /// Knows which storages belong together.
 pub type Families = fn(Arc<dyn RowView>) -> Option<Vec<Family>>;
 
-/// Members that keep each group.
-const COPIES: usize = 3;
 /// After a move, as many comparisons are left out.
 const REST: u32 = 5;
 /// Rows whose changes are looked at.
 const SAMPLE: usize = 10_000;
 
 /// One group, as it was at one moment.
-struct Seen {
-    group: GroupId,
+pub(crate) struct Seen {
+    pub(crate) group: GroupId,
     applied: u64,
-    sizes: Weights,
-    has_hold: bool,
+    pub(crate) sizes: Weights,
+    pub(crate) has_hold: bool,
+    /// Whether a move into it leaves its horizon alone.
+    pub(crate) has_begun: bool,
 }
 
 /// What moves, and where.
 type Move = (Vec<Span>, GroupId);
 
-struct Balancer {
-    host: SharedHost,
-    tables: Arc<Tables>,
+pub(crate) struct Balancer {
+    pub(crate) host: SharedHost,
+    pub(crate) tables: Arc<Tables>,
     families: Families,
-    limits: SpreadLimits,
 }
 
 /// Works until it is dropped.
@@ -70,15 +73,17 @@ pub(crate) async fn run(
     families: Families,
     limits: SpreadLimits,
 ) {
-    let balancer = Balancer { host: Arc::clone(&host), tables, families, limits };
+    let balancer = Balancer { host: Arc::clone(&host), tables, families };
     let mut before: BTreeMap<GroupId, u64> = BTreeMap::new();
     let (mut since, mut was_busy, mut rest) = (host.now(), None, 0);
+    let mut by_size = limits.large.map(SizeBalancer::new);
     loop {
         host.pause(limits.interval).await;
         let first = balancer.tables.find_first(&*host).ok().flatten();
         let leads = first.is_some_and(|first| host.leads(first).is_some());
         if !leads || !older_members(&*host).is_ok_and(|older| older.is_empty()) {
             before.clear();
+            by_size = limits.large.map(SizeBalancer::new);
             continue;
         }
         let Ok(seen) = balancer.look().await else { continue };
@@ -94,6 +99,13 @@ pub(crate) async fn run(
         let busiest = busiest.filter(|(_, rate)| **rate >= limits.busy).map(|(group, _)| *group);
         let is_busy_still = busiest.is_some() && busiest == was_busy;
         was_busy = busiest;
+        if let Some(by_size) = &mut by_size
+            && by_size.run_round(&balancer).await
+        {
+            // The entries of these moves are no load.
+            before.clear();
+            continue;
+        }
         if rest > 0 {
             rest -= 1;
             continue;
@@ -102,14 +114,11 @@ pub(crate) async fn run(
         if seen.iter().any(|one| one.has_hold) {
             continue;
         }
-        let decided = match busiest.filter(|_| is_busy_still) {
-            Some(busy) => balancer.by_load(busy, &rates).await,
-            None => balancer.by_size(&seen, &rates).await,
-        };
-        match decided {
+        let Some(busy) = busiest.filter(|_| is_busy_still) else { continue };
+        match balancer.by_load(busy, &rates, by_size.as_ref()).await {
             Ok(None) => {}
             Ok(Some((spans, to))) => {
-                tracing::info!(%to, "rows move, since their group has more than others");
+                tracing::info!(%to, "rows move, since their group has more to do than others");
                 rest = REST;
                 if let Err(why) = balancer.tables.move_rows(&*host, &spans, Some(to.0)).await {
                     tracing::warn!("rows did not move to another group: {why}");
@@ -120,18 +129,20 @@ pub(crate) async fn run(
     }
 }
 
-impl Balancer {
-    async fn read<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&Arc<dyn Engine>) -> Result<T, StoreFailure> + Send + 'static,
-    ) -> Result<T, String> {
-        let read = self.host.read(read).await.ok_or("the node stops")?;
-        read.map_err(|failure| failure.to_string())
-    }
+/// Reads on a thread that may take long.
+pub(crate) async fn read<T: Send + 'static>(
+    host: &dyn Host,
+    read: impl FnOnce(&Arc<dyn Engine>) -> Result<T, StoreFailure> + Send + 'static,
+) -> Result<T, String> {
+    let read = host.read(read).await.ok_or("the node stops")?;
+    read.map_err(|failure| failure.to_string())
+}
 
-    async fn look(&self) -> Result<Vec<Seen>, String> {
+impl Balancer {
+    /// The groups in use, the first one first.
+    pub(crate) async fn look(&self) -> Result<Vec<Seen>, String> {
         let tables = Arc::clone(&self.tables);
-        self.read(move |engine| {
+        read(&*self.host, move |engine| {
             let opened = tables.open(engine, &BTreeSet::new())?;
             let seen = opened.readers.iter().map(|(group, reader)| {
                 let (applied, sizes) = (reader.applied().index, reader.sizes()?);
@@ -140,6 +151,7 @@ impl Balancer {
                     applied,
                     sizes,
                     has_hold: reader.oldest_hold()?.is_some(),
+                    has_begun: reader.horizon() > Timestamp(0),
                 })
             });
             seen.collect()
@@ -147,30 +159,42 @@ impl Balancer {
         .await
     }
 
-    /// The families of tables, and the last changes in a group.
+    /// The families that can move whole, and the last changes in a group.
     async fn habits(&self, group: GroupId) -> Result<(Vec<Family>, Vec<Changed>), String> {
         let view = self.tables.read(&self.host, &MetObstacle::default()).await?;
         let families = self.families;
-        self.read(move |engine| {
-            let families = families(Arc::new(view)).unwrap_or_default();
+        read(&*self.host, move |engine| {
+            let mut families = families(Arc::new(view)).unwrap_or_default();
+            families.retain(|family| !is_anchored(family));
             Ok((families, Reader::open(engine, group)?.last_changes(SAMPLE)?))
         })
         .await
     }
 
-    /// All groups with tables; there is one for each member.
-    async fn all_groups(&self) -> Result<(Vec<GroupId>, usize), String> {
+    /// All families. `None` if they cannot be read now.
+    pub(crate) async fn families(&self) -> Result<Option<Vec<Family>>, String> {
+        let view = self.tables.read(&self.host, &MetObstacle::default()).await?;
+        let families = self.families;
+        read(&*self.host, move |_| Ok(families(Arc::new(view)))).await
+    }
+
+    pub(crate) async fn last_changes(&self, group: GroupId) -> Result<Vec<Changed>, String> {
+        read(&*self.host, move |engine| Reader::open(engine, group)?.last_changes(SAMPLE)).await
+    }
+
+    /// The number of members. There is up to one group with tables for each.
+    pub(crate) fn members(&self) -> Result<u32, String> {
         let members = self.host.cluster().and_then(|core| core.members());
-        let members = members.map_err(|error| error.to_string())?.len();
-        Ok((found_groups(&*self.host, members as u32).await?, members))
+        Ok(members.map_err(|error| error.to_string())?.len() as u32)
     }
 
     async fn by_load(
         &self,
         busy: GroupId,
         rates: &BTreeMap<GroupId, u64>,
+        by_size: Option<&SizeBalancer>,
     ) -> Result<Option<Move>, String> {
-        let (all, _) = self.all_groups().await?;
+        let all = found_groups(&*self.host, self.members()?).await?;
         let rate = |group: &GroupId| rates.get(group).copied().unwrap_or(0);
         let others = all.into_iter().filter(|group| *group != busy);
         let Some(to) = others.min_by_key(rate) else { return Ok(None) };
@@ -186,49 +210,15 @@ impl Balancer {
             }
             None => Vec::new(),
         };
-        Ok(self.within(&spans, busy).map(|spans| (spans, to)))
-    }
-
-    async fn by_size(
-        &self,
-        seen: &[Seen],
-        rates: &BTreeMap<GroupId, u64>,
-    ) -> Result<Option<Move>, String> {
-        let rate = |group: &GroupId| rates.get(group).copied().unwrap_or(0);
-        let size = |one: &Seen| one.sizes.values().sum::<u64>();
-        let Some(largest) = seen.iter().max_by_key(|one| size(one)) else { return Ok(None) };
-        if size(largest) < self.limits.large {
-            return Ok(None);
+        let mut spans = self.within(&spans, busy).unwrap_or_default();
+        if let Some(by_size) = by_size {
+            spans = by_size.tolerated(spans, [busy, to]);
         }
-        let (all, members) = self.all_groups().await?;
-        let size_of = |group: &GroupId| seen.iter().find(|one| one.group == *group).map_or(0, size);
-        let others = all.into_iter().filter(|group| *group != largest.group);
-        let smallest = others.min_by_key(size_of);
-        let Some(to) = smallest.filter(|_| members > COPIES) else { return Ok(None) };
-        if size(largest) < size_of(&to) + self.limits.large {
-            return Ok(None);
-        }
-        let (families, last) = self.habits(largest.group).await?;
-        let spans = match relief(&largest.sizes, size_of(&to), &families, &last) {
-            Some(Relief::Whole(family)) => whole(&family),
-            Some(Relief::Part(storage, bytes)) => {
-                let group = largest.group;
-                let end =
-                    self.read(move |engine| Reader::open(engine, group)?.beginning(storage, bytes));
-                end.await?.into_iter().collect()
-            }
-            None => Vec::new(),
-        };
-        let Some(spans) = self.within(&spans, largest.group) else { return Ok(None) };
-        // A group that becomes busy would give it back.
-        let moved = last.iter().flatten().filter(|key| spans.iter().any(|span| span.contains(key)));
-        let all = last.iter().map(Vec::len).sum::<usize>().max(1) as u64;
-        let more = rate(&largest.group) * moved.count() as u64 / all;
-        Ok((rate(&to) + more < self.limits.busy).then_some((spans, to)))
+        Ok((!spans.is_empty()).then_some((spans, to)))
     }
 
     /// The parts of these spans that a group has. `None`: there are none.
-    fn within(&self, spans: &[Span], group: GroupId) -> Option<Vec<Span>> {
+    pub(crate) fn within(&self, spans: &[Span], group: GroupId) -> Option<Vec<Span>> {
         let routes = self.tables.routes()?;
         let pieces = spans.iter().flat_map(|span| routes.cut(span));
         let there = pieces.filter(|(_, route)| *route == Route::In(group)).map(|(piece, _)| piece);

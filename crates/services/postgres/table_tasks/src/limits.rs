@@ -63,6 +63,20 @@ pub(crate) const REST_MAX: Duration = Duration::from_millis(50);
 /// How often an entry of a stage is sent again that got no answer.
 pub(crate) const STAGE_RESENDS: u32 = 1;
 
+/// How often the balancer compares the groups, unless a setting says otherwise: one round.
+pub(crate) const SPREAD_INTERVAL: Duration = Duration::from_secs(60);
+/// Rounds without moves by size after placements have changed or a move has failed, and before a
+/// new group gets rows.
+pub(crate) const SETTLING_ROUNDS: u64 = 6;
+/// Moves by size in one round.
+pub(crate) const STEPS_PER_ROUND: u32 = 16;
+/// Entries of a group's shard table at which splits end. The rest is for merges and operators.
+pub(crate) const SIZE_SHARDS_MAX: usize = rows::limits::SHARDS_MAX / 4 * 3;
+/// Bytes of rows that one read measures.
+pub(crate) const MEASURED_BYTES: u64 = 1 << 20;
+/// Rounds after which a range of a storage that is being written is measured again: a day.
+pub(crate) const MEASUREMENT_ROUNDS: u64 = 1440;
+
 /// How often a member renews its holds during the retention time …
 pub(crate) const HOLD_RENEWALS: u32 = 10;
 /// … and how many of these intervals a snapshot is in use before it is held.
@@ -107,6 +121,8 @@ pub(crate) const RELAY_REST: Duration = Duration::from_millis(5);
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const _: () = assert!(2 * (RENEWALS_UNHELD + 1) <= HOLD_RENEWALS);
+const _: () =
+    assert!(rows::limits::RETENTION.as_secs() / 2 < SETTLING_ROUNDS * SPREAD_INTERVAL.as_secs());
 const _: () = assert!(RECALL_WAIT.as_millis() < LOCK_CALL.as_millis());
 const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_PATIENCE.as_secs());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);

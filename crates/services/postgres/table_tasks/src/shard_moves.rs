@@ -73,6 +73,23 @@ impl Tables {
         Ok(())
     }
 
+    /// Has a group take part in transactions, so that it can serve all later snapshots.
+    pub(crate) async fn bring_into_use(
+        &self,
+        host: &dyn Host,
+        group: GroupId,
+    ) -> Result<(), String> {
+        follows_rules(host, group).await?;
+        let mut mover = ShardMover::joining(self.first().ok_or("there are no tables")?, group);
+        loop {
+            match look(&host.engine(), &mut mover).map_err(|failure| failure.to_string())? {
+                Errand::Done => return Ok(()),
+                Errand::Failed(why) => return Err(why.to_owned()),
+                errand => self.work(host, &mut mover, errand).await?,
+            }
+        }
+    }
+
     /// Moves the rows of one span.
     pub(crate) async fn move_span(
         &self,

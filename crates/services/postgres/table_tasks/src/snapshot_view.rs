@@ -336,4 +336,9 @@ impl RowView for SnapshotView {
         }
         Ok(all)
     }
+
+    fn count_in(&self, group: u32, storage: u32) -> Result<RowCount, Unready> {
+        let route = Route::In(GroupId(group));
+        self.read(&*self.snapshots()?, route, |reader| Ok(reader.count(storage)?))
+    }
 }

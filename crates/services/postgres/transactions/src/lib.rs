@@ -18,6 +18,7 @@ mod reserved_rows;
 mod routes;
 mod row_view;
 mod shard_mover;
+mod size_balance;
 pub mod spill;
 mod transaction;
 mod two_phase_commit;
@@ -33,11 +34,14 @@ pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};
 pub use lock_table::{Attempt, LockTable, SessionLock};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
 pub use progress::{Phase, Progress};
-pub use relief::{Changed, Relief, Weights, from, middle, relief, weigh};
+pub use relief::{Changed, Relief, Weights, from, middle, relief, united, weigh};
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_view::{Direction, Row, RowView, Unready};
 pub use shard_mover::{Errand, ShardMover};
+pub use size_balance::{
+    GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,
+};
 pub use transaction::{
     Check, KeySet, OUTBOX_STORAGES, ReadMark, RowSorter, Savepoint, Snapshot, Transaction,
 };

@@ -1,5 +1,4 @@
-//! Relief: which rows should leave a group that has much more to do, or much more to keep, than
-//! another one.
+//! Relief: which rows should leave a group that has much more to do than another one.
 //!
 //! A transaction over two groups costs twice as much as one in a single group. So rows that are
 //! written together stay together, as far as the last transactions show it (Schism, Curino and
@@ -84,7 +83,8 @@ pub fn relief(
 }
 
 /// The families, without borders that many of the last transactions have crossed.
-fn united(families: &[BTreeSet<u32>], last: &[Changed]) -> Vec<BTreeSet<u32>> {
+#[must_use]
+pub fn united(families: &[BTreeSet<u32>], last: &[Changed]) -> Vec<BTreeSet<u32>> {
     let places = families.iter().enumerate();
     let places = places.flat_map(|(at, family)| family.iter().map(move |storage| (*storage, at)));
     let places: BTreeMap<u32, usize> = places.collect();

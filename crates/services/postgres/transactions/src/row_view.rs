@@ -44,4 +44,9 @@ pub trait RowView: Send + Sync {
 
     /// Number and size of a storage's rows. May be newer than the view's timestamp.
     fn count(&self, storage: u32) -> Result<RowCount, Unready>;
+
+    /// The same for its rows in one group. A view of several groups overrides this.
+    fn count_in(&self, _group: u32, storage: u32) -> Result<RowCount, Unready> {
+        self.count(storage)
+    }
 }

@@ -93,6 +93,8 @@ pub struct ShardMover {
     stage: Stage,
     /// What follows once the last command is answered.
     then: Option<Stage>,
+    /// Whether it ends once the new group has joined.
+    only_joins: bool,
     /// Whether the old group has let the rows go.
     has_departed: bool,
     /// Whether another mover has begun since then.
@@ -125,6 +127,7 @@ impl ShardMover {
             id,
             stage: Stage::Join,
             then: None,
+            only_joins: false,
             has_departed: false,
             is_overtaken: false,
             seen: [0; 3],
@@ -136,6 +139,13 @@ impl ShardMover {
             sent: 0,
             failure: None,
         }
+    }
+
+    /// Moves no rows, but has a group take part in transactions from now on.
+    #[must_use]
+    pub fn joining(first: GroupId, group: GroupId) -> ShardMover {
+        let no_row = Span::key(&Bytes::new());
+        ShardMover { only_joins: true, ..ShardMover::new(no_row, first, [first, group], 0) }
     }
 
     /// Whether the old group has let the rows go, so that transactions wait for the mover. Then it
@@ -179,6 +189,7 @@ impl ShardMover {
             }
             let errand = match self.stage.clone() {
                 Stage::Join | Stage::Begin { .. } => self.join(first, new)?,
+                Stage::Look if self.only_joins => Some(Errand::Done),
                 Stage::Look => self.look(old, new)?,
                 Stage::Expect => {
                     let (span, id, next) = (self.span.clone(), self.id, self.span.start.clone());

@@ -19,6 +19,7 @@ mod staging;
 mod write_set;
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -229,6 +230,12 @@ impl Transaction {
     /// Cuts a span where its rows change groups, with the number of each group.
     pub fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         self.view.places(span)
+    }
+
+    /// The committed bytes of a storage in each group that has a range of it.
+    pub fn bytes_by_group(&self, storage: u32) -> Result<BTreeMap<u32, u64>, Unready> {
+        let places = self.places(&Span::prefix(&storage.to_be_bytes()))?.into_iter();
+        places.map(|(_, group)| Ok((group, self.view.count_in(group, storage)?.bytes))).collect()
     }
 
     /// What this transaction sees under `key`, its own writes included.

@@ -1,5 +1,6 @@
 //! Options of `start` and `join`: the settings of a node.
 
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -77,6 +78,13 @@ pub struct StartOptions {
     /// others [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// The size from which tables and indexes are split over the nodes. Ranges below a quarter of
+    /// it merge [default: 1024].
+    #[arg(long, value_name = "MIB")]
+    pub spread_mib: Option<NonZeroU32>,
+    /// How often the load and size of the Raft groups of tables are compared [default: 60].
+    #[arg(long, value_name = "SECONDS")]
+    pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction at this node, such as a dump, may keep replaced versions of rows
     /// on disk. An older one fails [default: 24].
     #[arg(long, value_name = "HOURS")]

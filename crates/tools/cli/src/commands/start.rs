@@ -176,6 +176,8 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
+        spread_mib: options.spread_mib,
+        spread_seconds: options.spread_seconds,
         max_snapshot_hours: options.max_snapshot_hours,
         auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,

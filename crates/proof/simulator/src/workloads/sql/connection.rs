@@ -20,16 +20,12 @@ use std::convert::Infallible;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use table_tasks::{HoldLimits, SpreadLimits, Tables};
+use table_tasks::{HoldLimits, Tables};
 use tasks::SharedHost;
 
 /// How often a process logs most migrations in parts, and their size.
 const IN_PARTS: Chance = Chance::percent(15);
 const PART_BYTES: usize = 1 << 10;
-
-/// Rows move by themselves to other groups much sooner than in production.
-const SPREAD: SpreadLimits =
-    SpreadLimits { interval: Duration::from_secs(3), busy: 12, large: u64::MAX };
 
 /// What the sessions of a process share.
 pub(super) struct Member {
@@ -71,7 +67,7 @@ struct Output {
 
 /// Begins what a member does for sessions, its own and those of others.
 pub(super) fn begin_member(world: &mut World, slot: Slot) {
-    let spread = world.swarm.features.contains(&Feature::SQL_SHARDS).then_some(SPREAD);
+    let spread = crate::workloads::tables::spread_limits(world, Feature::SQL_SHARDS);
     let (id, has_feeds) = (world.nodes[slot].id, has_feeds(&world.swarm.features));
     let process = world.process(slot);
     let tables = match process.tasks.chance(IN_PARTS) {

@@ -11,11 +11,10 @@ use determinism::{Chance, Rng, SECOND};
 use rows::{Commit, Span};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use store::Parcel;
 use table_tasks::{
     Attempts, Blocker, Ending, Family, MetObstacle, NotMoved, Obstacle, Refused, SnapshotView,
-    SpreadLimits, Staging, Tables, Unstaged,
+    Staging, Tables, Unstaged,
 };
 use tasks::SharedHost;
 use transactions::{Bulk, RowView};
@@ -138,10 +137,6 @@ async fn commit_staged(
     }
 }
 
-/// Rows move by themselves to other groups much sooner than in production.
-const SPREAD: SpreadLimits =
-    SpreadLimits { interval: Duration::from_secs(3), busy: 12, large: u64::MAX };
-
 fn families(_: Arc<dyn RowView>) -> Option<Vec<Family>> {
     let related = [vec![WHOLE_LISTS], vec![ELEMENTS, INDEX], vec![HOT_ROWS], vec![ADDED_ROWS]];
     Some(related.into_iter().map(Family::from_iter).collect())
@@ -149,7 +144,7 @@ fn families(_: Arc<dyn RowView>) -> Option<Vec<Family>> {
 
 /// Begins the work that a member may have to do as a leader.
 pub(crate) fn begin_leader_tasks(world: &mut World, slot: Slot) {
-    let spread = world.swarm.features.contains(&Feature::SHARDS).then_some(SPREAD);
+    let spread = super::spread_limits(world, Feature::SHARDS);
     let process = world.process(slot);
     let tables = process.workloads.of::<Arc<Tables>>();
     if process.tasks.chance(IN_PARTS) {

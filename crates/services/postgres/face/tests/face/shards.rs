@@ -25,6 +25,9 @@ fn a_table_in_two_groups_answers_as_one() {
     assert_eq!(groups(&mut one, "t"), ["16"]);
     assert_eq!(one.query("alter table t split at values (501)"), ["ALTER TABLE"]);
     assert_eq!(groups(&mut one, "t"), ["16", "17"]);
+    let halves = "select groupid, round(bytes / sum(bytes) over (), 1) between 0.3 and 0.7 \
+                  from quorate_shard_sizes where tablename = 't' and indexname is null order by 1";
+    assert_eq!(one.query(halves), ["16|t", "17|t", "SELECT 2"]);
 
     // Rows, indexes and constraints reach over the border.
     let sums = "select count(*), sum(a), min(b), max(b) from t";
@@ -66,7 +69,7 @@ fn a_table_in_two_groups_answers_as_one() {
 
 #[test]
 fn half_of_a_busy_table_moves_by_itself() {
-    let limits = SpreadLimits { interval: Duration::from_millis(300), busy: 5, large: u64::MAX };
+    let limits = SpreadLimits { interval: Duration::from_millis(300), busy: 5, large: None };
     let server = Server::with(PostgresFace::new(Some(limits), Default::default()));
     let mut client = server.log_in();
     client.query("create table t (a int primary key, b int); create table other (a int)");

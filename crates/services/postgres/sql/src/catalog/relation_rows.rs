@@ -157,6 +157,7 @@ pub(crate) fn rows(
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
         "quorate_changefeeds" => changefeeds::rows(context, &catalog, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
+        "quorate_shard_sizes" => shards::sizes(context, &catalog, &mut table)?,
         "pg_am" => access_methods(&catalog, &mut table),
         "pg_proc" => {
             functions::procedures(&mut table);

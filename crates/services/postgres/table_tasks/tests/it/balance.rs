@@ -1,22 +1,22 @@
 //! Rows that move by themselves to groups with less to do or to keep.
 
-use crate::client::{Client, addition, row};
+use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND};
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, NodeId};
 use rows::limits::MOVES_LEVEL;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use table_tasks::{Ending, Families, SpreadLimits, leader_tasks};
-use transactions::Route;
+use transactions::{Route, RowView};
 
 const APART: Families = |_| Some([20, 30, 40].map(|storage| [storage].into()).to_vec());
 const RELATED: Families = |_| Some(vec![[20, 30].into(), [40].into()]);
 /// A client that adds all the time writes more than this many entries in a second.
-const BUSY: SpreadLimits = SpreadLimits { interval: SECOND, busy: 40, large: u64::MAX };
-const LARGE: SpreadLimits = SpreadLimits { interval: SECOND, busy: 1_000, large: 100_000 };
+const BUSY: SpreadLimits = SpreadLimits { interval: SECOND, busy: 40, large: None };
+const LARGE: SpreadLimits = SpreadLimits { interval: SECOND, busy: 1_000, large: Some(100_000) };
 
 /// Has a client add to these rows, one after the other, with pauses of this length.
 fn begin_adding(cluster: &mut Cluster, rows: Vec<Vec<Bytes>>, pause: Duration) {
@@ -142,26 +142,97 @@ fn nothing_moves_from_a_group_that_is_busy_for_a_moment() {
     assert_eq!(places(&mut cluster, &rows), [FIRST; 3]);
 }
 
-#[test]
-fn large_tables_move_if_members_keep_different_groups() {
-    for members in [3, 4] {
-        let mut cluster = Cluster::new(members);
-        let client = Client::of(&cluster, 0);
-        let rows = storages();
-        for row in &rows {
-            let numbers = cluster.run(client.read(from_ref(row)));
-            let mut commit = addition(from_ref(row), &numbers);
-            let value = [&numbers.1[0].to_be_bytes()[..], &[0; 100_000]].concat();
-            commit.writes[0].value = Some(value.into());
-            let ending = cluster.run(client.commit(commit));
-            assert!(matches!(ending, Ending::Committed(_)), "{ending:?}");
-        }
-        begin_balancing(&mut cluster, APART, LARGE);
-        cluster.pass(40 * SECOND);
-        let groups = places(&mut cluster, &rows);
-        let expected = if members == 3 { 1 } else { 3 };
-        assert_eq!(BTreeSet::from_iter(&groups).len(), expected, "{groups:?}");
+/// Gives the rows a value, or deletes them.
+fn write(cluster: &mut Cluster, rows: &[Bytes], value: Option<&'static [u8]>) {
+    let client = Client::of(cluster, 0);
+    let mut commit = addition(rows, &cluster.run(client.read(rows)));
+    commit.writes.iter_mut().for_each(|write| write.value = value.map(Bytes::from_static));
+    let ending = cluster.run(client.commit(commit));
+    assert!(matches!(ending, Ending::Committed(_)), "{ending:?}");
+}
+
+const VALUE: Option<&[u8]> = Some(&[0; 10_000]);
+
+fn rows_of(storage: u32, numbers: std::ops::Range<u32>) -> Vec<Bytes> {
+    numbers.map(|number| row(storage, number)).collect()
+}
+
+/// Six members that balance these rows. Groups are placed on either half of them in turn.
+fn two_halves(rows: &[Bytes]) -> Cluster {
+    let mut cluster = Cluster::new(6);
+    write(&mut cluster, rows, VALUE);
+    for number in 0..6 {
+        let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 6, since: 3 };
+        cluster.enter(GroupId::CONSISTENT_CORE, found);
+        let placement = (1..=3).map(|at| NodeId(u64::from(number % 2 * 3 + at))).collect();
+        let place = cluster::Command::PlaceGroup { id: GroupId(FIRST.0 + number), placement };
+        cluster.enter(GroupId::CONSISTENT_CORE, place);
     }
+    begin_balancing(&mut cluster, RELATED, LARGE);
+    cluster
+}
+
+fn rows_at_home(cluster: &mut Cluster, rows: &[Bytes]) -> usize {
+    places(cluster, rows).into_iter().filter(|group| *group == FIRST).count()
+}
+
+#[test]
+fn a_large_family_is_split_and_then_rests_and_merges_after_a_deletion() {
+    let rows = [rows_of(20, 0..30), rows_of(30, 0..10)].concat();
+    let mut cluster = two_halves(&rows);
+    cluster.pass(20 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows), 20);
+    cluster.pass(5 * SECOND);
+    let written = cluster.written().len();
+    cluster.pass(10 * SECOND);
+    assert_eq!(cluster.written().len(), written, "nothing is logged at rest");
+    write(&mut cluster, &rows[1..39], None);
+    cluster.pass(3 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows), 40);
+}
+
+#[test]
+fn a_small_range_merges_beside_a_large_one_of_the_same_group() {
+    let rows = rows_of(20, 0..80);
+    let mut cluster = two_halves(&rows);
+    cluster.pass(20 * SECOND);
+    write(&mut cluster, &rows[60..], None);
+    cluster.pass(3 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows[..40]), 10, "the first rows have come back");
+    write(&mut cluster, &[&rows[1..10], &rows[20..30]].concat(), None);
+    cluster.pass(3 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows[..40]), 0);
+}
+
+#[test]
+fn a_snapshot_outlives_a_split_into_a_new_group() {
+    let rows = rows_of(20, 0..20);
+    let mut cluster = two_halves(&rows);
+    let client = Client::of(&cluster, 1);
+    while cluster.run(client.view()).0.places(&storage(20)).unwrap().len() == 1 {
+        assert!(cluster.written().len() < 100, "the table is not split");
+        let view = cluster.run(client.view());
+        write(&mut cluster, &rows[..1], VALUE);
+        cluster.pass(3 * SECOND);
+        assert!(cluster.run(client.read_in(&view, &rows)).is_some());
+    }
+}
+
+#[test]
+fn a_dropped_table_has_no_size() {
+    let (dropped, kept) = (rows_of(99, 0..40), rows_of(20, 0..8));
+    let mut cluster = two_halves(&[dropped, kept.clone()].concat());
+    cluster.pass(20 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &kept), kept.len());
+}
+
+#[test]
+fn large_tables_stay_if_all_members_keep_all_groups() {
+    let (mut cluster, rows) = (Cluster::new(5), rows_of(20, 0..40));
+    write(&mut cluster, &rows, VALUE);
+    begin_balancing(&mut cluster, APART, LARGE);
+    cluster.pass(30 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows), rows.len());
 }
 
 #[test]
@@ -174,7 +245,7 @@ fn nothing_moves_while_a_snapshot_is_held() {
     begin_balancing(&mut cluster, APART, BUSY);
     cluster.pass(SECOND / 2);
     for (at, expected) in [(Some(rows::Timestamp(1)), 1), (None, 2)] {
-        let member = clocks::NodeId(2);
+        let member = NodeId(2);
         cluster.enter(FIRST, rows::Command::Hold { member, at, frees_space: false });
         cluster.pass(5 * SECOND);
         assert_eq!(BTreeSet::from_iter(places(&mut cluster, &rows)).len(), expected);

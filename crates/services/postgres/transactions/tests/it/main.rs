@@ -7,3 +7,4 @@ mod random_moves;
 mod reserved_rows;
 mod scripts;
 mod shard_mover;
+mod size_balance;

@@ -1,4 +1,6 @@
-//! `quorate_shards`: which group has which rows of the tables and indexes.
+//! `quorate_shards` and `quorate_shard_sizes`: which group has which rows of tables and indexes.
+
+use std::collections::BTreeMap;
 
 use rows::Span;
 use sql_types::value::datum::Datum;
@@ -35,6 +37,32 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
                     ("groupid", number(group)),
                 ]);
             }
+        }
+    }
+    Ok(())
+}
+
+/// The bytes of each table and index in each group. Like `pg_relation_size`, all roles see them.
+pub(super) fn sizes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    for relation in catalog.relations.values().filter(|relation| relation.storage != 0) {
+        let schema = catalog.schemas.get(&relation.schema);
+        let schema = schema.map_or("", |schema| schema.name.as_str());
+        let own = relation.witness.into_iter().chain([relation.storage]).map(|one| (None, one));
+        let indexes = relation.stored_indexes().filter(|index| !index.primary);
+        let mut sizes: BTreeMap<_, u64> = BTreeMap::new();
+        for (index, storage) in own.chain(indexes.map(|one| (Some(&one.name), one.storage))) {
+            for (group, bytes) in context.transaction()?.bytes_by_group(storage)? {
+                *sizes.entry((index, group)).or_default() += bytes;
+            }
+        }
+        for ((index, group), bytes) in sizes {
+            table.add(&[
+                ("schemaname", Datum::text(schema)),
+                ("tablename", Datum::text(&relation.name)),
+                ("indexname", index.map_or(Datum::Null, Datum::text)),
+                ("groupid", number(group)),
+                ("bytes", Datum::Int(bytes as i64)),
+            ]);
         }
     }
     Ok(())
