@@ -322,6 +322,12 @@ impl Node {
             reading.await;
             Ok(())
         })?);
+        let node = self.handle.clone();
+        self.outer.push(self.runtime("calls", async move {
+            node.shared.copies.answer_calls_here();
+            node.stopping().await;
+            Ok(())
+        })?);
         self.start_leaderless()
     }
 

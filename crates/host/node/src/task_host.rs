@@ -55,7 +55,9 @@ impl NodeHandle {
             (Some((kind, _)), _) if *kind == CallKind::Backup as u8 => {
                 archive::answer(Arc::new(self.clone()), self.shared.archiver.clone(), content)
             }
-            (_, Some(answering)) => answering(Arc::new(self.clone()), content),
+            (_, Some(answering)) => {
+                self.shared.copies.answer_aside(answering(Arc::new(self.clone()), content))
+            }
             (_, None) => Box::pin(async { None }),
         }
     }

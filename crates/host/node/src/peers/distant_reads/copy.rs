@@ -5,13 +5,15 @@ use super::read_ahead::ReadAhead;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, NodeId};
 use peer::Read;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use store::{
     Checkpoint, Engine, EngineError, EngineSnapshot, Pair, RoutedEngine, StateView, WriteBatch,
 };
+use tasks::Pending;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// Pairs in the first answer to a scan. Many scans end early; each further answer has more.
@@ -25,6 +27,9 @@ pub(crate) struct DistantCopies {
     routed: Arc<RoutedEngine>,
     /// What readers of each group have to see.
     from: Mutex<BTreeMap<GroupId, Arc<AtomicU64>>>,
+    groups: Mutex<BTreeSet<GroupId>>,
+    /// The runtime for answers to calls that may read these groups.
+    calls: OnceLock<Handle>,
 }
 
 impl DistantCopies {
@@ -32,7 +37,8 @@ impl DistantCopies {
     pub(crate) fn new(own: Arc<dyn Engine>) -> (DistantCopies, UnboundedReceiver<Asked>) {
         let (reads, asked) = DistantReads::new();
         let routed = Arc::new(RoutedEngine::new(own));
-        (DistantCopies { reads, routed, from: Mutex::default() }, asked)
+        let (from, groups, calls) = Default::default();
+        (DistantCopies { reads, routed, from, groups, calls }, asked)
     }
 
     /// The engine for readers of all groups.
@@ -45,6 +51,20 @@ impl DistantCopies {
         self.reads.call(member, Read::Call { content }).await
     }
 
+    /// Makes the current runtime the one for [`DistantCopies::answer_aside`].
+    pub(crate) fn answer_calls_here(&self) {
+        self.calls.get_or_init(Handle::current);
+    }
+
+    /// Calls arrive on the thread that carries distant reads, so an answer that reads a distant
+    /// group would wait for itself there. It runs on another thread if there is such a group.
+    pub(crate) fn answer_aside(&self, answer: Pending<Option<Bytes>>) -> Pending<Option<Bytes>> {
+        let has_all = self.groups.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
+        let Some(calls) = self.calls.get().filter(|_| !has_all) else { return answer };
+        let answering = calls.spawn(answer);
+        Box::pin(async move { answering.await.ok().flatten() })
+    }
+
     /// Asks a member's leaderless state. `None`: it was not reached.
     pub(crate) async fn ask(&self, member: NodeId, question: Bytes) -> Option<Bytes> {
         self.reads.call(member, Read::Ask { question }).await
@@ -52,6 +72,11 @@ impl DistantCopies {
 
     /// See `LogEffect::ReadAt`.
     pub(crate) fn read_at(&self, group: GroupId, members: Option<Vec<NodeId>>) {
+        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        match members {
+            Some(_) => groups.insert(group),
+            None => groups.remove(&group),
+        };
         let copy = members.map(|members| {
             let (reads, from) = (self.reads.clone(), self.from(group));
             Arc::new(Copy { group, members, reads, from }) as Arc<dyn Engine>
