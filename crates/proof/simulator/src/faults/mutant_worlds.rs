@@ -197,7 +197,12 @@ fn shape_for_space(bug: Bug, swarm: &mut Swarm) {
             let faults = [(FaultKind::Kill, 1_500), (FaultKind::Partition, 1_000)];
             often(swarm, &faults);
         }
-        Bug::LastCopyLeft | Bug::MergesUndoSplits => {
+        Bug::MergesUndoSplits => {
+            // Ranges move only while leaders and placements stay.
+            swarm.nodes = 5;
+            swarm.faults.clear();
+        }
+        Bug::LastCopyLeft => {
             // More members than vote in a group.
             swarm.nodes = 5;
             swarm.faults.clear();

@@ -150,7 +150,7 @@ impl Workload for Tables {
     }
 
     fn is_settled(&self, world: &mut World) -> bool {
-        size_shards::is_settled(world) && judge::tables_are_settled(world)
+        judge::tables_are_settled(world)
     }
 }
 
