@@ -1,7 +1,7 @@
 """A database with indexes and foreign keys spreads over six nodes by itself, and merges again.
 
 Usage: spreading.py BINARY DIRECTORY FIRST_PORT [MIB], with xtask/clients/shared in PYTHONPATH.
-The database grows to MIB (default 128) under pgbench, which must have no failure. Needs psql and pgbench.
+The database grows to MIB (default 64) under pgbench, which must have no failure. Needs psql and pgbench.
 """
 
 import re
@@ -14,12 +14,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 from nodes import Cluster, until
 
-MIB = int(sys.argv[4]) if len(sys.argv) > 4 else 128
+MIB = int(sys.argv[4]) if len(sys.argv) > 4 else 64
 SHARE_MAX = 0.65
 ROUND_SECONDS = 2
-PATIENCE_SECONDS = 300
+PATIENCE_SECONDS = 200
 ACCOUNTS, BATCH = 1000, 250
-OPTIONS = (f"--spread-mib={max(MIB // 4, 1)}", f"--spread-seconds={ROUND_SECONDS}")
+# A node may exceed the average by half of `spread-mib`, so the first check comes at four times that size.
+OPTIONS = (f"--spread-mib={max(MIB // 8, 1)}", f"--spread-seconds={ROUND_SECONDS}")
 cluster = Cluster(sys.argv[1], sys.argv[2], int(sys.argv[3]), 6, *OPTIONS)
 URLS = [f"postgres://postgres@{node.at['postgres']}/postgres" for node in cluster.nodes]
 
