@@ -41,10 +41,12 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let keys = Service::of_keys(EtcdFace::new(authentication, operator::routes));
     let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
     let available = AvailableDatabases::default();
-    let mut spread = SpreadLimits::default();
-    spread.large = config.spread_bytes.or(spread.large);
-    spread.interval = config.spread_interval.unwrap_or(spread.interval);
-    let spread = config.spread_tables.then_some(spread);
+    let usual = SpreadLimits::default();
+    let spread = config.spread.map(|set| SpreadLimits {
+        large: set.bytes.or(usual.large),
+        interval: set.interval.unwrap_or(usual.interval),
+        ..usual
+    });
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);

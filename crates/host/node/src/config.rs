@@ -19,6 +19,7 @@ pub(crate) mod listeners;
 mod observation;
 mod request_limits;
 mod setting_errors;
+mod spread;
 #[cfg(test)]
 mod tests;
 mod tls_settings;
@@ -32,6 +33,7 @@ pub use file_settings::FileConfig;
 pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
+pub use spread::SpreadConfig;
 pub use tls_settings::TlsConfig;
 pub use web_settings::{WebConfig, WebPart};
 
@@ -275,12 +277,8 @@ pub struct NodeConfig {
     pub archive: Option<ArchiveConfig>,
     /// Whether a restore makes a frozen clone. It is not a setting.
     pub is_clone: bool,
-    /// Whether rows of tables move by themselves to groups that have less to do.
-    pub spread_tables: bool,
-    /// The size from which tables spread over the nodes; `None` for the default.
-    pub spread_bytes: Option<u64>,
-    /// How often the groups of tables are compared; `None` for the default.
-    pub spread_interval: Option<Duration>,
+    /// When rows of tables move by themselves; `None`: never.
+    pub spread: Option<SpreadConfig>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
     /// Where to serve members; not empty.
@@ -469,6 +467,7 @@ impl Settings {
             observation: ObservationConfig::of(&self)?,
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
+            spread: SpreadConfig::of(&self),
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
             is_clone: false,
@@ -477,9 +476,6 @@ impl Settings {
             data_dir: data_dir(self.data_dir, &name)?,
             etcd: listeners.etcd,
             faces: listeners.faces,
-            spread_tables: self.spread_tables.unwrap_or(true),
-            spread_bytes: self.spread_mib.map(|mib| u64::from(mib.get()) << 20),
-            spread_interval: self.spread_seconds.map(|one| Duration::from_secs(one.get().into())),
             longest_snapshot: self.max_snapshot_hours.map(hours),
             peer: listeners.peer,
             peer_is_said,

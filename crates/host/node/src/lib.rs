@@ -52,8 +52,9 @@ pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Word
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
     InitialMember, Listen, LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig,
-    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig,
-    Translated, Transport, WebConfig, WebPart, archive_keys, long_duration, translate,
+    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, SpreadConfig,
+    TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport, WebConfig, WebPart,
+    archive_keys, long_duration, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{

@@ -1,0 +1,23 @@
+//! When rows of tables move between groups by themselves.
+
+use super::Settings;
+use std::time::Duration;
+
+/// `None` stands for the default of the SQL service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SpreadConfig {
+    /// The size from which tables spread over the nodes.
+    pub bytes: Option<u64>,
+    /// How often the groups are compared.
+    pub interval: Option<Duration>,
+}
+
+impl SpreadConfig {
+    /// `None` if rows move only by hand.
+    pub(super) fn of(settings: &Settings) -> Option<SpreadConfig> {
+        settings.spread_tables.unwrap_or(true).then(|| SpreadConfig {
+            bytes: settings.spread_mib.map(|mib| u64::from(mib.get()) << 20),
+            interval: settings.spread_seconds.map(|one| Duration::from_secs(one.get().into())),
+        })
+    }
+}
