@@ -41,7 +41,12 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let keys = Service::of_keys(EtcdFace::new(authentication, operator::routes));
     let mut services = vec![Service { console: etcd::CONSOLE, ..keys }];
     let available = AvailableDatabases::default();
-    let spread = config.spread_tables.then(SpreadLimits::default);
+    let usual = SpreadLimits::default();
+    let spread = config.spread.map(|set| SpreadLimits {
+        large: set.bytes.or(usual.large),
+        interval: set.interval.unwrap_or(usual.interval),
+        ..usual
+    });
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);

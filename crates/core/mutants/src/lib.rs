@@ -116,6 +116,8 @@ pub enum Bug {
     ProducersLeftBehind,
     /// Rows move without what has changed while they were copied.
     LastChangesLeft,
+    /// Ranges of rows merge whatever their size, and are split again.
+    MergesUndoSplits,
     /// Readers do not wait until a group can no longer commit at their timestamp.
     GroupsReadBehind,
     /// A view of several groups reads at the last commit of the first one, not of all.
@@ -360,6 +362,7 @@ impl Bug {
         Bug::PartitionLeftOpen,
         Bug::ProducersLeftBehind,
         Bug::LastChangesLeft,
+        Bug::MergesUndoSplits,
         Bug::GroupsReadBehind,
         Bug::FirstClockRead,
         Bug::CommitRepeated,

@@ -19,6 +19,7 @@ pub(crate) mod listeners;
 mod observation;
 mod request_limits;
 mod setting_errors;
+mod spread;
 #[cfg(test)]
 mod tests;
 mod tls_settings;
@@ -32,6 +33,7 @@ pub use file_settings::FileConfig;
 pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
+pub use spread::SpreadConfig;
 pub use tls_settings::TlsConfig;
 pub use web_settings::{WebConfig, WebPart};
 
@@ -42,6 +44,7 @@ use listeners::Listeners;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 use toml::de::{DeTable, Deserializer, ValueDeserializer};
@@ -99,6 +102,10 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// The size from which tables spread over the nodes.
+    pub spread_mib: Option<NonZeroU32>,
+    /// How often the groups of tables are compared.
+    pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction may keep replaced versions of rows.
     pub max_snapshot_hours: Option<u32>,
     /// Finalize an upgrade as soon as all members run the new version.
@@ -270,8 +277,8 @@ pub struct NodeConfig {
     pub archive: Option<ArchiveConfig>,
     /// Whether a restore makes a frozen clone. It is not a setting.
     pub is_clone: bool,
-    /// Whether rows of tables move by themselves to groups that have less to do.
-    pub spread_tables: bool,
+    /// When rows of tables move by themselves; `None`: never.
+    pub spread: Option<SpreadConfig>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
     /// Where to serve members; not empty.
@@ -410,7 +417,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
-            web_serves web_origins
+            spread_mib spread_seconds web_serves web_origins
             files_window_mib backup_files s3_domains
             archive archive_key archive_keep archive_endpoint archive_credentials
             auth_token auth_token_ttl bcrypt_cost
@@ -460,6 +467,7 @@ impl Settings {
             observation: ObservationConfig::of(&self)?,
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
+            spread: SpreadConfig::of(&self),
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
             is_clone: false,
@@ -468,7 +476,6 @@ impl Settings {
             data_dir: data_dir(self.data_dir, &name)?,
             etcd: listeners.etcd,
             faces: listeners.faces,
-            spread_tables: self.spread_tables.unwrap_or(true),
             longest_snapshot: self.max_snapshot_hours.map(hours),
             peer: listeners.peer,
             peer_is_said,
