@@ -9,6 +9,7 @@ use crate::raft::Raft;
 use crate::timers::Timer;
 use crate::{Entry, Membership, Payload};
 use alloc::boxed::Box;
+use bytes::Bytes;
 use clocks::{LogPosition, Monotonic, Term};
 
 /// The lost members may have reached later terms than this one knows. By so many terms at once,
@@ -19,6 +20,12 @@ impl Raft {
     /// Makes this member the only voter of the group. It leads once that is durable. Does nothing
     /// and returns false if there is a leader, or while the state is being replaced.
     pub fn begin_anew(&mut self, now: Monotonic) -> bool {
+        self.begin_anew_with(now, None)
+    }
+
+    /// The same, with a command that follows the old entries. It precedes the membership, so no
+    /// crash lets the group continue without it.
+    pub fn begin_anew_with(&mut self, now: Monotonic, command: Option<Bytes>) -> bool {
         if self.leader().is_some() || self.incoming.is_installing() {
             return false;
         }
@@ -29,8 +36,12 @@ impl Raft {
             self.outbox.clear_damaged();
         }
         let membership = Box::new(Membership::of_voters([self.config.node]));
-        let position = LogPosition::new(term, self.log.last().index + 1);
-        self.log.append(Entry { position, payload: Payload::Membership(membership) });
+        for payload in
+            command.map(Payload::Command).into_iter().chain([Payload::Membership(membership)])
+        {
+            let position = LogPosition::new(term, self.log.last().index + 1);
+            self.log.append(Entry { position, payload });
+        }
         self.timers.set(Timer::Election, now);
         true
     }

@@ -282,6 +282,12 @@ pub enum Bug {
     LaterReadsUnchecked,
     /// Folding overwrites a later write.
     FoldOverwrites,
+    /// A repair takes a revived group as complete up to its clock, in spite of prepared parts.
+    RevivedPartsIgnored,
+    /// A repair overlooks rows that have left a revived group in the lost end of its log.
+    LostMoveIgnored,
+    /// The collection removes a storage whose drop was rolled back.
+    RevokedDropCollected,
     /// The conflict check ignores committed stages.
     LayerUnchecked,
     /// A late entry opens a discarded stage again.

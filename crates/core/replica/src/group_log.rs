@@ -408,7 +408,7 @@ impl GroupLog {
 
 /// Encodes a command that the leader proposes by itself. It is never sent again, so it is logged in
 /// the leader's term or not at all.
-fn of_leader(command: Bytes) -> Bytes {
+pub(crate) fn of_leader(command: Bytes) -> Bytes {
     let (session, caller) = (SessionId::LEADER, Some(Caller::Cluster));
     Envelope { session, caller, command, ..Envelope::default() }.encode()
 }

@@ -45,8 +45,8 @@ pub enum Ask {
         /// The new leader. `None`: for each group, the voter with the longest log.
         to: Option<NodeId>,
     },
-    /// Make this node the only voter of the request's group, whose other voters are lost for good.
-    /// What only they had is lost.
+    /// Make this node the only voter of the request's group, which has lost its majority. What
+    /// this node lacks is lost, so no survivor may have a more current log.
     BeginAnew,
     /// A step of a backup.
     Cut(Box<CutAsk>),
@@ -100,6 +100,8 @@ pub enum GroupRevival {
     Begun {
         /// The last entry of the copy.
         last: LogIndex,
+        /// The group serves no client until its service has repaired it.
+        is_fenced: bool,
     },
     /// No group that was created while the cluster ran has this number.
     Unknown,
@@ -107,7 +109,7 @@ pub enum GroupRevival {
     Led,
     /// This node has no vote in the group.
     NoCopy,
-    /// The cluster has another voter of the group, which may come back.
+    /// With this member and others, the group may still reach a majority.
     HasVoter(NodeId),
     /// The node is replacing its copy just now.
     Busy,

@@ -92,6 +92,11 @@ pub trait MachineKind: Debug + Send + Sync {
         None
     }
 
+    /// The command that a revived group logs first, in a cluster of this feature level.
+    fn revival_fence(&self, _feature_level: u32) -> Option<Bytes> {
+        None
+    }
+
     /// Creates the part of this kind that runs only at a group's leader.
     fn leader_side(&self) -> Box<dyn LeaderSide> {
         Box::new(Idle)

@@ -6,6 +6,7 @@
 
 use crate::backup::backup_rules::BackupRules;
 use crate::runtime::supervisor::NODE;
+use crate::service_repair::Repairer;
 use crate::{Accounting, ConsolePart, Face, LeaderlessState, NodeHandle};
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
@@ -31,6 +32,8 @@ pub struct Service {
     pub faces: Vec<Arc<dyn Face>>,
     /// When its groups agree for a backup, and what a restore changes in them.
     pub backup: Option<Box<dyn BackupRules>>,
+    /// Makes its groups agree after `quorate revive`.
+    pub repair: Option<Repairer>,
     /// How its storage is measured. Without this it can have no budget.
     pub accounting: Option<Accounting>,
     /// Whether its data does not count towards the budget `state`.

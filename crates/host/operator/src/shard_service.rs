@@ -1,5 +1,5 @@
 //! The Shards service: which members keep which groups, draining a member, moving a partition,
-//! reviving a group, finalizing an upgrade, and thawing a clone.
+//! reviving and repairing groups, finalizing an upgrade, and thawing a clone.
 
 use clocks::{GroupId, NodeId};
 use cluster::{
@@ -10,13 +10,15 @@ use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, MovePartitionRequest, MovePartitionResponse,
-    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse, ThawRequest, ThawResponse,
+    RepairServicesRequest, RepairServicesResponse, ReplicationGroup, ReviveGroupRequest,
+    ReviveGroupResponse, ThawRequest, ThawResponse,
 };
-use node::{FinalizeError, Finalized, NodeHandle};
+use node::{FinalizeError, Finalized, NodeHandle, RepairReport, RepairRequest};
 use replica::{GroupRevival, GroupStatus, RequestError};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::StoreFailure;
+use tokio::task::JoinHandle;
 use tonic::{Request, Response, Status};
 
 /// How long a request waits for the end of a move.
@@ -29,6 +31,26 @@ pub(crate) struct ShardService {
 impl ShardService {
     pub(crate) fn new(handle: NodeHandle) -> ShardService {
         ShardService { handle }
+    }
+
+    /// The repair continues without its caller, since fenced groups serve no client.
+    fn begin_repair(&self, request: RepairRequest) -> JoinHandle<Result<RepairReport, String>> {
+        let node = self.handle.clone();
+        tokio::spawn(async move { node.repair_services(request).await })
+    }
+
+    /// A surviving voter of a leaderless group whose copy may be more current than this member's.
+    fn uncompared(
+        &self,
+        group: &GroupStatus,
+        compared: &[u64],
+    ) -> Result<Option<NodeId>, StoreFailure> {
+        let members = self.handle.cluster()?.listed_members()?;
+        let mut others = members
+            .iter()
+            .map(|listed| listed.member.id)
+            .filter(|id| *id != self.handle.member_id());
+        Ok(others.find(|id| group.membership.is_voter(*id) && !compared.contains(&id.0)))
     }
 }
 
@@ -131,16 +153,53 @@ impl Shards for ShardService {
         request: Request<ReviveGroupRequest>,
     ) -> Result<Response<ReviveGroupResponse>, Status> {
         let admitted = Admitted::of(&request);
-        let (metadata, _, ReviveGroupRequest { group }) = request.into_parts();
+        let (metadata, _, ReviveGroupRequest { group, compared, defers_repair }) =
+            request.into_parts();
         let deadline = Deadline::of(&metadata, &self.handle);
         let deadline = admitted.require_root_now(&self.handle, deadline).await?;
+        let read = |failure: StoreFailure| refusal::failed_read(&failure);
+        let status = self.handle.status(deadline.timeout).await;
+        let groups = status.map_err(|error| refusal::status(deadline.explain(error)))?.groups;
+        if let Some(own) = groups.iter().find(|one| one.group.0 == group && one.has_copy)
+            && own.leader.is_none()
+            && let Some(other) = self.uncompared(own, &compared).map_err(read)?
+        {
+            return Err(no_revival(group, GroupRevival::HasVoter(other)));
+        }
+        let topics = self.handle.cluster().and_then(|core| core.topics()).map_err(read)?;
         let revival = self.handle.revive_group(GroupId(group), deadline.timeout).await;
         match revival.map_err(|error| refusal::status(deadline.explain(error)))? {
-            GroupRevival::Begun { last } => {
-                Ok(Response::new(ReviveGroupResponse { last_entry: last }))
+            GroupRevival::Begun { last, is_fenced } => {
+                if is_fenced && !defers_repair {
+                    drop(self.begin_repair(RepairRequest::default()));
+                }
+                let partitions = partitions_in(&topics, GroupId(group));
+                Ok(Response::new(ReviveGroupResponse {
+                    last_entry: last,
+                    fenced: is_fenced,
+                    partitions,
+                }))
             }
             refused => Err(no_revival(group, refused)),
         }
+    }
+
+    async fn repair_services(
+        &self,
+        request: Request<RepairServicesRequest>,
+    ) -> Result<Response<RepairServicesResponse>, Status> {
+        let admitted = Admitted::of(&request);
+        let (metadata, _, asked) = request.into_parts();
+        let deadline = Deadline::of(&metadata, &self.handle);
+        admitted.require_root_now(&self.handle, deadline).await?;
+        let repair = self.begin_repair(RepairRequest {
+            keeps_commits: asked.keep_commits,
+            lost: asked.lost_groups.into_iter().map(GroupId).collect(),
+            acknowledges: asked.acknowledge,
+        });
+        let report = repair.await.unwrap_or_else(|error| Err(error.to_string()));
+        let RepairReport { done, unrepaired, is_incomplete } = report.map_err(Status::aborted)?;
+        Ok(Response::new(RepairServicesResponse { done, unrepaired, incomplete: is_incomplete }))
     }
 
     async fn thaw(&self, request: Request<ThawRequest>) -> Result<Response<ThawResponse>, Status> {
@@ -188,6 +247,15 @@ fn no_revival(group: u32, revival: GroupRevival) -> Status {
             "this member is replacing its copy of group {group}: try again in a few seconds"
         )),
     }
+}
+
+fn partitions_in(topics: &[Topic], group: GroupId) -> Vec<String> {
+    let mut names = Vec::new();
+    for topic in topics {
+        let own = topic.partitions.iter().enumerate().filter(|(_, place)| place.group == group);
+        names.extend(own.map(|(index, _)| format!("{}-{index}", topic.name)));
+    }
+    names
 }
 
 fn refused(error: &RequestError) -> Option<TopicRefusal> {
@@ -245,6 +313,7 @@ fn described(group: &GroupStatus, holds: &str) -> ReplicationGroup {
         holds: holds.to_owned(),
         leader: group.leader.map_or(0, |leader| leader.0),
         voters: ids(&group.membership.voters),
+        outgoing: ids(&group.membership.outgoing),
         copies: ids(&group.membership.learners),
         last_term: group.last_term.0,
         last_entry: group.last_index,

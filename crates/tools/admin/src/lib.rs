@@ -19,6 +19,7 @@ pub mod keys;
 pub mod line_consumer;
 pub mod line_producer;
 pub mod members;
+pub mod revival;
 pub mod sequence;
 pub mod shard_lists;
 pub mod slot_lists;

@@ -1,5 +1,5 @@
 //! Groups of data and the members that keep them, read through the first endpoint that answers;
-//! draining a member; moving a partition of a topic; and reviving a group.
+//! draining a member; and moving a partition of a topic.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,7 +9,6 @@ use clients::first_answering::first_answering;
 use etcd_api::quorate::shards_client::ShardsClient;
 use etcd_api::quorate::{
     DescribeShardsRequest, DescribeShardsResponse, DrainRequest, MovePartitionRequest,
-    ReviveGroupRequest,
 };
 use serde::Serialize;
 
@@ -58,7 +57,9 @@ pub async fn groups(
     Ok(groups.collect())
 }
 
-async fn describe(client: &mut ShardsClient<Transport>) -> Result<DescribeShardsResponse, String> {
+pub(crate) async fn describe(
+    client: &mut ShardsClient<Transport>,
+) -> Result<DescribeShardsResponse, String> {
     let described = client.describe_shards(DescribeShardsRequest {}).await;
     Ok(described.map_err(plain)?.into_inner())
 }
@@ -150,61 +151,6 @@ pub async fn move_partition(
         }
         request.group = moved.group;
     }
-}
-
-/// Lets a group that has lost its majority for good go on with the newest copy that is left.
-/// Returns once the group has a leader, with the member that had the copy and the last entry of
-/// that.
-///
-/// # Errors
-/// One sentence: the group has no copy or does not need help, or a member does not answer.
-pub async fn revive(
-    access: &ClientAccess,
-    endpoints: &[String],
-    group: u32,
-) -> Result<(String, u64), String> {
-    let (_, members) = first_answering(access, endpoints, TIMEOUT).await?;
-    let mut newest: Option<((u64, u64), &String, ShardsClient<Transport>)> = None;
-    let mut is_known = false;
-    for member in &members {
-        let Ok((holder, _)) = first_answering(access, &member.client_ur_ls, TIMEOUT).await else {
-            return Err(format!(
-                "{} does not answer, and may have a newer copy of group {group}: start it, or \
-                 remove it from the cluster",
-                member.name
-            ));
-        };
-        let mut holder = ShardsClient::new(holder.channel());
-        let groups = describe(&mut holder).await?.groups;
-        let Some(copy) = groups.into_iter().find(|one| one.id == group) else { continue };
-        is_known = true;
-        let end = (copy.last_term, copy.last_entry);
-        if copy.last_entry > 0 && newest.as_ref().is_none_or(|(other, ..)| end > *other) {
-            newest = Some((end, &member.name, holder));
-        }
-    }
-    let Some((_, name, mut holder)) = newest else {
-        return Err(match is_known {
-            true => format!("no member that is left has a copy of group {group}: restore a backup"),
-            false => format!("there is no group {group}: see quorate shards"),
-        });
-    };
-    let revived = holder.revive_group(ReviveGroupRequest { group }).await;
-    let revived = revived.map_err(|error| format!("{name}: {}", plain(error)))?.into_inner();
-    wait_for_leader(&mut holder, group).await?;
-    Ok((name.clone(), revived.last_entry))
-}
-
-async fn wait_for_leader(client: &mut ShardsClient<Transport>, group: u32) -> Result<(), String> {
-    let begun = Instant::now();
-    while begun.elapsed() < TIMEOUT {
-        let groups = describe(client).await?.groups;
-        if groups.iter().any(|one| one.id == group && one.leader != 0) {
-            return Ok(());
-        }
-        tokio::time::sleep(DRAIN_INTERVAL).await;
-    }
-    Err(format!("group {group} begins anew, and has no leader yet: see quorate shards"))
 }
 
 /// In how many groups a drained member votes for want of others. `None` while it still leads one,

@@ -157,8 +157,8 @@ pub enum Task {
     /// Move all leadership off a node, and all voting replicas that other nodes can take. Use it
     /// before maintenance, or before the node is removed.
     Drain(DrainOptions),
-    /// Recover a Raft group that has permanently lost its majority from a surviving replica. Remove
-    /// the lost nodes first. Writes that only they had are lost.
+    /// Recover the Raft groups that have permanently lost their majority. Remove the lost nodes
+    /// first. Writes that only they had are lost, and later SQL commits may be rolled back.
     Revive(ReviveOptions),
     /// Start retention, expiry and timers in a clone that `dev --from` has made.
     Thaw(Contact),

@@ -304,7 +304,8 @@ impl LogMachine {
     fn forget_lost(&mut self, group: GroupId) {
         let log = self.log(group);
         let term = log.raft.term();
-        let has_begun_anew = term.0 >= log.copy.seen_in.0 + TERMS_SKIPPED;
+        // The revived replica may have missed some terms.
+        let has_begun_anew = term.0 >= log.copy.seen_in.0 + TERMS_SKIPPED / 2;
         if log.copy.seen > 0 && has_begun_anew && log.raft.leader().is_some() {
             (log.copy.seen, log.copy.seen_in) = (0, term);
             self.effects.push_back(LogEffect::ReadAnew { group });

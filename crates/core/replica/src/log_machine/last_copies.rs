@@ -1,7 +1,8 @@
-//! Groups whose last copy is at this node, after their other voters were lost for good. An operator
-//! removes the lost members from the cluster, and then has the group begin anew here.
+//! Groups that have permanently lost their majority. An operator removes the lost members from the
+//! cluster, and then has the group begin anew at the survivor with the most current log.
 
 use super::LogMachine;
+use crate::group_log::of_leader;
 use crate::{GroupRevival, Reply, RequestId};
 use clocks::{GroupId, Monotonic};
 
@@ -28,12 +29,17 @@ impl LogMachine {
         let mut others = membership.voters.union(&membership.outgoing).filter(|id| **id != us);
         // A removed member stops as soon as it hears from another one. So the lost ones cannot
         // elect a leader of their own later.
-        if let Some(member) = others.find(|id| !self.reconciler.is_removed(**id)) {
+        let is_left = |id| !self.reconciler.is_removed(id);
+        if let Some(member) = others.find(|id| is_left(**id))
+            && membership.is_quorum(is_left)
+        {
             return GroupRevival::HasVoter(*member);
         }
         let last = log.raft.last_position().index;
-        match self.log(group).raft.begin_anew(now) {
-            true => GroupRevival::Begun { last },
+        let fence = log.kind.revival_fence(self.feature_level).map(of_leader);
+        let is_fenced = fence.is_some();
+        match self.log(group).raft.begin_anew_with(now, fence) {
+            true => GroupRevival::Begun { last, is_fenced },
             false => GroupRevival::Busy,
         }
     }

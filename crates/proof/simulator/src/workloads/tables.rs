@@ -162,7 +162,7 @@ fn mark_of(command: &rows::Command) -> Mark {
         rows::Command::MoveHorizon(_) | rows::Command::Hold { .. } => Mark::CommittedHorizon,
         rows::Command::Prepare { .. } => Mark::CommittedPreparation,
         rows::Command::Decide { .. } => Mark::CommittedDecision,
-        rows::Command::Resolve { .. } => Mark::CommittedResolution,
+        rows::Command::Resolve { .. } | rows::Command::Repair(_) => Mark::CommittedResolution,
         rows::Command::Forget(_) => Mark::CommittedForgetting,
         rows::Command::Advance(_) => Mark::CommittedAdvance,
         rows::Command::Shard(rows::ShardCommand::Reserve { .. }) => Mark::CommittedReservation,

@@ -89,6 +89,12 @@ pub(crate) struct Registration {
 }
 
 impl Sessions {
+    pub(crate) fn end_all(&self) {
+        for session in self.running().by_id.values() {
+            session.end();
+        }
+    }
+
     fn running(&self) -> MutexGuard<'_, Running> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }

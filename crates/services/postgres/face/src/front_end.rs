@@ -5,20 +5,21 @@ use crate::accounts::AccountWriter;
 use crate::cancellation::{InterruptsAll, Sessions};
 use crate::connection::{Connection, Ended, now_micros};
 use crate::console;
-use crate::limits::{LOGIN_TIMEOUT, WRITTEN_BYTES_MAX, WRITTEN_PART};
+use crate::limits::{LOGIN_TIMEOUT, SESSION_PART, WRITTEN_BYTES_MAX, WRITTEN_PART};
 use crate::message_budget::MessageBudget;
 use crate::notifications::{self, Notifications};
+use crate::scratch::NodeScratch;
 use crate::session_calls::{self, SessionCall};
 use crate::startup::{self, Arrival, Dismissal};
 use crate::statement_pool::{StatementPool, THREADS};
 use crate::statistics_call;
 use crate::table_metrics::OutboxWatch;
-use memory::Pool;
+use memory::{Account, Pool, Share};
 use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, SecureStream, Serving,
 };
-use sql::{SharedCatalogs, StatementCosts, Statistics, state};
+use sql::{Session, SharedCatalogs, StatementCosts, Statistics, state};
 use sql_tasks::{FeedCopier, SharedLocks};
 use std::collections::BTreeSet;
 use std::io;
@@ -55,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) outbox: OutboxWatch,
     pub(crate) accounts: AccountWriter,
+    /// Held while this node repairs the tables.
+    pub(crate) repairing: tokio::sync::Mutex<()>,
     written: OnceLock<Arc<Pool>>,
     /// Indexes that the log has named as unused, with their databases.
     pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
@@ -63,6 +66,15 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// Gives a session its part of the node's memory, and temporary files.
+    pub(crate) fn equip(&self, node: &NodeHandle, session: &mut Session) {
+        let memory = Arc::clone(node.memory());
+        let most = memory.most() / SESSION_PART;
+        let written = Share::new(self.written(&memory));
+        session.set_memory(Account::new(memory, most), written);
+        session.set_scratch(Arc::new(NodeScratch(node.clone())));
+    }
+
     /// What open transactions may take of the memory for clients.
     pub(crate) fn written(&self, memory: &Pool) -> Arc<Pool> {
         let most = (memory.most() / WRITTEN_PART).min(WRITTEN_BYTES_MAX);
@@ -117,6 +129,7 @@ impl PostgresFace {
             calls: Arc::new(CallMeters::new(FACE, VERBS)),
             outbox: OutboxWatch::default(),
             accounts: AccountWriter::new(),
+            repairing: tokio::sync::Mutex::default(),
             written: OnceLock::new(),
             started_at: now_micros(),
         };

@@ -23,6 +23,7 @@ mod message_budget;
 mod message_reader;
 mod notifications;
 mod outside;
+mod repair;
 mod scratch;
 mod service;
 mod session_calls;

@@ -4,7 +4,7 @@ use crate::PostgresFace;
 use crate::backup_rules::TableRules;
 use crate::console::CONSOLE;
 use crate::front_end::Shared;
-use crate::{database_sizes, table_metrics};
+use crate::{database_sizes, repair, table_metrics};
 use node::{Accounting, HeldSnapshot, NodeHandle, Protocol, Service};
 use std::sync::Arc;
 
@@ -16,13 +16,16 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 54
 /// Tables, served through this face.
 #[must_use]
 pub fn service(face: PostgresFace) -> Service {
-    let [shared, holder] = [(); 2].map(|()| Arc::clone(&face.shared));
+    let [shared, holder, repaired] = [(); 3].map(|()| Arc::clone(&face.shared));
     Service {
         kinds: vec![rows::kind()],
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),
         held_snapshot: Some(Box::new(move |node| held_snapshot(node, &holder))),
+        repair: Some(Box::new(move |node, request| {
+            Box::pin(repair::run(node, Arc::clone(&repaired), request))
+        })),
         console: CONSOLE,
         accounting: Some(Accounting::rejecting(Some("database:"), database_sizes::meter)),
         ..Service::named(NAME)

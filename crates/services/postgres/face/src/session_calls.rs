@@ -20,6 +20,8 @@ use transactions::{LockName, SessionLock};
 pub(crate) const KIND: u8 = 32;
 /// How long a node may take to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// How often a node is asked to end its sessions.
+const END_ATTEMPTS: usize = 10;
 const STATES: [&str; 4] =
     ["idle", "active", "idle in transaction", "idle in transaction (aborted)"];
 
@@ -35,6 +37,8 @@ pub(crate) enum SessionCall {
     Cancel { process_id: i32, secret: Bytes },
     /// `pg_cancel_backend` or `pg_terminate_backend`, for the session with this number.
     Stop { number: u64, ends_session: bool },
+    /// Ends all sessions, for a repair of the tables.
+    EndAll,
 }
 
 /// What the sessions of all nodes do, and who waits for whom.
@@ -68,6 +72,21 @@ pub(crate) async fn pass_on(host: &dyn Host, call: &SessionCall) {
     call_each(host, others(host), call).await;
 }
 
+/// Ends the sessions of all nodes. Fails with the name of a node that does not answer.
+pub(crate) async fn end_all(host: &dyn Host, shared: &Shared) -> Result<(), String> {
+    run(shared, &SessionCall::EndAll);
+    let mut silent = others(host);
+    for _ in 0..END_ATTEMPTS {
+        let answers = call_each(host, silent, &SessionCall::EndAll).await.into_iter();
+        silent = answers.filter(|(_, answer)| answer.is_none()).map(|(node, _)| node).collect();
+        if silent.is_empty() {
+            break;
+        }
+        host.pause(PATIENCE).await;
+    }
+    silent.pop().map_or(Ok(()), |(_, name)| Err(name))
+}
+
 /// Answers a call of another node. `None`: it is not understood.
 pub(crate) fn answer(shared: &Shared, content: Bytes) -> Option<Bytes> {
     SessionCall::decode(content).ok().map(|call| encode_answer(&run(shared, &call)))
@@ -84,6 +103,7 @@ fn run(shared: &Shared, call: &SessionCall) -> ClusterActivity {
             answer.locks = shared.locks.show(&shared.tables, |key| keys.contains(key));
             answer.locks.retain(|lock| lock.is_granted);
         }
+        SessionCall::EndAll => shared.sessions.end_all(),
         SessionCall::Cancel { process_id, secret } => {
             _ = shared.sessions.cancel(*process_id, secret)
         }
@@ -143,6 +163,7 @@ impl SessionCall {
                 let number = get_u64(input)?;
                 Ok(SessionCall::Stop { number, ends_session: get_flags(input, 1)? == 1 })
             }
+            (KIND, 4) => Ok(SessionCall::EndAll),
             _ => Err(DecodeError("the call is unknown")),
         }
     }
@@ -151,6 +172,7 @@ impl SessionCall {
         let mut out = BytesMut::from(&[KIND][..]);
         match self {
             SessionCall::Show => out.put_u8(0),
+            SessionCall::EndAll => out.put_u8(4),
             SessionCall::Holders(keys) => {
                 out.put_u8(1);
                 put_count(&mut out, keys.len());

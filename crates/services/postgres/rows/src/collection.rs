@@ -203,7 +203,7 @@ impl Collection {
             if is_readable {
                 break;
             }
-            if step.left == 0 || !self.remove_storages(step, &changes)? {
+            if step.left == 0 || !self.remove_storages(step, at, &changes)? {
                 return Ok(false);
             }
             step.left = step.left.saturating_sub(changes.len());
@@ -216,7 +216,7 @@ impl Collection {
                 let newest = if may_be_deleted { state.get(&now())? } else { None };
                 let newest = newest.map(Version::decode).transpose().map_err(corrupt)?;
                 let is_gone = |newest: Version| newest.at == at && newest.value.is_none();
-                if newest.is_some_and(is_gone) || abandoned(&key).is_some() {
+                if newest.is_some_and(is_gone) || step.dropped(&key, at)?.is_some() {
                     step.removed.delete(now());
                 }
             }
@@ -232,10 +232,13 @@ impl Collection {
     fn remove_storages(
         &mut self,
         step: &mut Step<'_>,
+        at: Timestamp,
         changes: &[Change],
     ) -> Result<bool, StoreFailure> {
-        let storages = || changes.iter().filter_map(|change| abandoned(&change.key));
-        for storage in storages() {
+        let storages =
+            changes.iter().filter_map(|change| step.dropped(&change.key, at).transpose());
+        let storages = storages.collect::<Result<Vec<_>, _>>()?;
+        for &storage in &storages {
             let next = self.storages.entry(*storage).or_default();
             for rows in key_layout::of_storage(step.layout, storage) {
                 if !step.remove(rows, next, |_| true)? {
@@ -244,7 +247,7 @@ impl Collection {
             }
             step.removed.delete(key_layout::counts(step.layout, *storage));
         }
-        storages().for_each(|storage| drop(self.storages.remove(storage)));
+        storages.into_iter().for_each(|storage| drop(self.storages.remove(storage)));
         Ok(true)
     }
 }
@@ -265,6 +268,20 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// The storage that a commit has given up with this row, unless a repair has undone that.
+    fn dropped<'k>(
+        &self,
+        key: &'k [u8],
+        at: Timestamp,
+    ) -> Result<Option<&'k [u8; STORAGE_BYTES]>, StoreFailure> {
+        let Some(storage) = abandoned(key) else { return Ok(None) };
+        let corrupt = |_| StoreFailure::CorruptState { group: self.layout.group, record: "a row" };
+        let newest = self.state.get(&key_layout::now(self.layout, key))?;
+        let newest = newest.map(Version::decode).transpose().map_err(corrupt)?;
+        let is_revoked = newest.is_some_and(|newest| newest.value.is_none() || newest.at > at);
+        Ok((!is_revoked || planted(Bug::RevokedDropCollected)).then_some(storage))
+    }
+
     /// Whether there was room to look at this record.
     fn takes(&mut self, record: &Bytes) -> bool {
         let has_room = self.left > 0;

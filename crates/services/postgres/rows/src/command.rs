@@ -2,7 +2,8 @@
 //! numbers.
 
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
-use crate::limits::{LEVEL_4_STORAGE, STAGES_LEVEL};
+use crate::fence::RepairCommand;
+use crate::limits::{LEVEL_4_STORAGE, REPAIR_LEVEL, STAGES_LEVEL};
 use crate::reservations::Reservation;
 use crate::shard_command::ShardCommand;
 use crate::span::Span;
@@ -61,6 +62,7 @@ pub enum Command {
     },
     Shard(ShardCommand),
     Stage(StageCommand),
+    Repair(RepairCommand),
 }
 
 const COMMIT: u8 = 80;
@@ -304,6 +306,7 @@ impl Command {
             }
             FORGET => Command::Forget(get_list(input, get_u128)?),
             ADVANCE => Command::Advance(Timestamp(get_u64(input)?)),
+            RepairCommand::CODE => Command::Repair(RepairCommand::decode(input)?),
             code if StageCommand::CODES.contains(&code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
             }
@@ -368,6 +371,7 @@ impl Proposable for Command {
             }
             Command::Shard(command) => command.encode(out),
             Command::Stage(command) => command.encode(out),
+            Command::Repair(command) => command.encode(out),
         }
     }
 
@@ -380,6 +384,7 @@ impl Proposable for Command {
                 Command::Forget(transactions) => 16 * transactions.len(),
                 Command::Shard(command) => command.weight(),
                 Command::Stage(command) => command.weight(),
+                Command::Repair(command) => command.weight(),
                 _ => 0,
             }
     }
@@ -405,6 +410,7 @@ impl Proposable for Command {
             Command::Commit(commit) | Command::Prepare { commit, .. } => level_of(&commit.writes),
             Command::Part { writes, .. } => level_of(writes),
             Command::Hold { .. } => STAGES_LEVEL,
+            Command::Repair(_) => REPAIR_LEVEL,
             _ => 3,
         };
         Needs { feature_level, takes_space, is_leaders }

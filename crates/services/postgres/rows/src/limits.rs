@@ -24,6 +24,8 @@ pub const STORAGE_BYTES: usize = 4;
 /// A row in this storage, whose key ends with the number of another one, gives that one up. The
 /// other one's rows are removed once the horizon has passed.
 pub const ABANDONED_STORAGES: u32 = 5;
+/// Holds the last number of each sequence.
+pub const SEQUENCE_STORAGE: u32 = 3;
 /// All groups have the rows of these storages: definitions, on which every transaction relies and
 /// which few change. They can be checked at any group, and are written at all of them.
 pub const SHARED_STORAGES: [u32; 2] = [1, ABANDONED_STORAGES];
@@ -56,6 +58,8 @@ pub const REFUSED_PARTS_LEVEL: u32 = 4;
 pub const MARKED_DELETIONS_LEVEL: u32 = 5;
 /// The feature level from which large transactions are staged, and snapshots are held.
 pub const STAGES_LEVEL: u32 = 6;
+/// The feature level from which a revived group is fenced until it is repaired.
+pub const REPAIR_LEVEL: u32 = 6;
 /// Keys in one entry of a stage. A transaction with more is staged.
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.

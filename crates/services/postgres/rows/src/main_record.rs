@@ -2,6 +2,7 @@
 
 use crate::command::{get_list, put_list};
 use crate::commit::Timestamp;
+use crate::fence::RepairState;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ pub(crate) struct MainRecord {
     pub(crate) forgotten: BTreeMap<GroupId, Timestamp>,
     /// The transactions that have stages. An empty list is not stored, as before feature level 6.
     pub(crate) stages: Vec<u128>,
+    /// Stored only if it is not empty.
+    pub(crate) repair: RepairState,
 }
 
 impl MainRecord {
@@ -47,6 +50,11 @@ impl MainRecord {
             groups: get_list(input, |input| get_u32(input).map(GroupId))?,
             forgotten: get_timestamps(input)?,
             stages: if input.is_empty() { Vec::new() } else { get_list(input, get_u128)? },
+            repair: if input.is_empty() {
+                RepairState::default()
+            } else {
+                RepairState::decode(input)?
+            },
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -63,8 +71,11 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
-        if !self.stages.is_empty() {
+        if !self.stages.is_empty() || !self.repair.is_empty() {
             put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
+        }
+        if !self.repair.is_empty() {
+            self.repair.encode(&mut out);
         }
         out.freeze()
     }

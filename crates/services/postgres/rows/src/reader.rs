@@ -1,6 +1,7 @@
 //! Reads the rows of a group as they were at one timestamp, on any thread.
 
 use crate::commit::{Holder, Timestamp};
+use crate::fence::Fence;
 use crate::held_transactions::{Held, decode_row, heads, holder_of_head};
 use crate::key_layout::{self, DECISIONS, HELD_ROWS};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
@@ -121,6 +122,18 @@ impl Reader {
     #[must_use]
     pub fn horizon(&self) -> Timestamp {
         self.main.horizon
+    }
+
+    /// Set while the group waits for a repair. Its rows may disagree with those of other groups.
+    #[must_use]
+    pub fn fence(&self) -> Option<Fence> {
+        self.main.repair.fence
+    }
+
+    /// What [`crate::RepairCommand::SavePlan`] has stored.
+    #[must_use]
+    pub fn repair_plan(&self) -> &Bytes {
+        &self.main.repair.plan
     }
 
     /// Whether the group has a decision on this transaction, and has not forgotten it.

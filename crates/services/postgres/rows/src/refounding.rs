@@ -19,6 +19,7 @@ use crate::span::Span;
 use crate::version::Version;
 use bytes::Bytes;
 use clocks::GroupId;
+use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use store::{Batch, EngineSnapshot, Stop, StoreFailure, as_slices};
 
@@ -60,6 +61,42 @@ pub fn agree(groups: &[(GroupId, Reader)]) -> Result<bool, StoreFailure> {
         return Ok(false);
     }
     Ok(corrections(groups.iter())?.iter().all(|(_, places)| places.is_empty()))
+}
+
+/// What a revived group may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostTail {
+    pub group: GroupId,
+    /// It has, or will learn, all its commits up to this timestamp.
+    pub complete_until: Timestamp,
+    /// Another group may have its part of a later one.
+    pub is_torn: bool,
+}
+
+/// Compares fenced groups. Only those that were revived can lack something.
+///
+/// # Errors
+/// If the engine fails.
+pub fn lost_tails(groups: &[(GroupId, Reader)]) -> Result<Vec<LostTail>, StoreFailure> {
+    let comparison = Comparison::of(groups)?;
+    let tail = |(group, reader): &(GroupId, Reader)| {
+        // An abort proves nothing: a decider that has forgotten a commit answers with one.
+        let is_open = |held: &&Held| {
+            comparison.committed.iter().all(|one| one.transaction != held.holder.transaction)
+                && !planted(Bug::RevivedPartsIgnored)
+        };
+        let open = || comparison.held[group].iter().filter(is_open);
+        let limits = open().map(|held| Timestamp(held.prepared.0 - 1));
+        LostTail {
+            group: *group,
+            complete_until: limits.fold(reader.clock(), Timestamp::min),
+            is_torn: comparison.lacks_a_commit(*group, reader.clock())
+                || open().any(|held| comparison.may_have_lost_decision(*group, held)),
+        }
+    };
+    let revived =
+        groups.iter().filter(|(_, one)| one.fence().is_some_and(|fence| fence.is_revived));
+    Ok(revived.map(tail).collect())
 }
 
 /// What the groups know about their common transactions. Each state is from another moment.
@@ -124,18 +161,22 @@ impl Comparison<'_> {
         let Holder { transaction, decided_in, .. } = held.holder;
         let decider = self.groups.iter().find(|(other, _)| *other == decided_in);
         let Some((_, decider)) = decider else { return Ok(false) };
-        if decider.has_decided(transaction)? {
-            return Ok(false);
-        }
+        Ok(!decider.has_decided(transaction)? && self.may_have_lost_decision(group, held))
+    }
+
+    /// Whether the decision on a part that this group holds may be forgotten or lost.
+    fn may_have_lost_decision(&self, group: GroupId, held: &Held) -> bool {
+        let Holder { transaction, decided_in, .. } = held.holder;
         if group != decided_in {
-            let forgotten = decider.forgotten_for(group) >= held.prepared;
-            return Ok(forgotten && !self.holds(decided_in, transaction));
+            let mut decider = self.groups.iter().filter(|(other, _)| *other == decided_in);
+            let forgotten = decider.any(|(_, one)| one.forgotten_for(group) >= held.prepared);
+            return forgotten && !self.holds(decided_in, transaction);
         }
         // The decider itself is behind if a participant was told something.
         let mut told = self.groups.iter().filter(|(other, _)| {
             *other != group && held.participants.contains(other) && !self.holds(*other, transaction)
         });
-        Ok(told.any(|(_, participant)| participant.decided_by(group) >= held.prepared))
+        told.any(|(_, participant)| participant.decided_by(group) >= held.prepared)
     }
 }
 

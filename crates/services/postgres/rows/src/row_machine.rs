@@ -7,12 +7,14 @@ use crate::collection::{Change, Collection, encode_changes};
 use crate::command::{Command, Outcome, get_writes, put_writes};
 use crate::commit::{Commit, Parts, Read, Timestamp, Write, is_shared};
 use crate::conflict_check::{RecentChanges, has_conflict};
+use crate::fence::{FENCED, RepairCommand};
 use crate::held_transactions::HeldTransactions;
 use crate::holds::Holds;
 use crate::horizon_clock::HorizonClock;
 use crate::key_layout;
 use crate::limits::{
-    CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, RETENTION, STORAGE_BYTES,
+    CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, REPAIR_LEVEL, RETENTION,
+    STORAGE_BYTES,
 };
 use crate::main_record::MainRecord;
 use crate::refounding::Refounding;
@@ -102,6 +104,11 @@ impl MachineKind for RowKind {
 
     fn gives_way_at(&self) -> Option<Shortage> {
         Some(Shortage::Tables)
+    }
+
+    fn revival_fence(&self, feature_level: u32) -> Option<Bytes> {
+        let fence = Command::Repair(RepairCommand::Revived);
+        (feature_level >= REPAIR_LEVEL).then(|| store::Proposable::to_bytes(&fence))
     }
 
     fn leader_side(&self) -> Box<dyn LeaderSide> {
@@ -392,7 +399,11 @@ impl Machine for RowMachine {
         _: Option<&Caller>,
         command: Bytes,
     ) -> Result<Parcel, Stop> {
-        let outcome = match Command::decode(command)? {
+        let command = Command::decode(command)?;
+        if !self.main.repair.admits(&command) {
+            return Err(FENCED.into());
+        }
+        let outcome = match command {
             Command::Commit(commit) => self.commit(batch, commit)?,
             Command::Part { transaction, number, writes } => {
                 let key = key_layout::part(batch.layout, transaction, number);
@@ -426,6 +437,7 @@ impl Machine for RowMachine {
                 self.hold_snapshot(batch, member, at);
                 Outcome::Done
             }
+            Command::Repair(command) => self.repair(batch, command)?,
             Command::Shard(command) => self.shard(batch, command)?,
             Command::Stage(command) => {
                 let outcome = self.stage(batch, command)?;

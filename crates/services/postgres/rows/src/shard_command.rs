@@ -93,12 +93,12 @@ const CLEAR: u8 = 97;
 const RESERVE: u8 = 98;
 const RELEASE: u8 = 99;
 
-fn get_span(input: &mut Bytes) -> Result<Span, DecodeError> {
+pub(crate) fn get_span(input: &mut Bytes) -> Result<Span, DecodeError> {
     let span = Span { start: get_bytes(input)?, end: get_bytes(input)? };
     if span.is_empty() { Err(DecodeError("a shard is empty")) } else { Ok(span) }
 }
 
-fn put_span(out: &mut BytesMut, span: &Span) {
+pub(crate) fn put_span(out: &mut BytesMut, span: &Span) {
     put_bytes(out, &span.start);
     put_bytes(out, &span.end);
 }
@@ -113,12 +113,12 @@ fn put_row(out: &mut BytesMut, row: &MovedRow) {
     put_list(out, &row.versions, |out, version| put_bytes(out, &version.encode()));
 }
 
-fn get_count(input: &mut Bytes) -> Result<StorageCount, DecodeError> {
+pub(crate) fn get_count(input: &mut Bytes) -> Result<StorageCount, DecodeError> {
     let storage = get_u32(input)?.to_be_bytes();
     Ok((storage, RowCount { rows: get_u64(input)?, bytes: get_u64(input)? }))
 }
 
-fn put_storage_count(out: &mut BytesMut, (storage, count): &StorageCount) {
+pub(crate) fn put_storage_count(out: &mut BytesMut, (storage, count): &StorageCount) {
     out.put_slice(storage);
     out.put_u64(count.rows);
     out.put_u64(count.bytes);

@@ -148,12 +148,7 @@ impl RowMachine {
         if !self.expects(span, id) {
             return Ok(Outcome::Elsewhere);
         }
-        for bounds in key_layout::of_span(batch.layout, span) {
-            let (from, to) = as_slices(&bounds);
-            let keys = batch.overlay.scan(from, to).map(|pair| pair.map(|(key, _)| key));
-            let keys = keys.collect::<Result<Vec<_>, _>>()?;
-            keys.into_iter().for_each(|key| batch.overlay.delete(key));
-        }
+        remove_versions(batch, span)?;
         Ok(Outcome::Done)
     }
 
@@ -246,6 +241,17 @@ impl RowMachine {
         let last = batch.overlay.scan_back(from, to).next().transpose()?;
         Ok(last.and_then(|(key, _)| key_layout::part_of_changes(&key)).map_or(0, |part| part + 1))
     }
+}
+
+/// Removes all versions of these rows.
+pub(crate) fn remove_versions(batch: &mut Batch, span: &Span) -> Result<(), Stop> {
+    for bounds in key_layout::of_span(batch.layout, span) {
+        let (from, to) = as_slices(&bounds);
+        let keys = batch.overlay.scan(from, to).map(|pair| pair.map(|(key, _)| key));
+        let keys = keys.collect::<Result<Vec<_>, _>>()?;
+        keys.into_iter().for_each(|key| batch.overlay.delete(key));
+    }
+    Ok(())
 }
 
 /// Removes the replaced versions of a row.

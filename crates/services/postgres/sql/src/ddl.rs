@@ -53,6 +53,7 @@ pub(crate) use locked_tables::{lock_changed, lock_referring};
 pub(crate) use objects::changefeeds::check_changefeeds;
 pub(crate) use objects::collated::settle_collations;
 pub(crate) use objects::collations::warn_of_ignored_collation;
+pub(crate) use reindex::reset_witnesses;
 pub(crate) use sequences::alter_sequence;
 pub(crate) use shards::move_rows;
 pub(crate) use user_types::follow_type_changes;

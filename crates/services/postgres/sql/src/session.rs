@@ -331,6 +331,10 @@ impl Session {
                 let command = parser::Command::Utility(parser::Utility::CopyChangefeed(step));
                 self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
             }
+            Request::ResetWitnesses { table } => {
+                let command = parser::Command::Utility(parser::Utility::ResetWitnesses(table));
+                self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
+            }
             request => Task::Extended(request),
         });
     }

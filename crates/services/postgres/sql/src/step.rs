@@ -33,12 +33,16 @@ pub enum Format {
 pub enum Request {
     /// Opens the database of the login, which must be the first request.
     Connect,
-    /// The same for a session of the server itself. No client can send this, or the next one.
+    /// The same for a session of the server itself. No client can send this, or the next two.
     OpenDatabase {
         oid: u32,
     },
     /// Runs one transaction of a changefeed's initial snapshot.
     CopyChangefeed(crate::CopyStep),
+    /// Drops the copy of a table's primary keys that foreign keys rely on.
+    ResetWitnesses {
+        table: u32,
+    },
     /// Any number of statements, which are one transaction unless they say otherwise.
     Query {
         text: String,

@@ -3,6 +3,10 @@
 //! No statement is parsed or planned here. So nothing is written, and no function, default or view
 //! of a user runs.
 
+mod integrity;
+
+pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity};
+
 use std::sync::Arc;
 
 use bytes::Bytes;

@@ -4,18 +4,14 @@
 //! leader goes on where the last one stopped, and two copiers at once only conflict. Not here: what
 //! a step does (`sql::changefeeds`).
 
-use crate::client::{Client, Right, Turn};
 use crate::limits::{
     BLOCKED_COPY_PAUSE, COPY_LOCK_TIMEOUT, COPY_POLL, COPY_WAITING_RECORDS, FAILED_COPY_PAUSE,
     FULL_LANE_PAUSE,
 };
-use crate::runner::{Answered, SessionRunner};
+use crate::own_session::OwnSession;
 use crate::shared_locks::SharedLocks;
 use clocks::Monotonic;
-use sql::{
-    CopyStep, Error, Interrupter, Login, Request, Session, SharedCatalogs, Step, TransactionStatus,
-    state,
-};
+use sql::{CopyStep, Error, Request, SharedCatalogs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,93 +93,9 @@ impl FeedCopier {
     }
 
     async fn run_step(&self, database: u32, step: CopyStep) -> Result<(), Error> {
-        let (host, number) = (Arc::clone(&self.host), self.host.random() as u64);
-        let (tables, locks) = (Arc::clone(&self.tables), Arc::clone(&self.locks));
-        let mut runner = SessionRunner::new(Arc::clone(&host), tables, locks, number);
-        let login = Login {
-            user: "postgres".to_owned(),
-            database: "postgres".to_owned(),
-            process_id: 0,
-            session: number,
-            random_key: host.random().to_be_bytes(),
-        };
+        let FeedCopier { host, tables, locks, catalogs, .. } = self;
         let settings = [("lock_timeout".to_owned(), COPY_LOCK_TIMEOUT.as_millis().to_string())];
-        let mut session = Box::new(Session::new(&login, &settings, runner.session_locks())?);
-        session.set_catalogs(Arc::clone(&self.catalogs));
-        let mut client = NoClient(Arc::clone(&host));
-        for request in [Request::OpenDatabase { oid: database }, Request::CopyChangefeed(step)] {
-            let now = host.wall_ms().saturating_mul(1_000);
-            let Answered { session: after, result } =
-                runner.answer(&mut client, session, request, now).await?;
-            session = after;
-            runner.get_ready(session.transaction_status()).await;
-            result.map_err(|error| *error)?;
-        }
-        Ok(())
+        let session = OwnSession { host, tables, locks, catalogs, equip: &|_| {} };
+        session.run(database, &settings, Request::CopyChangefeed(step)).await.map(drop)
     }
-}
-
-/// Stands for the client of a session that has none. It has all rights, and takes no answer.
-struct NoClient(SharedHost);
-
-fn take_turn(session: &mut Session, now: i64) -> Turn {
-    loop {
-        match session.next(now) {
-            Step::Need(need) => return Turn::Need(need),
-            Step::Done => return Turn::Done,
-            Step::Failed(error) => return Turn::Failed(error),
-            _ => {}
-        }
-    }
-}
-
-impl Client for NoClient {
-    type Ended = Error;
-
-    async fn begin_answer(&mut self, _: TransactionStatus) -> Result<(), Error> {
-        Ok(())
-    }
-
-    fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
-        take_turn(session, now)
-    }
-
-    async fn take_turn_apart(
-        &mut self,
-        mut session: Box<Session>,
-        _: Option<Monotonic>,
-        now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Error> {
-        let worked = self.0.read(move |_| {
-            session.begin_turn(None);
-            let turn = take_turn(&mut session, now);
-            session.end_turn();
-            (session, Some(turn))
-        });
-        worked.await.ok_or_else(|| Error::new(state::ADMIN_SHUTDOWN, "the node stops"))
-    }
-
-    fn hash_answer(&mut self, _: Option<&Error>) -> u64 {
-        0
-    }
-
-    fn discard_answer(&mut self) {}
-
-    async fn send_answer(&mut self, _: Option<Monotonic>) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn receive_copy(&mut self, _: &mut Session, _: Option<Monotonic>) -> Result<(), Error> {
-        unreachable!("no step runs COPY")
-    }
-
-    fn check_right(&self, _: Right) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn interrupted(&mut self, _: &Interrupter) {
-        std::future::pending().await
-    }
-
-    fn show_waiting(&self, _: bool) {}
 }

@@ -13,11 +13,13 @@ mod client;
 mod feed_copier;
 mod history;
 mod limits;
+mod own_session;
 mod runner;
 mod shared_locks;
 mod table_answers;
 
 pub use client::{Client, Right, Turn};
 pub use feed_copier::{BudgetCheck, FeedCopier};
+pub use own_session::OwnSession;
 pub use runner::{Answered, SessionRunner, passed};
 pub use shared_locks::{SessionList, SharedLocks};

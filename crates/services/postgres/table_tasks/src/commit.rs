@@ -438,6 +438,7 @@ fn failed(error: RequestError, step: Step) -> Unfinished {
         {
             Ending::Unknown
         }
+        RequestError::Refused(rows::FENCED) => refused(crate::repair::CLOSED),
         error => Ending::Refused(Refused::By(error)),
     })
 }

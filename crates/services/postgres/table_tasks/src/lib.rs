@@ -19,6 +19,7 @@ mod notifications;
 mod numbers;
 mod recovery;
 mod relay;
+mod repair;
 mod settlement;
 mod shard_moves;
 mod silent_groups;
@@ -37,6 +38,7 @@ pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
 pub use outbox::{Notification, PendingCopy, last_rounds};
+pub use repair::{Findings, Repair, RepairError, RepairOptions, TornTransactions};
 pub use settlement::{MetObstacle, Obstacle};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
@@ -213,6 +215,9 @@ impl Tables {
             Ok(snapshots) => snapshots,
             Err(_) => open().await?,
         };
+        if snapshots.readers.iter().any(|(_, reader)| reader.fence().is_some()) {
+            return Err(repair::CLOSED.to_owned());
+        }
         if let Some(above) = self.above(&missing, snapshots.clock()) {
             let (first, reader) = &snapshots.readers[0];
             if reader.clock() < above {

@@ -18,7 +18,7 @@ use store::{Engine, StoreFailure};
 use tasks::{Host, SharedHost};
 
 /// The id of an abandoned move ([`Place::Arriving`]): its copy was removed, and no mover goes on.
-const ABANDONED: u128 = 0;
+pub(crate) const ABANDONED: u128 = 0;
 
 /// Something that was left behind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,7 +14,7 @@ use tasks::join::all;
 use tasks::{Host, SharedHost};
 
 /// A group has fewer commits than this that a member does not know of.
-const COMMITS_UNHEARD_MAX: u64 = 1 << 32;
+pub(crate) const COMMITS_UNHEARD_MAX: u64 = 1 << 32;
 
 /// Asks silent groups again until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {

@@ -183,6 +183,9 @@ impl SnapshotView {
             });
         }
         let obstacle = match snapshots.reader(route) {
+            Ok((_, reader)) if reader.fence().is_some() => {
+                return Err(Unready::Failed(crate::repair::CLOSED.to_owned()));
+            }
             Ok((group, reader)) => match read(reader) {
                 Ok(_) if self.is_outdated(group, reader) => return Err(Unready::Missed),
                 Ok(found) => return Ok(found),

@@ -171,7 +171,7 @@ async fn discard_if_silent(
 
 /// The stages take turns, so that short ones do not keep their places behind a long one. Those that
 /// a short disk rejects are left to the leader ([`OrphanedStages`]).
-async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
+pub(crate) async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
     let mut has_folded = true;
     while std::mem::take(&mut has_folded) {
         let decided: Vec<_> = stages_of(host, group)?.into_iter().filter(is_decided).collect();

@@ -31,8 +31,12 @@ pub struct DrainOptions {
 /// Options of `revive`.
 #[derive(Debug, Args)]
 pub struct ReviveOptions {
-    /// Number of the Raft group, as `quorate shards` shows it.
-    pub group: u32,
+    /// Only this Raft group, as `quorate shards` numbers it [default: all without a majority].
+    pub group: Option<u32>,
+    /// Roll back no SQL commit, even if transactions stay half applied. Rebuild indexes and list
+    /// violated constraints instead.
+    #[arg(long)]
+    pub keep_commits: bool,
     #[command(flatten)]
     pub contact: Contact,
 }

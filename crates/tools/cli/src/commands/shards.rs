@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 
+use admin::revival::Revival;
 use admin::shard_lists;
 
 use super::{Failure, on_one_thread, say};
@@ -42,14 +43,11 @@ pub(super) fn drain(options: &DrainOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns once the group has a leader.
+/// Returns once the groups have leaders and are repaired.
 pub(super) fn revive(options: &ReviveOptions) -> Result<(), Failure> {
     let (access, endpoints) = (options.contact.access.access()?, &options.contact.endpoints);
-    let group = options.group;
-    let (member, last) = on_one_thread(shard_lists::revive(&access, endpoints, group))?;
-    say(format!(
-        "group {group} goes on with the copy of {member}, which ends at entry {last}; what only \
-         the lost members had is lost"
-    ));
-    Ok(())
+    let (group, keeps_commits) = (options.group, options.keep_commits);
+    let revival =
+        Revival { access: &access, endpoints, group, keeps_commits, say: &|line| say(line) };
+    on_one_thread(revival.run())
 }

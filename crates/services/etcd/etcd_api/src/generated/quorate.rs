@@ -2032,6 +2032,9 @@ pub struct ReplicationGroup {
     pub last_term: u64,
     #[prost(uint64, tag = "7")]
     pub last_entry: u64,
+    /// During a change of voters: the old ones.
+    #[prost(uint64, repeated, tag = "8")]
+    pub outgoing: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainRequest {
@@ -2060,16 +2063,51 @@ pub struct MovePartitionResponse {
     #[prost(bool, tag = "2")]
     pub done: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReviveGroupRequest {
     #[prost(uint32, tag = "1")]
     pub group: u32,
+    /// Members whose copies are not more current. It must name all other voters that are left.
+    #[prost(uint64, repeated, tag = "2")]
+    pub compared: ::prost::alloc::vec::Vec<u64>,
+    /// The caller will call RepairServices. Otherwise the member repairs, and logs the report.
+    #[prost(bool, tag = "3")]
+    pub defers_repair: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReviveGroupResponse {
     /// The last entry of the copy. What only the lost members had is lost.
     #[prost(uint64, tag = "1")]
     pub last_entry: u64,
+    /// The group serves no client until it is repaired.
+    #[prost(bool, tag = "2")]
+    pub fenced: bool,
+    /// Its Kafka partitions, as TOPIC-INDEX.
+    #[prost(string, repeated, tag = "3")]
+    pub partitions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairServicesRequest {
+    /// Nothing is rolled back, even if transactions stay half applied.
+    #[prost(bool, tag = "1")]
+    pub keep_commits: bool,
+    /// Groups without any copy, which the repair leaves out.
+    #[prost(uint32, repeated, tag = "2")]
+    pub lost_groups: ::prost::alloc::vec::Vec<u32>,
+    /// Only forgets the last repair. Until then, each call reports it again.
+    #[prost(bool, tag = "3")]
+    pub acknowledge: bool,
+}
+/// Sentences for the operator; none if no repair was due.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairServicesResponse {
+    #[prost(string, repeated, tag = "1")]
+    pub done: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub unrepaired: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A rebuild or check has failed, and the next call tries it again.
+    #[prost(bool, tag = "3")]
+    pub incomplete: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinalizeUpgradeRequest {}
@@ -2235,7 +2273,7 @@ pub mod shards_client {
                 .insert(GrpcMethod::new("quorate.Shards", "MovePartition"));
             self.inner.unary(req, path, codec).await
         }
-        /// A group whose other voters were lost for good goes on with the copy of the member that is asked.
+        /// A group that has permanently lost its majority goes on with the copy of the member that is asked.
         pub async fn revive_group(
             &mut self,
             request: impl tonic::IntoRequest<super::ReviveGroupRequest>,
@@ -2258,6 +2296,31 @@ pub mod shards_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("quorate.Shards", "ReviveGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Compares and repairs the groups after some were revived. It continues if the caller leaves.
+        pub async fn repair_services(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RepairServicesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairServicesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.Shards/RepairServices",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.Shards", "RepairServices"));
             self.inner.unary(req, path, codec).await
         }
         /// Raises the feature level to that of the members' build. Older builds no longer start.
@@ -2338,12 +2401,20 @@ pub mod shards_server {
             tonic::Response<super::MovePartitionResponse>,
             tonic::Status,
         >;
-        /// A group whose other voters were lost for good goes on with the copy of the member that is asked.
+        /// A group that has permanently lost its majority goes on with the copy of the member that is asked.
         async fn revive_group(
             &self,
             request: tonic::Request<super::ReviveGroupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReviveGroupResponse>,
+            tonic::Status,
+        >;
+        /// Compares and repairs the groups after some were revived. It continues if the caller leaves.
+        async fn repair_services(
+            &self,
+            request: tonic::Request<super::RepairServicesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairServicesResponse>,
             tonic::Status,
         >;
         /// Raises the feature level to that of the members' build. Older builds no longer start.
@@ -2599,6 +2670,51 @@ pub mod shards_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReviveGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Shards/RepairServices" => {
+                    #[allow(non_camel_case_types)]
+                    struct RepairServicesSvc<T: Shards>(pub Arc<T>);
+                    impl<
+                        T: Shards,
+                    > tonic::server::UnaryService<super::RepairServicesRequest>
+                    for RepairServicesSvc<T> {
+                        type Response = super::RepairServicesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RepairServicesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shards>::repair_services(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RepairServicesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 77] = [
+pub(crate) const GUARDS: [(&str, Guard); 78] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -87,6 +87,7 @@ pub(crate) const GUARDS: [(&str, Guard); 77] = [
     ("/quorate.Shards/Drain", Guard::Root),
     ("/quorate.Shards/MovePartition", Guard::Root),
     ("/quorate.Shards/ReviveGroup", Guard::Root),
+    ("/quorate.Shards/RepairServices", Guard::Root),
     ("/quorate.Shards/FinalizeUpgrade", Guard::Root),
     ("/quorate.Shards/Thaw", Guard::Root),
     ("/v3lockpb.Lock/Lock", Guard::User),

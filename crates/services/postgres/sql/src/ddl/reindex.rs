@@ -111,6 +111,21 @@ pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<
     tables.iter().try_for_each(|(table, work)| rebuild::finish(context, table, work))
 }
 
+/// Gives a table an empty storage of witnesses, so that foreign keys look at its rows again.
+pub(crate) fn reset_witnesses(context: &mut Context, table: u32) -> Result<()> {
+    context.change_catalog(|context, catalog| {
+        let Some(table) = catalog.relation(table).cloned() else { return Ok(()) };
+        let Some(old) = table.witness else { return Ok(()) };
+        let witness = Some(catalog.take_oid_in(table.schema));
+        catalog.put_relation(Relation {
+            witness,
+            lacks_witnesses: true,
+            ..Relation::clone(&table)
+        });
+        rebuild::abandon(context, old)
+    })
+}
+
 /// The index with this name and its table, if the name is that of an index.
 pub(super) fn index_named<'a>(
     context: &Context,

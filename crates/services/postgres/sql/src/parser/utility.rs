@@ -21,6 +21,8 @@ pub(crate) enum Utility {
     Copy(Copy),
     /// The server's own request. No text stands for it.
     CopyChangefeed(CopyStep),
+    /// The same, for the table with this number.
+    ResetWitnesses(u32),
     /// VACUUM and others that keep PostgreSQL's files in order: accepted without effect.
     Maintenance {
         tag: &'static str,

@@ -102,6 +102,9 @@ impl Session {
             Utility::CopyChangefeed(step) => {
                 changefeeds::run_step(&mut self.context, step).map(|()| Running::Empty)
             }
+            Utility::ResetWitnesses(table) => {
+                ddl::reset_witnesses(&mut self.context, *table).map(|()| Running::Empty)
+            }
             Utility::Fetch { cursor, motion, moves } => self.fetch(cursor, *motion, *moves),
             Utility::Database(change) if change.needs_own_transaction() => {
                 if self.block.as_ref().is_some_and(|block| block.explicit) {

@@ -22,7 +22,9 @@ impl Session {
     /// Returns whether the request has ended.
     pub(super) fn advance_extended(&mut self, request: &Request) -> Result<bool> {
         match request {
-            Request::Query { .. } | Request::CopyChangefeed(_) => Ok(true),
+            Request::Query { .. } | Request::CopyChangefeed(_) | Request::ResetWitnesses { .. } => {
+                Ok(true)
+            }
             Request::OpenDatabase { oid } => {
                 self.context.open_own_database(*oid)?;
                 self.end_transaction();

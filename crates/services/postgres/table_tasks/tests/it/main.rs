@@ -11,6 +11,7 @@ mod locks;
 mod lost_copy;
 mod moves;
 mod reads;
+mod repairs;
 mod reservations;
 mod slot;
 mod stages;

@@ -15,7 +15,7 @@ use transactions::Bulk;
 
 const ROWS: u32 = 3;
 
-fn tiny() -> ShrunkThresholds {
+pub(crate) fn tiny() -> ShrunkThresholds {
     ShrunkThresholds::new(&[(Threshold::StagedKeys, 2), (Threshold::FoldedKeys, 2)].into())
 }
 
@@ -27,7 +27,7 @@ fn cluster() -> (Cluster, Vec<Bytes>) {
     (cluster, STORAGES.into_iter().flat_map(of_storage).collect())
 }
 
-async fn staging_of(client: &Client, rows: &[Bytes]) -> Staging {
+pub(crate) async fn staging_of(client: &Client, rows: &[Bytes]) -> Staging {
     let numbers = client.read(rows).await;
     let staged = |write: rows::Write| {
         let intent = Intent::Put(write.value.expect("it adds"));
@@ -37,7 +37,7 @@ async fn staging_of(client: &Client, rows: &[Bytes]) -> Staging {
     Staging::new(&*client.host, Bulk { keys: Arc::new(keys), ranges: Vec::new() }, Arc::default())
 }
 
-async fn commit(client: &Client, mut staging: Staging) -> Ending {
+pub(crate) async fn commit(client: &Client, mut staging: Staging) -> Ending {
     let Client { host, tables } = client;
     let attempts = Attempts::new(host.random());
     loop {

@@ -91,6 +91,7 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
         // These change nothing, or make their own checks.
         Utility::Copy(_)
         | Utility::CopyChangefeed(_)
+        | Utility::ResetWitnesses(_)
         | Utility::Maintenance { .. }
         | Utility::Ignored { .. }
         | Utility::Fetch { .. }

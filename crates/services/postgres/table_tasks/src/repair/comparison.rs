@@ -1,0 +1,214 @@
+//! Comparison: makes the plan of a repair from the states of the fenced groups.
+//!
+//! A revived group is *torn* if the others know a transaction or a move that it may have lost.
+//! Timestamps order all transactions, so the state at the last timestamp that each torn group has
+//! completely is consistent. It can be restored if, for each row, a group still has that version.
+
+use super::plan::{Assignment, Plan};
+use super::{RepairOptions, TornTransactions};
+use crate::recovery::ABANDONED;
+use crate::silent_groups::COMMITS_UNHEARD_MAX;
+use bytes::Bytes;
+use clocks::GroupId;
+use mutants::{Bug, planted};
+use rows::{LostTail, Place, Reader, ShardTable, Span, Timestamp};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use store::StoreFailure;
+use transactions::{Route, Routes};
+
+/// More than the lost end of a log has added to a clock, with its leaps over silent groups.
+const TIMESTAMPS_SKIPPED: u64 = COMMITS_UNHEARD_MAX << 8;
+
+/// What one group says about some rows.
+struct Claim {
+    group: GroupId,
+    /// When they have arrived or left.
+    since: Timestamp,
+    /// `None`: they are here.
+    to: Option<GroupId>,
+    /// From when on the group has their versions. `None`: it may have removed its copy.
+    history: Option<Timestamp>,
+}
+
+/// Rows that no group's table divides.
+struct Piece {
+    span: Span,
+    /// The latest first. The first group always has one.
+    claims: Vec<Claim>,
+    /// One group owns the rows, the routes lead there, and no move is under way.
+    is_settled: bool,
+}
+
+/// `groups` begins with the first group. `earlier` is a plan whose report was not delivered, or
+/// that another loss has interrupted.
+pub(super) fn plan(
+    groups: &[(GroupId, Reader)],
+    options: &RepairOptions,
+    earlier: Option<Plan>,
+) -> Result<Plan, StoreFailure> {
+    let earlier = earlier.unwrap_or_default();
+    let (first, first_reader) = &groups[0];
+    let mut pieces = pieces(groups)?;
+    pieces.retain(|piece| piece.claims[0].to.is_none_or(|to| !options.lost.contains(&to)));
+    let (tails, is_dated) = tails(groups, &pieces)?;
+    let lacks_move = |tail: &LostTail| {
+        !planted(Bug::LostMoveIgnored) && pieces.iter().any(|piece| piece.has_moved_in(tail))
+    };
+    let torn: Vec<_> = tails.iter().filter(|tail| tail.is_torn || lacks_move(tail)).collect();
+    let begun = earlier.until.filter(|_| !earlier.is_applied);
+    let needed = torn.iter().map(|tail| tail.complete_until).chain(begun).min();
+    let until = needed.filter(|until| {
+        (options.torn == TornTransactions::RollBack || begun.is_some())
+            && is_dated
+            && pieces.iter().all(|piece| piece.source_at(*until).is_some())
+    });
+    let assignments: Vec<_> = pieces.iter().filter_map(|piece| piece.assign(until)).collect();
+
+    let mut findings = earlier.findings;
+    let lost = assignments.iter().filter(|one| one.is_lost);
+    findings.lost_rows.extend(lost.map(|one| one.span.clone()));
+    let lacks_rows = until.is_none() && pieces.iter().any(|one| one.claims[0].history.is_none());
+    findings.is_torn |= needed != until || !is_dated || lacks_rows;
+    findings.has_lost_moves |= lacks_rows || tails.iter().any(lacks_move);
+
+    let mut used = vec![*first];
+    used.extend(first_reader.groups());
+    for (group, reader) in groups {
+        let has_joined =
+            reader.horizon() > Timestamp(0) || assignments.iter().any(|one| one.owner == *group);
+        used.extend((has_joined && !used.contains(group)).then_some(*group));
+    }
+    findings.has_old_sequences |=
+        used.len() > 1 && (until.is_some() || tails.iter().any(|tail| tail.group == *first));
+    let clock = groups.iter().map(|(_, reader)| reader.clock()).fold(earlier.at, Timestamp::max);
+    let fences = groups.iter().filter_map(|(group, reader)| Some((*group, reader.fence()?.id)));
+    let torn_first = torn.iter().find(|tail| tail.group == *first);
+    Ok(Plan {
+        at: Timestamp(clock.0 + TIMESTAMPS_SKIPPED),
+        fences: fences.collect(),
+        groups: used,
+        until,
+        definitions_until: torn_first.map(|tail| tail.complete_until),
+        assignments,
+        is_applied: false,
+        findings,
+    })
+}
+
+/// What the revived groups may lack, and whether it is known from when on.
+///
+/// The clock of a group that had no rows yet says nothing. Its losses begin with its first rows.
+fn tails(
+    groups: &[(GroupId, Reader)],
+    pieces: &[Piece],
+) -> Result<(Vec<LostTail>, bool), StoreFailure> {
+    let (mut tails, mut is_dated, (_, first)) = (Vec::new(), true, &groups[0]);
+    for tail in rows::lost_tails(groups)? {
+        let mut own = groups[1..].iter().filter(|(group, _)| *group == tail.group);
+        let since = if own.all(|(_, reader)| reader.horizon() > Timestamp(0)) {
+            Some(tail.complete_until)
+        } else if !first.groups().contains(&tail.group) {
+            first.fence().filter(|fence| fence.is_revived).map(|_| first.clock())
+        } else {
+            let claims = pieces.iter().flat_map(|piece| &piece.claims);
+            let sent = claims.filter(|claim| claim.to == Some(tail.group));
+            let since = sent.map(|claim| Timestamp(claim.since.0 - 1)).min();
+            // Rows that have come back no longer show when they left.
+            is_dated &=
+                (since.is_some() || !tail.is_torn) && !pieces.iter().any(Piece::has_unknown_origin);
+            since
+        };
+        tails.extend(since.map(|complete_until| LostTail { complete_until, ..tail }));
+    }
+    Ok((tails, is_dated))
+}
+
+fn pieces(groups: &[(GroupId, Reader)]) -> Result<Vec<Piece>, StoreFailure> {
+    let tables = groups.iter().map(|(group, reader)| Ok((*group, reader.shards()?)));
+    let tables: Vec<(GroupId, ShardTable)> = tables.collect::<Result<_, StoreFailure>>()?;
+    let routes = Routes::new(&tables);
+    let shards = tables.iter().flat_map(|(_, table)| table.iter().map(|shard| shard.span));
+    let spans = shards.chain(routes.all().into_iter().map(|(span, _)| span));
+    let borders: BTreeSet<Bytes> = spans.flat_map(|span| [span.start, span.end]).collect();
+    let piece = |(start, end): (&Bytes, &Bytes)| {
+        let span = Span { start: start.clone(), end: end.clone() };
+        let (mut claims, mut is_moving) = (Vec::new(), false);
+        for ((group, reader), (_, table)) in groups.iter().zip(&tables) {
+            let original = (*group == groups[0].0).then_some(Place::Here { since: Timestamp(0) });
+            let Some(place) = table.pieces(&span)[0].1.or(original) else { continue };
+            is_moving |= match place {
+                Place::Here { .. } => false,
+                Place::Arriving { id, .. } => id != ABANDONED,
+                Place::Away { has_arrived, .. } => !has_arrived,
+            };
+            claims.extend(Claim::of(*group, place, reader.horizon()));
+        }
+        claims.sort_by_key(|claim| Reverse((claim.since, claim.to.is_none())));
+        let is_settled = routes.of(start) == Route::In(claims.first()?.group)
+            && !is_moving
+            && claims[1..].iter().all(|claim| claim.to.is_some());
+        Some(Piece { span, claims, is_settled })
+    };
+    Ok(borders.iter().zip(borders.iter().skip(1)).filter_map(piece).collect())
+}
+
+impl Claim {
+    fn of(group: GroupId, place: Place, horizon: Timestamp) -> Option<Claim> {
+        let (since, to, has_copy) = match place {
+            Place::Here { since } => (since, None, true),
+            Place::Away { to, since, has_arrived } => {
+                (since, Some(to), !has_arrived || horizon < since)
+            }
+            Place::Arriving { gone, .. } => gone.map(|(to, since)| (since, Some(to), false))?,
+        };
+        Some(Claim { group, since, to, history: has_copy.then_some(horizon) })
+    }
+}
+
+impl Piece {
+    /// Whether the rows have arrived, but no group remembers sending them.
+    fn has_unknown_origin(&self) -> bool {
+        let Claim { since, to, .. } = self.claims[0];
+        to.is_none()
+            && since > Timestamp(0)
+            && self.claims[1..].iter().all(|claim| claim.since != since)
+    }
+
+    /// Whether the rows may have left a revived group with a part of a commit that it has lost.
+    ///
+    /// Later moves overwrite the traces of earlier ones, so each move counts. The exception is one
+    /// that two groups confirm, and that has followed the leap over a silent group.
+    fn has_moved_in(&self, tail: &LostTail) -> bool {
+        let is_own = |claim: &Claim| claim.group == tail.group;
+        let is_unrelated = |claim: &Claim| {
+            let mut others = self.claims.iter().filter(|other| other.group != claim.group);
+            claim.since.0 >= tail.complete_until.0 + COMMITS_UNHEARD_MAX
+                && (claim.to.is_some()
+                    || others.any(|other| other.since == claim.since && !is_own(other)))
+        };
+        let is_later = |claim: &Claim| claim.since > tail.complete_until && !is_unrelated(claim);
+        self.claims.iter().any(is_later)
+            || self.claims[1..].iter().any(|claim| is_own(claim) && claim.to.is_none())
+    }
+
+    /// The group that has the versions of this timestamp.
+    fn source_at(&self, until: Timestamp) -> Option<GroupId> {
+        let has_them = |(rank, claim): &(usize, &Claim)| {
+            claim.history.is_some_and(|from| from <= until)
+                && (*rank == 0 || claim.to.is_none() || claim.since > until)
+        };
+        self.claims.iter().enumerate().find(has_them).map(|(_, claim)| claim.group)
+    }
+
+    /// A move that was under way ends with the rows in their old group.
+    fn assign(&self, until: Option<Timestamp>) -> Option<Assignment> {
+        let source = match until {
+            Some(until) => self.source_at(until),
+            None => self.claims.iter().find(|one| one.history.is_some()).map(|one| one.group),
+        };
+        let owner = source.unwrap_or(self.claims[0].group);
+        let stays = self.is_settled && owner == self.claims[0].group;
+        (!stays).then(|| Assignment { span: self.span.clone(), owner, is_lost: source.is_none() })
+    }
+}

@@ -1,0 +1,274 @@
+//! Groups lose the ends of their logs amid transactions, stages and moves, and are repaired.
+//!
+//! In each of its storages, a transaction raises a counter and adds a row of its own. So it is whole
+//! if it has all of its rows or none, and lacks nothing that it has read if the counters equal the
+//! numbers of rows. `REPAIR_SEEDS` sets how many seeds run.
+
+use crate::client::{Client, addition, row, storage};
+use crate::cluster::{Cluster, FIRST, SECOND};
+use crate::stages::{commit, staging_of, tiny};
+use bytes::Bytes;
+use clocks::GroupId;
+use mutants::{Assertions, Bug, plant};
+use rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL};
+use rows::{Command, RepairCommand};
+use std::time::Duration;
+use table_tasks::{Ending, Findings, MetObstacle, Repair, RepairOptions, TornTransactions};
+use transactions::RowView;
+
+/// The first three lie in one group each, and the others in the first group.
+const STORAGES: [u32; 5] = [20, 30, 40, 50, 60];
+/// The last one is unused at first.
+const GROUPS: [GroupId; 4] = [FIRST, GroupId(17), GroupId(18), GroupId(19)];
+const SEEDS: u64 = 60;
+
+struct World {
+    cluster: Cluster,
+    random: u64,
+    /// The storages of each transaction. Its rows have its number, from 1 on.
+    transactions: Vec<Vec<u32>>,
+}
+
+async fn repair(client: Client, torn: TornTransactions) -> Option<Findings> {
+    let options = RepairOptions { torn, ..RepairOptions::default() };
+    let repair =
+        Repair { host: &*client.host, options, end_sessions: &|| Box::pin(async { Ok(()) }) };
+    repair.run().await.expect("all groups answer")
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let cluster = Cluster::of_level(2, REPAIR_LEVEL);
+        let mut world = World { cluster, random: seed, transactions: Vec::new() };
+        world.add(&STORAGES);
+        world.cluster.spread(&STORAGES[..3]);
+        let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 4, since: 4 };
+        world.cluster.enter(GroupId::CONSISTENT_CORE, found);
+        world.add(&STORAGES);
+        world
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.random = self.random.wrapping_add(1).wrapping_mul(6_364_136_223_846_793_005);
+        (self.random >> 33) as usize % limit
+    }
+
+    fn client(&mut self) -> Client {
+        let member = self.below(2);
+        Client::of(&self.cluster, member)
+    }
+
+    fn next_rows(&mut self, storages: &[u32]) -> Vec<Bytes> {
+        self.transactions.push(storages.to_vec());
+        let number = self.transactions.len() as u32;
+        storages.iter().flat_map(|storage| [row(*storage, 0), row(*storage, number)]).collect()
+    }
+
+    fn add(&mut self, storages: &[u32]) {
+        let (client, rows) = (self.client(), self.next_rows(storages));
+        self.cluster.run(client.add(&rows));
+        self.cluster.pass(SECOND);
+    }
+
+    /// Begins a transaction or a move, and lets a moment pass.
+    fn act(&mut self, has_moves: bool) {
+        let (client, kind) = (self.client(), self.below(8));
+        let mut storages: Vec<u32> = (0..2).map(|_| STORAGES[self.below(5)]).collect();
+        if kind < 2 && has_moves {
+            let (spans, to) = ([storage(storages[0])], Some(GROUPS[self.below(4)].0));
+            self.cluster
+                .begin(async move { client.tables.move_rows(&*client.host, &spans, to).await });
+        } else {
+            storages.sort_unstable();
+            storages.dedup();
+            let rows = self.next_rows(&storages);
+            self.cluster.begin(async move {
+                match kind {
+                    2 => commit(&client, staging_of(&client, &rows).await).await,
+                    _ => client.commit(addition(&rows, &client.read(&rows).await)).await,
+                }
+            });
+        }
+        let longest = [4, 4, 30, 90][self.below(4)];
+        let pause = Duration::from_millis(1 + self.below(longest) as u64);
+        self.cluster.pass(pause);
+    }
+
+    fn revive(&mut self, group: GroupId, entries: usize) {
+        self.cluster.restore(group, entries);
+        self.cluster.enter(group, Command::Repair(RepairCommand::Revived));
+    }
+
+    /// Some coordinators die, and then two work at once.
+    fn repair(&mut self, torn: TornTransactions) -> Findings {
+        for _ in 0..self.below(4) {
+            let (client, events) = (self.client(), self.below(200));
+            self.cluster.run_for(events, repair(client, torn));
+        }
+        let (rival, client) = (self.client(), self.client());
+        let rival = self.cluster.begin(repair(rival, torn));
+        let lead = Duration::from_millis(self.below(30) as u64);
+        self.cluster.pass(lead);
+        self.cluster.run(repair(client, torn));
+        let findings = self.cluster.run(rival).expect("a group was revived");
+        // Each entry is followed by a step of the collection.
+        for group in GROUPS.repeat(4) {
+            self.cluster.enter(group, Command::Forget(Vec::new()));
+        }
+        findings
+    }
+
+    /// Which transactions exist, or what is torn.
+    fn audit(&mut self) -> Result<Vec<bool>, String> {
+        let (client, count) = (self.client(), self.transactions.len());
+        let (mut found, mut torn) = (vec![0; count], None);
+        for storage in STORAGES {
+            let rows: Vec<Bytes> = (0..=count as u32).map(|number| row(storage, number)).collect();
+            let (_, numbers) = self.cluster.run(client.read(&rows));
+            let counted = self.cluster.run(client.view()).0.count(storage).expect("it is readable");
+            assert_eq!(counted.rows, numbers.iter().filter(|number| **number > 0).count() as u64);
+            if numbers[0] != numbers[1..].iter().sum::<u64>() {
+                torn = Some(format!("storage {storage} has {numbers:?}"));
+            }
+            found.iter_mut().zip(&numbers[1..]).for_each(|(found, one)| *found += *one as usize);
+        }
+        let exists = |(found, storages): (usize, &Vec<u32>)| match found {
+            0 => Ok(false),
+            _ if found == storages.len() => Ok(true),
+            _ => Err(format!("a transaction has {found} of its rows in {storages:?}")),
+        };
+        torn.map_or_else(|| found.into_iter().zip(&self.transactions).map(exists).collect(), Err)
+    }
+}
+
+fn run(seed: u64) -> Result<Findings, String> {
+    let (_tiny, mut world) = (tiny(), World::new(seed));
+    let (has_moves, lacks_history) = (seed % 2 == 1, seed % 5 == 4);
+    let (mut ends, first) = (Vec::new(), world.below(4));
+    for group in (first..=first + world.below(3)).map(|place| GROUPS[place % 4]) {
+        (0..=world.below(8)).for_each(|_| world.act(has_moves));
+        ends.push((group, world.cluster.entries(group).saturating_sub(world.below(2)).max(2)));
+    }
+    (0..world.below(8)).for_each(|_| world.act(has_moves));
+    world.cluster.kill_all();
+    for group in GROUPS.into_iter().filter(|_| lacks_history) {
+        let clock = world.cluster.reader(group).clock();
+        world.cluster.enter(group, Command::MoveHorizon(clock));
+    }
+    ends.into_iter().for_each(|(group, entries)| world.revive(group, entries));
+    if world.below(4) == 0 {
+        // Recovery meets what the revived groups hold.
+        world.cluster.begin_member(&Client::of(&world.cluster, 0), 0);
+        world.cluster.pass(5 * SECOND);
+        world.cluster.kill_all();
+    }
+    let findings = world.repair(TornTransactions::RollBack);
+    assert!(!findings.is_torn || lacks_history || has_moves, "all versions were there");
+    // All rows can be written and moved again.
+    world.add(&STORAGES);
+    let (client, to) = (world.client(), GROUPS[world.below(4)]);
+    let before = world.audit();
+    world.cluster.run(client.move_to(to.0, &STORAGES));
+    assert_eq!(world.audit(), before);
+    if !findings.is_torn && !before?[0] {
+        return Err("a transaction that all replicas had is gone".to_owned());
+    }
+    Ok(findings)
+}
+
+#[test]
+fn transactions_are_whole_after_a_repair_unless_it_says_otherwise() {
+    let seeds = std::env::var("REPAIR_SEEDS").map_or(SEEDS, |n| n.parse().expect("a number"));
+    let (mut rolled_back, mut torn, mut torn_by_moves) = (0, 0, 0);
+    for seed in 0..seeds {
+        println!("seed {seed}");
+        let findings = run(seed).expect("the repair has reported no tear");
+        rolled_back += u64::from(findings.discarded_commits > 0);
+        torn += u64::from(findings.is_torn);
+        torn_by_moves += u64::from(findings.is_torn && seed % 5 != 4);
+    }
+    println!("{rolled_back} rolled back; {torn} torn, {torn_by_moves} of them within the history");
+    assert!(rolled_back > seeds / 4 && torn > 0 && torn_by_moves <= seeds / 20);
+}
+
+#[test]
+fn planted_bugs_of_the_comparison_are_caught() {
+    for (bug, seed) in [(Bug::RevivedPartsIgnored, 11), (Bug::LostMoveIgnored, 257)] {
+        assert!(run(seed).is_ok());
+        let _planted = plant(Some(bug), Assertions::On);
+        // Later seeds step in if a change has given this one another course.
+        assert!((seed..seed + 1_000).any(|seed| run(seed).is_err()), "{bug:?} is not caught");
+    }
+}
+
+/// The second group loses a transaction in these storages, and then the first one commits another.
+fn after_losing(storages: &[u32]) -> World {
+    let mut world = World::new(0);
+    let entries = world.cluster.entries(GROUPS[1]);
+    world.add(storages);
+    world.add(&[50]);
+    world.revive(GROUPS[1], entries);
+    world
+}
+
+#[test]
+fn other_groups_keep_their_commits_if_nothing_is_torn() {
+    let mut world = after_losing(&[30]);
+    assert_eq!(world.repair(TornTransactions::RollBack), Findings::default());
+    assert_eq!(world.audit(), Ok(vec![true, true, false, true]));
+}
+
+#[test]
+fn a_group_without_rows_loses_nothing() {
+    let mut world = World::new(0);
+    world.revive(GROUPS[3], world.cluster.entries(GROUPS[3]));
+    assert_eq!(world.repair(TornTransactions::RollBack), Findings::default());
+}
+
+#[test]
+fn a_rollback_reports_what_it_discards() {
+    let mut world = after_losing(&[20, 30]);
+    let client = world.client();
+    let closed = world.cluster.run(client.tables.read(&client.host, &MetObstacle::default()));
+    assert!(closed.is_err_and(|why| why.contains("quorate revive")));
+    let findings = world.repair(TornTransactions::RollBack);
+    assert_eq!(findings.discarded_commits, 2);
+    assert_eq!(findings.discarded_writes, [(20, 2), (50, 2)].into());
+    assert_eq!(world.audit(), Ok(vec![true, true, false, false]));
+}
+
+#[test]
+fn a_tear_that_the_operator_keeps_is_reported() {
+    let mut world = after_losing(&[20, 30]);
+    assert!(world.repair(TornTransactions::Keep).is_torn);
+    assert!(world.audit().is_err());
+}
+
+#[test]
+fn a_transaction_that_has_read_discarded_rows_cannot_commit() {
+    let mut world = World::new(0);
+    let (client, entries) = (world.client(), world.cluster.entries(GROUPS[1]));
+    world.add(&[20, 30]);
+    let rows = [row(30, 0)];
+    let stale = addition(&rows, &world.cluster.run(client.read(&rows)));
+    world.revive(GROUPS[1], entries);
+    assert!(matches!(world.cluster.run(client.commit(stale.clone())), Ending::Refused(_)));
+    world.repair(TornTransactions::RollBack);
+    assert!(matches!(world.cluster.run(client.commit(stale)), Ending::Refused(_)));
+}
+
+#[test]
+fn a_storage_keeps_its_rows_if_the_first_group_has_lost_its_drop() {
+    let keeps_rows = |torn| {
+        let mut world = World::new(0);
+        let (client, entries) = (world.client(), world.cluster.entries(FIRST));
+        world.cluster.run(client.add(&[row(ABANDONED_STORAGES, 30)]));
+        world.cluster.pass(SECOND);
+        world.revive(FIRST, entries);
+        world.repair(torn);
+        world.audit().is_ok()
+    };
+    assert!(keeps_rows(TornTransactions::RollBack) && keeps_rows(TornTransactions::Keep));
+    let _planted = plant(Some(Bug::RevokedDropCollected), Assertions::On);
+    assert!(!keeps_rows(TornTransactions::RollBack));
+}

@@ -1,0 +1,266 @@
+//! `quorate revive`: continues the groups that have lost their majority from their most current
+//! replicas, and has the services repair what that tears.
+//!
+//! All nodes are asked before anything changes. The command keeps no state, so it can be repeated.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use clients::client_access::{ClientAccess, Transport};
+use clients::first_answering::first_answering;
+use etcd_api::etcdserverpb::Member;
+use etcd_api::quorate::shards_client::ShardsClient;
+use etcd_api::quorate::{
+    RepairServicesRequest, ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
+};
+
+use crate::shard_lists::describe;
+use crate::topic_lists::plain;
+
+/// Time limit of one request.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A repair may rebuild all indexes.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const TABLES: &str = "tables";
+
+pub struct Revival<'a> {
+    pub access: &'a ClientAccess,
+    pub endpoints: &'a [String],
+    /// `None`: all that have lost their majority.
+    pub group: Option<u32>,
+    pub keeps_commits: bool,
+    /// Gets each line of the report as soon as it is known.
+    pub say: &'a dyn Fn(&str),
+}
+
+/// What one node knows.
+struct NodeView {
+    member: Member,
+    groups: Vec<ReplicationGroup>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Condition {
+    /// It has a leader, or can elect one.
+    Healthy,
+    /// The node at this place has its most current replica.
+    Revivable(usize),
+    /// No replica is left.
+    Lost,
+}
+
+struct Group {
+    id: u32,
+    holds: String,
+    condition: Condition,
+}
+
+impl Revival<'_> {
+    /// Returns once the groups have leaders and are repaired.
+    ///
+    /// # Errors
+    /// One sentence: what is left to do.
+    pub async fn run(&self) -> Result<(), String> {
+        let nodes = self.survey().await?;
+        let groups = compare(&nodes);
+        if let Some(id) = self.group.filter(|id| groups.iter().all(|group| group.id != *id)) {
+            return Err(format!("there is no group {id}: see quorate shards"));
+        }
+        let (chosen, others): (Vec<&Group>, Vec<&Group>) =
+            groups.iter().partition(|group| self.group.is_none_or(|id| id == group.id));
+        let mut has_worked = false;
+        for group in &chosen {
+            if let Condition::Revivable(place) = group.condition {
+                self.revive(group, &nodes[place].member, &nodes).await?;
+                has_worked = true;
+            }
+        }
+        if chosen.iter().any(|group| group.holds == TABLES) {
+            let is_due = |group: &Group| {
+                group.holds == TABLES && matches!(group.condition, Condition::Revivable(_))
+            };
+            match listed(&others, is_due) {
+                Some(due) => (self.say)(&format!(
+                    "the tables are compared and opened once {due} is revived too: run quorate \
+                     revive without a group"
+                )),
+                None => has_worked |= self.repair(&groups).await?,
+            }
+        }
+        if let Some(lost) = listed(&chosen, |group| group.condition == Condition::Lost) {
+            return Err(format!("no member that is left has a copy of {lost}: restore a backup"));
+        }
+        match self.group {
+            _ if has_worked => {}
+            Some(id) => return Err(format!("group {id} has its majority and needs no help")),
+            None => (self.say)("all groups have their majority, and no repair is due"),
+        }
+        Ok(())
+    }
+
+    async fn survey(&self) -> Result<Vec<NodeView>, String> {
+        let (_, members) = first_answering(self.access, self.endpoints, TIMEOUT).await?;
+        let mut nodes = Vec::new();
+        for member in members {
+            let groups = describe(&mut self.connect(&member).await?).await?.groups;
+            nodes.push(NodeView { member, groups });
+        }
+        Ok(nodes)
+    }
+
+    async fn connect(&self, member: &Member) -> Result<ShardsClient<Transport>, String> {
+        match first_answering(self.access, &member.client_ur_ls, TIMEOUT).await {
+            Ok((node, _)) => Ok(ShardsClient::new(node.channel())),
+            Err(_) => Err(format!(
+                "{} does not answer, and may have a newer copy of a group: start it, or remove it \
+                 from the cluster",
+                member.name
+            )),
+        }
+    }
+
+    async fn revive(&self, group: &Group, at: &Member, nodes: &[NodeView]) -> Result<(), String> {
+        let (id, name, mut client) = (group.id, &at.name, self.connect(at).await?);
+        let compared = nodes.iter().map(|node| node.member.id).collect();
+        let request = ReviveGroupRequest { group: id, compared, defers_repair: true };
+        let revived = client.revive_group(request).await;
+        let revived = revived.map_err(|error| format!("{name}: {}", plain(error)))?.into_inner();
+        (self.say)(&format!(
+            "group {id} goes on with the copy of {name}, which ends at entry {}; what only the \
+             lost members had is lost",
+            revived.last_entry
+        ));
+        if let Some(damage) = damage(&group.holds, &revived) {
+            (self.say)(&format!("not repaired: group {id}: {damage}"));
+        }
+        let begun = Instant::now();
+        while begun.elapsed() < ELECTION_TIMEOUT {
+            let groups = describe(&mut client).await?.groups;
+            if groups.iter().any(|one| one.id == id && one.leader != 0) {
+                return Ok(());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(format!("group {id} has no leader yet: run quorate revive again"))
+    }
+
+    /// Returns whether a repair was due.
+    async fn repair(&self, groups: &[Group]) -> Result<bool, String> {
+        let again = |error| format!("{}; run quorate revive again", plain(error));
+        let (node, _) = first_answering(self.access, self.endpoints, REPAIR_TIMEOUT).await?;
+        let mut client = ShardsClient::new(node.channel());
+        let lost = groups.iter().filter(|group| group.condition == Condition::Lost);
+        let request = RepairServicesRequest {
+            keep_commits: self.keeps_commits,
+            lost_groups: lost.map(|group| group.id).collect(),
+            acknowledge: false,
+        };
+        let report = match client.repair_services(request.clone()).await {
+            Err(error) if error.code() == tonic::Code::Unimplemented => return Ok(false),
+            report => report.map_err(again)?.into_inner(),
+        };
+        report.done.iter().for_each(|line| (self.say)(line));
+        report.unrepaired.iter().for_each(|line| (self.say)(&format!("not repaired: {line}")));
+        if report.incomplete {
+            return Err("the tables are open, but a rebuild or check has failed: remove its \
+                        cause, such as duplicate rows, and run quorate revive again"
+                .to_owned());
+        }
+        let request = RepairServicesRequest { acknowledge: true, ..request };
+        client.repair_services(request).await.map_err(again)?;
+        Ok(!report.done.is_empty() || !report.unrepaired.is_empty())
+    }
+}
+
+fn listed(groups: &[&Group], is_meant: impl Fn(&Group) -> bool) -> Option<String> {
+    let meant = groups.iter().filter(|group| is_meant(group));
+    let names: Vec<_> =
+        meant.map(|group| format!("group {} ({})", group.id, group.holds)).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+fn compare(nodes: &[NodeView]) -> Vec<Group> {
+    let all = nodes.iter().flat_map(|node| &node.groups);
+    let all: BTreeSet<_> = all.map(|group| (group.id, group.holds.clone())).collect();
+    all.into_iter()
+        .map(|(id, holds)| Group { id, holds, condition: condition(nodes, id) })
+        .collect()
+}
+
+/// The most current log has all that any survivor knows to be committed (Raft, section 5.4.1). The
+/// member's id breaks ties, so that two commands at once choose the same replica.
+fn condition(nodes: &[NodeView], id: u32) -> Condition {
+    let replicas = nodes.iter().enumerate().filter_map(|(place, node)| {
+        Some((place, node.groups.iter().find(|one| one.id == id && one.last_entry > 0)?))
+    });
+    let newest = replicas
+        .max_by_key(|(place, one)| (one.last_term, one.last_entry, nodes[*place].member.id));
+    let Some((place, replica)) = newest else { return Condition::Lost };
+    let is_left = |member: &u64| nodes.iter().any(|node| node.member.id == *member);
+    let has_majority = |voters: &[u64]| {
+        voters.is_empty() || 2 * voters.iter().filter(|voter| is_left(voter)).count() > voters.len()
+    };
+    match has_majority(&replica.voters) && has_majority(&replica.outgoing) {
+        true => Condition::Healthy,
+        false => Condition::Revivable(place),
+    }
+}
+
+/// What the lost end of a group's log can mean, where no repair follows.
+fn damage(holds: &str, revived: &ReviveGroupResponse) -> Option<String> {
+    let text = match holds {
+        TABLES if revived.fenced => return None,
+        TABLES => {
+            "SQL transactions may be half applied; their repair needs a finalized upgrade to 0.6.0"
+        }
+        "topics" => {
+            let partitions = match revived.partitions.is_empty() {
+                true => "none known".to_owned(),
+                false => revived.partitions.join(", "),
+            };
+            return Some(format!(
+                "Kafka records, committed offsets and parts of Kafka transactions may be missing, \
+                 and offsets may be used again: restart the clients. Partitions: {partitions}"
+            ));
+        }
+        "structures" => "the last writes to Redis keys may be missing",
+        "slots" => "the last Redis Cluster writes may be missing; quorate slots lists lost ranges",
+        "workflows" => "workflows may be missing or repeat activities: restart the workers",
+        "files" => "S3 objects may be missing or unreadable: run quorate buckets check BUCKET",
+        _ => "its last writes may be missing",
+    };
+    Some(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The members 1, 2, ... are left, and their logs end at these terms and indexes.
+    fn of(voters: &[u64], outgoing: &[u64], ends: &[(u64, u64)]) -> Condition {
+        let node = |(id, &(last_term, last_entry))| {
+            let (voters, outgoing) = (voters.to_vec(), outgoing.to_vec());
+            let group =
+                ReplicationGroup { voters, outgoing, last_term, last_entry, ..Default::default() };
+            NodeView { member: Member { id, ..Member::default() }, groups: vec![group] }
+        };
+        condition(&(1..).zip(ends).map(node).collect::<Vec<_>>(), 0)
+    }
+
+    #[test]
+    fn the_most_current_of_two_survivors_wins() {
+        let five = [1, 2, 7, 8, 9];
+        assert_eq!(of(&five, &[], &[(3, 90), (3, 80), (0, 0)]), Condition::Revivable(0));
+        assert_eq!(of(&five, &[], &[(3, 90), (4, 80), (0, 0)]), Condition::Revivable(1));
+        assert_eq!(of(&[7, 8, 9], &[], &[(0, 0)]), Condition::Lost);
+    }
+
+    #[test]
+    fn a_group_needs_a_majority_of_its_old_and_of_its_new_voters() {
+        let ends = [(3, 90), (3, 80)];
+        assert_eq!(of(&[1, 2, 9], &[], &ends), Condition::Healthy);
+        assert_eq!(of(&[1, 2, 9], &[1, 8, 9], &ends), Condition::Revivable(0));
+    }
+}
