@@ -244,7 +244,8 @@ def the_more_current_of_two_survivors_wins() -> None:
         ask(newer, TRANSFER)
         expected = contents(newer)
         fall_behind(newer, lost[0])
-        write(lost[0])
+        # After 30 s, another node would take the place of the older one.
+        ask(lost[0], TRANSFER)
         lose(lost, older, newer)
         assert f"group {group} goes on with the copy of {newer.name}" in revive(older)
         check_recovered(cluster, lost, expected)

@@ -1,8 +1,8 @@
 //! Groups lose the ends of their logs amid transactions, stages and moves, and are repaired.
 //!
-//! In each of its storages, a transaction raises a counter and adds a row of its own. So it is whole
-//! if it has all of its rows or none, and lacks nothing that it has read if the counters equal the
-//! numbers of rows. `REPAIR_SEEDS` sets how many seeds run.
+//! In each of its storages, a transaction raises a counter and adds a row of its own. So it is
+//! whole if it has all of its rows or none, and lacks nothing that it has read if the counters
+//! equal the numbers of rows. `REPAIR_SEEDS` sets how many seeds run.
 
 use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND};
@@ -235,6 +235,21 @@ fn a_rollback_reports_what_it_discards() {
     assert_eq!(findings.discarded_commits, 2);
     assert_eq!(findings.discarded_writes, [(20, 2), (50, 2)].into());
     assert_eq!(world.audit(), Ok(vec![true, true, false, false]));
+}
+
+#[test]
+fn a_further_loss_during_a_repair_is_repaired_or_reported() {
+    for (events, group) in (0..120).step_by(3).zip(GROUPS[..3].iter().cycle()) {
+        let mut world = after_losing(&[20, 30, 40]);
+        let (client, entries) = (world.client(), world.cluster.entries(*group));
+        world.cluster.run_for(events, repair(client, TornTransactions::RollBack));
+        let logged = world.cluster.entries(*group) - entries;
+        let kept = world.below(logged + 1);
+        world.revive(*group, entries + kept);
+        if !world.repair(TornTransactions::RollBack).is_torn {
+            assert_eq!(world.audit(), Ok(vec![true, true, false, false]), "{events} events");
+        }
+    }
 }
 
 #[test]
