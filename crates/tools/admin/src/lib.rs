@@ -20,6 +20,7 @@ pub mod line_consumer;
 pub mod line_producer;
 pub mod members;
 pub mod replication;
+pub mod revival;
 pub mod sequence;
 pub mod shard_lists;
 pub mod slot_lists;
