@@ -157,6 +157,16 @@ groups:
           summary: "the archive has a problem: run quorate archive status"
           runbook: docs/operate/troubleshooting.md
 
+      # A promotion has to replay this first. Any problem of a standby makes it grow.
+      - alert: QuorateStandbyBehind
+        expr: quorate_standby_lag_seconds > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a standby does not keep up with the archive: run quorate standby status"
+          runbook: docs/operate/standby.md
+
       # The member applies nothing in these groups until it restarts, and its log grows meanwhile.
       - alert: QuorateGroupsParked
         expr: quorate_parked_groups > 0

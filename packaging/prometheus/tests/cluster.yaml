@@ -231,6 +231,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: quorate_standby_lag_seconds{instance="w1"}
+        values: 1x5 61+60x10
+    alert_rule_test:
+      - {alertname: QuorateStandbyBehind, eval_time: 8m, exp_alerts: []}
+      - alertname: QuorateStandbyBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: w1}
+            exp_annotations:
+              summary: "a standby does not keep up with the archive: run quorate standby status"
+              runbook: docs/operate/standby.md
+
+  - interval: 1m
+    input_series:
       - series: quorate_parked_groups{instance="n1"}
         values: 0x4 3x5
       - series: quorate_task_panics_total{instance="n1",service="tables"}

@@ -3,7 +3,7 @@
 use crate::layout::{ABOUT, MANIFESTS, STARTS, number_in};
 use crate::limits::SMALL_OBJECTS_AHEAD;
 use crate::manifest::{decode, encode};
-use crate::sealing::{HEADER_BYTES, seal, unseal};
+use crate::sealing::{HEADER_BYTES, key_in, seal, unseal};
 use crate::{Creation, Error, Keys, Manifest, ObjectStore};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -121,6 +121,29 @@ impl Archive {
         // S3 also reports a conflict with a write that is under way, and that may still fail.
         let found = self.store.get(&name).await?;
         Ok(found.ok_or_else(|| Error::Unavailable(format!("{name} is being written")))? == sealed)
+    }
+
+    /// Creates an object, or returns the value of the one that has its name.
+    pub(crate) async fn create_or_read<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        sealed: Bytes,
+    ) -> Result<Option<T>, Error> {
+        if self.store.create(&self.full_name(name), sealed).await? == Creation::Created {
+            return Ok(None);
+        }
+        match self.read_value(name).await {
+            Err(Error::Missing { object }) => {
+                Err(Error::Unavailable(format!("{object} is being written")))
+            }
+            read => Ok(Some(read?.0)),
+        }
+    }
+
+    /// The same archive, written with the key of the object that has this header.
+    pub(crate) fn writing_like(&self, header: &[u8]) -> Archive {
+        let keys = key_in(header).and_then(|id| self.keys.only(id));
+        Archive { keys: keys.unwrap_or_else(|| self.keys.clone()), ..self.clone() }
     }
 
     /// Its random salt tells an object from any other of the same name. `None` if it is missing.

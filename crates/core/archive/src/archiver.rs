@@ -2,12 +2,14 @@
 //! what a coordinator orders, and knows how far the archive has come.
 
 use crate::calls::{Answer, Call, ask, call, leader_of, unexpected};
+use crate::coordinator::fence_of;
 use crate::limits::{
     CALL_TIMEOUT, FEATURE_LEVEL, NOTE_CHARS_MAX, POLL_INTERVAL, WAITING_EVENTS_MAX,
 };
 use crate::uploads::BaseJob;
 use crate::{Archive, CutName, Error, Leaderless, Limits, Note, coordinator, layout};
 use clocks::{GroupId, LogIndex, Monotonic};
+use cluster::WriteFence;
 use replica::CutAsk;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ use tasks::{Host, Pending, SharedHost};
 const CORE: GroupId = GroupId::CONSISTENT_CORE;
 /// Intervals of cuts without a report, after which a member says that it hears no coordinator.
 const SILENT_INTERVALS: u32 = 10;
+const REPLACED: &str = "a standby was promoted, so this cluster rejects all writes";
 
 /// Brings what the reachable members have acknowledged in the leaderless state to this member.
 /// Returns whether it has got all.
@@ -117,13 +120,20 @@ impl Archiver {
         let (is_spoken, state, now) = (is_spoken(host), self.state(), host.now());
         let (then, age) = state.age.unwrap_or((self.started, Duration::ZERO));
         let silence = now.since(state.reported.unwrap_or(self.started));
-        let problems = if silence < self.settings.limits.cut_interval * SILENT_INTERVALS {
+        let mut problems = if silence < self.settings.limits.cut_interval * SILENT_INTERVALS {
             state.problems.clone()
         } else if is_spoken {
             vec!["the leader of group 0 is unreachable, or runs without --archive".to_owned()]
         } else {
             vec!["it begins after quorate upgrade finalize".to_owned()]
         };
+        match fence_of(host) {
+            WriteFence::Open => {}
+            WriteFence::Temporary => {
+                problems.push("writes are stopped for a planned promotion".into())
+            }
+            WriteFence::Permanent => problems = vec![REPLACED.to_owned()],
+        }
         Health { age: age.saturating_add(now.since(then)), last_cut: state.last_cut, problems }
     }
 
@@ -155,6 +165,9 @@ impl Archiver {
         if !is_spoken(host) {
             return Err(Error::Failed("the archive begins after quorate upgrade finalize".into()));
         }
+        if fence_of(host) == WriteFence::Permanent {
+            return Err(Error::Failed(REPLACED.to_owned()));
+        }
         let (leader, publish) = (leader_of(host, CORE.0)?, Call::Publish { timeout });
         let (answer, _) = call(host, leader, &publish, timeout + CALL_TIMEOUT).await?;
         let Answer::Published(cut) = answer else { return Err(unexpected()) };
@@ -183,10 +196,11 @@ impl Archiver {
 
     async fn coordinate(&self, host: &dyn Host, gather: &Gather) {
         let interval = self.settings.limits.cut_interval / 4;
+        let leads = || host.leads(CORE).filter(|_| fence_of(host) != WriteFence::Permanent);
         loop {
-            if let Some(term) = host.leads(CORE).filter(|_| is_spoken(host)) {
+            if let Some(term) = leads().filter(|_| is_spoken(host)) {
                 let deposed = async {
-                    while host.leads(CORE) == Some(term) {
+                    while leads() == Some(term) {
                         host.pause(interval).await;
                     }
                 };

@@ -37,6 +37,8 @@ pub(crate) enum Call {
     /// Repeated until the base is written.
     WriteBase(BaseOrder),
     Report(Report),
+    /// Repeated until the member acknowledges no further write.
+    CheckFenced,
     /// To the coordinator: publish a cut that begins after this call.
     Publish {
         timeout: Duration,
@@ -61,6 +63,10 @@ pub(crate) enum Answer {
         key: u64,
     },
     Published(CutName),
+    Fenced {
+        /// That of the member's leaderless state.
+        version: Option<Vec<u8>>,
+    },
     Failed(String),
 }
 
@@ -94,6 +100,7 @@ async fn serve(
         Call::UploadLog(order) => return archiver?.upload_log(&**host, &order).await,
         Call::WriteBase(order) => Answer::Base(archiver?.poll_base(host, order).await?),
         Call::Report(report) => archiver?.on_report(&**host, report).await?,
+        Call::CheckFenced => archiver?.check_fenced(&**host).await?,
         Call::Publish { timeout } => Answer::Published(archiver?.next_cut(&**host, timeout).await?),
     };
     Ok((answer, Bytes::new()))

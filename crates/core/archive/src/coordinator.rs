@@ -8,9 +8,12 @@
 mod bases;
 mod cutting;
 mod draft;
+mod handover;
 mod lineage;
 mod publishing;
 mod reporting;
+
+pub(crate) use handover::fence_of;
 
 use crate::archiver::Identity;
 use crate::{Archiver, Error, Gather, Limits, Manifest};
@@ -36,6 +39,8 @@ struct Coordinator<'a> {
     limits: Limits,
     state: Mutex<State>,
     has_cuts: Notify,
+    /// Notified at each interval while there is a temporary write fence.
+    has_fence: Notify,
 }
 
 #[derive(Default)]
@@ -85,7 +90,8 @@ struct Failure {
 /// Never ends.
 pub(crate) async fn run(host: &dyn Host, archiver: &Archiver, term: Term, gather: &Gather) {
     let (limits, state, has_cuts) = (archiver.settings.limits, Mutex::default(), Notify::new());
-    let own = Coordinator { host, archiver, term, limits, state, has_cuts };
+    let own =
+        Coordinator { host, archiver, term, limits, state, has_cuts, has_fence: Notify::new() };
     let archiving = first_of(own.take_cuts(gather), first_of(own.publish(), own.order_bases()));
     Box::pin(first_of(archiving, first_of(own.report(), own.expire()))).await;
 }

@@ -6,7 +6,7 @@ use crate::layout::{self, MANIFESTS};
 use crate::limits::{PIECES_AHEAD, SMALL_OBJECTS_AHEAD};
 use crate::{Archive, Base, Error, Manifest, Span, entries};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Range, RangeInclusive};
 use store::ToApply;
 use store::codec::get_bytes;
@@ -55,6 +55,9 @@ impl<'a> BaseReader<'a> {
 /// Sees each manifest in turn, and says which of its spans are wanted.
 pub(crate) type Selection<'a> = &'a mut dyn FnMut(&Manifest) -> Result<Vec<bool>, Error>;
 
+/// Manifests with their attached bytes, by number.
+pub(crate) type Fetched = BTreeMap<u64, (Manifest, Bytes)>;
+
 /// A span, the object that has it, and its bytes if that is the manifest.
 struct Located {
     span: Span,
@@ -66,6 +69,8 @@ pub(crate) struct LogReader<'a> {
     archive: &'a Archive,
     select: Selection<'a>,
     unasked: RangeInclusive<u64>,
+    /// These need no download.
+    pub(crate) fetched: Fetched,
     manifests: VecDeque<Pending<Result<(Manifest, Bytes), Error>>>,
     located: VecDeque<Located>,
     /// The downloads of the first spans in `located`.
@@ -83,6 +88,7 @@ impl<'a> LogReader<'a> {
             archive,
             select,
             unasked: manifests,
+            fetched: Fetched::new(),
             manifests: VecDeque::new(),
             located,
             asked,
@@ -111,7 +117,10 @@ impl<'a> LogReader<'a> {
     /// Returns whether there was another one.
     async fn read_manifest(&mut self) -> Result<bool, Error> {
         for number in self.unasked.by_ref().take(SMALL_OBJECTS_AHEAD - self.manifests.len()) {
-            self.manifests.push_back(self.archive.read_value(&MANIFESTS.name(number)));
+            self.manifests.push_back(match self.fetched.remove(&number) {
+                Some(known) => Box::pin(std::future::ready(Ok(known))),
+                None => self.archive.read_value(&MANIFESTS.name(number)),
+            });
         }
         let Some(download) = self.manifests.pop_front() else { return Ok(false) };
         let (manifest, mut attached) = download.await?;

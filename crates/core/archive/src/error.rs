@@ -2,7 +2,7 @@
 
 use replica::RequestError;
 use std::fmt;
-use store::StoreFailure;
+use store::{EngineError, StoreFailure};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
@@ -53,6 +53,12 @@ impl std::error::Error for Error {}
 impl From<StoreFailure> for Error {
     fn from(failure: StoreFailure) -> Error {
         Error::Failed(failure.to_string())
+    }
+}
+
+impl From<EngineError> for Error {
+    fn from(error: EngineError) -> Error {
+        Error::Failed(error.to_string())
     }
 }
 

@@ -72,6 +72,10 @@ impl Keys {
         self.0.iter().copied().find(|key| key.id == id)
     }
 
+    pub(crate) fn only(&self, id: u64) -> Option<Keys> {
+        self.find(id).map(|key| Keys(vec![key]))
+    }
+
     pub(crate) fn ids(&self) -> Vec<u64> {
         self.0.iter().map(|key| key.id).collect()
     }

@@ -12,6 +12,8 @@
 //!
 //! Invariant: only what a manifest names exists, and it is durable before that manifest.
 //!
+//! A `standby` is a restore that does not end, until a `promotion` seals the archive.
+//!
 //! Not here: directories and S3 (`archive_store`), and what a restore changes for the new cluster.
 #![forbid(unsafe_code)]
 
@@ -32,9 +34,11 @@ mod memory_store;
 mod notes;
 mod object_store;
 mod points;
+mod promotion;
 mod restore;
 mod retention;
 mod sealing;
+mod standby;
 mod uploads;
 mod verify;
 
@@ -51,6 +55,8 @@ pub use memory_store::MemoryStore;
 pub use notes::Note;
 pub use object_store::{Creation, ObjectStore};
 pub use points::{Extent, Point, Target, format_time};
+pub use promotion::{Promotion, Stage};
 pub use restore::{Progress, Restore, placements};
 pub use sealing::{SEALED_MAGIC, Sealer, Unsealer};
+pub use standby::{Standby, StandbySettings, Step};
 pub use verify::Verified;

@@ -23,6 +23,10 @@ pub(crate) const BASE_POLL: Duration = Duration::from_secs(1);
 pub(crate) const BASE_ABANDONED: Duration = Duration::from_secs(30);
 /// Time between two checks that the store still has the bases.
 pub(crate) const FOUNDATIONS_INTERVAL: Duration = Duration::from_mins(15);
+/// Time between two looks for a promotion, while the coordinator has nothing to publish.
+pub(crate) const PROMOTION_INTERVAL: Duration = Duration::from_secs(9);
+/// A planned promotion is canceled if it has no last cut after this long.
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// A longer time between two manifests was an outage, which must not expire cuts.
 pub(crate) const UPTIME_STEP_MAX: Duration = Duration::from_secs(70);
 /// Pause between two looks at something that is about to happen.

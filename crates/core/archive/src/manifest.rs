@@ -3,6 +3,7 @@
 //! Manifests are numbered from 1 without gaps, and each is created only if its number is free. So
 //! of two coordinators only one continues the archive. Each manifest has all that the next needs.
 
+use crate::Promotion;
 use bytes::{Bytes, BytesMut};
 use clocks::{LogIndex, LogPosition, Term};
 use serde::de::DeserializeOwned;
@@ -34,6 +35,9 @@ pub struct Manifest {
     pub is_in_gap: bool,
     /// The latest gaps that have ended.
     pub gaps: Vec<Gap>,
+    /// The latest attempt to put a standby in the place of the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promotion: Option<Promotion>,
 }
 
 /// A [`LogPosition`], in the same order.

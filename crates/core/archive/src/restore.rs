@@ -15,7 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use store::codec::get_u64;
-use store::{Content, Engine, Kind, SnapshotWrite, StateMachine, StoreLimits, ToApply};
+use store::{
+    Content, Engine, Kind, SnapshotWrite, StateMachine, StoreFailure, StoreLimits, ToApply,
+};
 
 /// Uncompressed bytes. The total is an estimate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,13 +40,13 @@ pub struct Restore<'a> {
 }
 
 /// A group that is being restored.
-enum Replica<'a> {
+pub(crate) enum Replica<'a> {
     Logged(Box<StateMachine>),
     Leaderless { state: &'a dyn Leaderless, applied: LogPosition, time_ms: u64 },
 }
 
 impl Replica<'_> {
-    fn applied(&self) -> LogPosition {
+    pub(crate) fn applied(&self) -> LogPosition {
         match self {
             Replica::Logged(machine) => machine.applied(),
             Replica::Leaderless { applied, .. } => *applied,
@@ -93,12 +95,12 @@ impl<'a> Restore<'a> {
         if planted(Bug::RefoundBeforeReplay) { Ok(()) } else { refound() }
     }
 
-    fn base(&self, group: u32) -> Result<&'a Base, Error> {
+    pub(crate) fn base(&self, group: u32) -> Result<&'a Base, Error> {
         let base = self.point.manifest.streams.get(&group).and_then(|stream| stream.base.as_ref());
         base.ok_or_else(|| Error::Missing { object: format!("the base of group {group}") })
     }
 
-    fn open(&self, group: u32) -> Result<Replica<'a>, Error> {
+    pub(crate) fn open(&self, group: u32) -> Result<Replica<'a>, Error> {
         if let Some(state) = self.leaderless.filter(|state| state.group().0 == group) {
             let Base { position, time_ms, .. } = *self.base(group)?;
             return Ok(Replica::Leaderless { state, applied: position.into(), time_ms });
@@ -109,7 +111,7 @@ impl<'a> Restore<'a> {
         Ok(Replica::Logged(Box::new(machine)))
     }
 
-    async fn install(
+    pub(crate) async fn install(
         &self,
         group: u32,
         advance: &mut dyn FnMut(usize) -> Result<(), Error>,
@@ -145,7 +147,7 @@ impl<'a> Restore<'a> {
             && span.after < cut.groups[&span.group].position
     }
 
-    fn replay(
+    pub(crate) fn replay(
         &self,
         group: u32,
         replica: &mut Replica<'_>,
@@ -173,7 +175,7 @@ impl<'a> Restore<'a> {
         Ok(())
     }
 
-    fn finish(&self, group: u32, replica: &Replica<'_>) -> Result<(), Error> {
+    pub(crate) fn finish(&self, group: u32, replica: &Replica<'_>) -> Result<(), Error> {
         let (cut, at) = (&self.point.cut, self.point.cut.groups[&group]);
         if at.position != replica.applied().into() {
             return Err(missing_after(group, replica.applied()));
@@ -195,7 +197,7 @@ impl<'a> Restore<'a> {
     }
 }
 
-fn missing_after(group: u32, applied: LogPosition) -> Error {
+pub(crate) fn missing_after(group: u32, applied: LogPosition) -> Error {
     Error::Missing { object: format!("the entry after {applied} of group {group}") }
 }
 
@@ -205,15 +207,21 @@ pub(crate) fn kind_of(kinds: &[Kind], code: u8) -> Result<Kind, Error> {
     })
 }
 
-/// Spreads the founded groups of a cut over the members of a new cluster, each kind evenly. `kinds`
-/// has the kind of each. Empty if every member gets every group.
-#[must_use]
-pub fn placements(kinds: &BTreeMap<GroupId, u8>, members: &BTreeSet<NodeId>) -> Placements {
-    if members.len() <= GROUP_VOTERS {
-        return Placements::new();
+/// Spreads the founded groups of a cut over the members of a new cluster, each kind evenly. `core`
+/// is group 0's state at the cut, and `kinds` has the kind of each wanted group. Empty if every
+/// member gets every group. If all kinds are equal, a further group moves no earlier one.
+pub fn placements(
+    core: &cluster::Reader,
+    kinds: &BTreeMap<GroupId, u8>,
+    members: &BTreeSet<NodeId>,
+) -> Result<Placements, StoreFailure> {
+    let voters = GROUP_VOTERS;
+    if members.len() <= voters {
+        return Ok(Placements::new());
     }
-    let mut groups: Vec<GroupId> = kinds.keys().copied().collect();
+    let mut groups: Vec<GroupId> = core.groups()?.into_keys().collect();
+    groups.retain(|group| kinds.contains_key(group));
     groups.sort_by_key(|group| kinds[group]);
     let mut ring = members.iter().copied().cycle();
-    groups.into_iter().map(|group| (group, ring.by_ref().take(GROUP_VOTERS).collect())).collect()
+    Ok(groups.into_iter().map(|group| (group, ring.by_ref().take(voters).collect())).collect())
 }

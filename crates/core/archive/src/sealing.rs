@@ -206,6 +206,11 @@ pub(crate) fn unseal(keys: &Keys, name: &str, sealed: Bytes) -> Result<Bytes, Er
     Ok(content.into())
 }
 
+/// The id of the key that a header names, behind the version.
+pub(crate) fn key_in(header: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*header.get(SEALED_MAGIC.len() + 1..)?.first_chunk()?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -95,7 +95,7 @@ impl Archive {
 }
 
 /// Whether the spans lead from `ends` to those of this manifest, which become the new `ends`.
-fn continues(ends: &mut BTreeMap<u32, Position>, manifest: &Manifest) -> bool {
+pub(crate) fn continues(ends: &mut BTreeMap<u32, Position>, manifest: &Manifest) -> bool {
     let mut spans = manifest.spans.iter();
     let are_joined =
         spans.all(|span| ends.insert(span.group, span.through).is_none_or(|end| end == span.after));

@@ -10,6 +10,7 @@ use crate::member_table::{self, ListedMember, MembershipCommand, MembershipRefus
 use crate::partition_moves::{self, MoveCommand};
 use crate::slot_map::{SLOT_COMMAND, SLOTS_LEVEL, SlotCommand};
 use crate::topic_table::{self, TopicCommand, TopicRefusal};
+use crate::write_fence::{FENCE_LEVEL, FenceChange};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, NodeId};
@@ -68,6 +69,7 @@ pub enum Command {
     },
     Topics(TopicCommand),
     Moves(MoveCommand),
+    Fence(FenceChange),
     Slots(SlotCommand),
 }
 
@@ -79,6 +81,7 @@ const PLACE_GROUP: u8 = 53;
 const DRAIN_MEMBER: u8 = 54;
 const DECLARE_DATABASE: u8 = 59;
 const SET_BUDGET: u8 = 61;
+const FENCE: u8 = 63;
 
 impl Command {
     /// Reads a command.
@@ -114,6 +117,7 @@ impl Command {
             SET_BUDGET => {
                 Command::SetBudget { name: get_string(input)?, budget: get_budget(input)? }
             }
+            FENCE => Command::Fence(FenceChange::decode(input)?),
             SLOT_COMMAND => Command::Slots(SlotCommand::decode(input)?),
             kind if member_table::KINDS.contains(&kind) => {
                 Command::Membership(MembershipCommand::decode(kind, input)?)
@@ -148,6 +152,10 @@ impl Proposable for Command {
             Command::Topics(command) => command.encode(out),
             Command::Moves(command) => command.encode(out),
             Command::Slots(command) => command.encode(out),
+            Command::Fence(change) => {
+                out.put_u8(FENCE);
+                change.encode(out);
+            }
             Command::FoundGroup { kind, wanted, since } => {
                 out.put_u8(FOUND_GROUP);
                 out.put_u8(*kind);
@@ -204,8 +212,23 @@ impl Proposable for Command {
                 | Command::FoundGroup { .. }
                 | Command::DrainMember { .. }
                 | Command::DeclareDatabase { .. }
+                | Command::Fence(_)
                 | Command::Moves(_) => 0,
             }
+    }
+
+    /// A new cluster has other members, so it does not miss what concerns them.
+    fn changes_data(&self) -> bool {
+        !matches!(
+            self,
+            Command::Fence(_)
+                | Command::RegisterMember(_)
+                | Command::RegisterAddresses { .. }
+                | Command::RaiseFeatureLevel { .. }
+                | Command::Membership(_)
+                | Command::PlaceGroup { .. }
+                | Command::DrainMember { .. }
+        )
     }
 
     fn needs(&self) -> Needs {
@@ -220,6 +243,7 @@ impl Proposable for Command {
             | Command::Moves(_) => 3,
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
+            Command::Fence(_) => FENCE_LEVEL,
             Command::Slots(_) => SLOTS_LEVEL,
             Command::SetBudget { .. } => BUDGETS_LEVEL,
         };

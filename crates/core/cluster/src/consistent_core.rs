@@ -110,6 +110,7 @@ impl Machine for ConsistentCore {
             }
             Command::Topics(command) => Outcome::Topic(command.run(batch)?),
             Command::Moves(command) => Outcome::Topic(command.run(batch)?),
+            Command::Fence(change) => change.run(batch).map(|()| Outcome::Registered)?,
             Command::Slots(command) => command.run(batch).map(|()| Outcome::Slots)?,
         };
         Ok(Parcel::new(outcome))

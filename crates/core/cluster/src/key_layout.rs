@@ -28,6 +28,8 @@ pub(crate) const AVAILABLE_DATABASES: u8 = 19;
 pub(crate) const BUDGETS: u8 = 20;
 /// The single record that counts partitions.
 pub(crate) const META_TOPICS: u8 = b't';
+/// The single record of the write fence.
+pub(crate) const META_FENCE: u8 = b'w';
 /// The single record of the map of slots.
 pub(crate) const META_SLOTS: u8 = b'r';
 /// The single record of the member table.

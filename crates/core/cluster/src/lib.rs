@@ -21,6 +21,7 @@ mod refounding;
 mod slot_map;
 mod snapshot;
 mod topic_table;
+mod write_fence;
 
 pub use available_databases::{AvailableDatabase, AvailableDatabases, QuorumView};
 pub use budget_table::{BUDGET_DOES_NOT_FIT, BUDGETS_LEVEL, BudgetTable};
@@ -38,3 +39,4 @@ pub use slot_map::{
 };
 pub use snapshot::is_topic;
 pub use topic_table::{PartitionPlace, Topic, TopicCommand, TopicRefusal};
+pub use write_fence::{FenceChange, WriteFence};

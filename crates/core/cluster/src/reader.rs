@@ -8,6 +8,7 @@ use crate::member_table::{self, ListedMember, MemberTable};
 use crate::partition_moves::{self, PartitionMove};
 use crate::slot_map::{self, SlotMap};
 use crate::topic_table::{self, PartitionPlace, Topic};
+use crate::write_fence::{self, WriteFence};
 use crate::{FaceAddress, Member};
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId};
@@ -115,6 +116,15 @@ impl Reader {
     /// If the engine fails.
     pub fn available_databases(&self) -> Result<AvailableDatabases, StoreFailure> {
         available_databases::read(self.view.snapshot(), self.view.layout())
+    }
+
+    /// Whether the cluster rejects writes.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn write_fence(&self) -> Result<WriteFence, StoreFailure> {
+        let last = write_fence::read(self.view.snapshot(), self.view.layout())?;
+        Ok(last.map_or(WriteFence::Open, |change| change.fence))
     }
 
     /// The storage budgets.

@@ -5,7 +5,9 @@
 //! become the voters of every group that gets no placement.
 
 use crate::consistent_core::{OWN_RECORD, kind, put};
-use crate::key_layout::{ADDRESSES, DRAINED, MEMBERS, META_CLUSTER, META_TOPICS, REMOVED_MEMBERS};
+use crate::key_layout::{
+    ADDRESSES, DRAINED, MEMBERS, META_CLUSTER, META_FENCE, META_TOPICS, REMOVED_MEMBERS,
+};
 use crate::{Member, Reader, available_databases, group_table, slot_map};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
@@ -93,6 +95,7 @@ impl NewBeginning {
         }
         available_databases::refound(batch, &voters)?;
         slot_map::refound(batch)?;
+        batch.overlay.delete(batch.layout.meta(META_FENCE));
         let counter = batch.layout.meta(META_TOPICS);
         if let Some(mut record) = batch.overlay.get(&counter)? {
             let corrupt = |_| StoreFailure::CorruptState {

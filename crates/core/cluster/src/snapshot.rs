@@ -2,12 +2,13 @@
 
 use crate::key_layout::{
     ABANDONED, ADDRESSES, AVAILABLE_DATABASES, BUDGETS, DRAINED, GROUPS, MEMBERS, META_CLUSTER,
-    META_SLOTS, META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
+    META_FENCE, META_SLOTS, META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS, TOPIC_NAMES, TOPICS,
 };
 use crate::member::{get_face_addresses, get_member};
 use crate::member_table::{ClusterRecord, parse_id};
 use crate::{
-    SlotMap, available_databases, budget_table, group_table, partition_moves, topic_table,
+    FenceChange, SlotMap, available_databases, budget_table, group_table, partition_moves,
+    topic_table,
 };
 use bytes::Bytes;
 use store::SnapshotPart::{Single, Space};
@@ -30,6 +31,7 @@ pub(crate) const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: PARTITION_MOVES, tag: 26 },
         Space { space: AVAILABLE_DATABASES, tag: 27 },
         Single(META_SLOTS),
+        Single(META_FENCE),
         Space { space: BUDGETS, tag: 28 },
     ],
     // Older versions send only these.
@@ -50,6 +52,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
     match space {
         META if name[..] == [META_CLUSTER] => ClusterRecord::decode(record).map(drop),
         META if name[..] == [META_SLOTS] => SlotMap::decode(record).map(drop),
+        META if name[..] == [META_FENCE] => FenceChange::decode(&mut record.clone()).map(drop),
         META => topic_table::check_counter(record),
         MEMBERS => {
             let named = id == Some(get_member(&mut record.clone())?.id);

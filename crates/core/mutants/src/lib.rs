@@ -310,6 +310,8 @@ pub enum Bug {
     UnarchivedLogReleased,
     /// A restore converts the state for the new cluster before it replays the log.
     RefoundBeforeReplay,
+    /// A promotion does not seal the archive.
+    SealOmitted,
     /// Retention deletes a base that a kept cut needs.
     NeededBaseExpired,
 }
@@ -319,7 +321,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 122] = [
+    pub const ALL: [Bug; 123] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -441,6 +443,7 @@ impl Bug {
         Bug::ManifestBeforePieces,
         Bug::UnarchivedLogReleased,
         Bug::RefoundBeforeReplay,
+        Bug::SealOmitted,
         Bug::NeededBaseExpired,
     ];
 }

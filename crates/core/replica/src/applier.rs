@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId};
-use cluster::GroupTable;
+use cluster::{GroupTable, WriteFence};
 use consensus::{Applied, Entry, Membership, Payload, SnapshotRead};
 use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -108,6 +108,8 @@ pub struct Applier {
     founding: Option<(LogPosition, GroupTable)>,
     /// The group table that the log machine received last.
     told_groups: GroupTable,
+    /// What the log machine knows of the write fence.
+    is_fenced: bool,
     idle_wanted: bool,
     stopped: bool,
 }
@@ -131,6 +133,7 @@ impl Applier {
             flushing: None,
             founding: None,
             told_groups: GroupTable::new(),
+            is_fenced: false,
             idle_wanted: false,
             stopped: false,
         }
@@ -149,6 +152,7 @@ impl Applier {
         let mut applier = Applier::new(config, engine);
         let plain = |failure: StoreFailure| failure.to_string();
         let core = cluster::Reader::open(&applier.engine).map_err(plain)?;
+        applier.is_fenced = core.write_fence().map_err(plain)? != WriteFence::Open;
         for group in config.hosted(&applier.group_table(&core).map_err(plain)?)? {
             if scope.holds(&group.kind) {
                 let membership = group.initial.membership;
@@ -197,6 +201,7 @@ impl Applier {
             let reader = cluster::Reader::from(core.machine.view());
             let plain = |failure: StoreFailure| failure.to_string();
             state.feature_level = reader.feature_level();
+            state.is_fenced = self.is_fenced;
             state.member_table = reader.member_table().map_err(plain)?;
             state.group_table = self.group_table(&reader).map_err(plain)?;
             state.latest_starts = core_news::latest_starts(&core.machine);
@@ -398,6 +403,7 @@ impl Applier {
         }
         if is_core {
             self.check_feature_level()?;
+            self.tell_fence()?;
         }
         self.want_idle();
         self.unflushed += if flush_now { self.limits.flush_bytes } else { weight as u64 };
@@ -684,6 +690,7 @@ impl Applier {
         self.tell_host(group, news);
         if is_core {
             self.check_feature_level()?;
+            self.tell_fence()?;
         }
         self.release_reads(group);
         self.want_idle();

@@ -70,6 +70,8 @@ pub struct AppliedState {
     pub member_table: Option<MemberTable>,
     /// The groups that were created while the cluster ran.
     pub group_table: GroupTable,
+    /// See [`crate::LogEvent::Fenced`].
+    pub is_fenced: bool,
     /// See [`crate::LogEvent::LatestStarts`].
     pub latest_starts: BTreeMap<NodeId, u64>,
 }
@@ -82,6 +84,7 @@ impl AppliedState {
         self.feature_level = self.feature_level.max(other.feature_level);
         self.group_table.extend(other.group_table);
         self.member_table = self.member_table.take().or(other.member_table);
+        self.is_fenced |= other.is_fenced;
         self.latest_starts.extend(other.latest_starts);
     }
 }

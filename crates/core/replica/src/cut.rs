@@ -21,6 +21,8 @@ pub enum CutAsk {
     ReadLog { after: LogPosition, through: Option<LogPosition>, max_bytes: usize },
     /// The archive has the logs up to these indexes, so this node need not keep them.
     Archived(BTreeMap<GroupId, LogIndex>),
+    /// Fails with `Behind` until this node rejects writes, and has answered all earlier ones.
+    CheckFenced,
 }
 
 /// The answer to a [`CutAsk`].

@@ -145,6 +145,8 @@ pub enum LogEvent {
         sequence: u64,
         answer: Parcel,
     },
+    /// From the applier: whether writes are rejected from now on (`cluster::WriteFence`).
+    Fenced(bool),
     /// From the applier: the feature levels of the cluster, from the consistent core.
     FeatureLevel {
         /// Members may write formats and commands up to this level.

@@ -126,6 +126,7 @@ pub struct LogMachine {
     discarded: BTreeMap<GroupId, HardState>,
     /// The cluster's feature level, as applied on this node.
     feature_level: u32,
+    is_fenced: bool,
     incarnation: u64,
     /// The latest start of each member that this node knows of.
     latest_starts: BTreeMap<NodeId, u64>,
@@ -196,6 +197,7 @@ impl LogMachine {
             discarded,
             damaged,
             feature_level: applied.feature_level,
+            is_fenced: applied.is_fenced,
             incarnation,
             latest_starts: applied.latest_starts.clone(),
             seed,
@@ -271,6 +273,7 @@ impl LogMachine {
             LogEvent::Removed => self.on_removed(),
             LogEvent::RefusedAsRemoved => self.on_refused_as_removed(),
             LogEvent::MemberTable(table) => self.on_member_table(table),
+            LogEvent::Fenced(is_fenced) => self.is_fenced = is_fenced,
             LogEvent::LatestStarts(latest) => self.latest_starts = latest,
             LogEvent::AvailableSettled { changed_at, voters } => {
                 self.reconciler.available = AvailableQuorum::Settled { changed_at, voters };

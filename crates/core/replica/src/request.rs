@@ -122,6 +122,8 @@ pub enum RequestError {
     Overloaded,
     /// A member is short of disk space. Nothing was proposed.
     NoSpace,
+    /// A standby takes the place of this cluster. Nothing was proposed: write there.
+    Fenced,
     /// A member runs an older build that does not support the command. Nothing was proposed:
     /// upgrade that member.
     NotCapable,
@@ -159,6 +161,9 @@ impl fmt::Display for RequestError {
                 f.write_str("too many requests wait; retry later (nothing was changed)")
             }
             RequestError::NoSpace => f.write_str("a member is short of disk space; free some"),
+            RequestError::Fenced => {
+                f.write_str("this cluster is read-only: a standby takes its place")
+            }
             RequestError::NotCapable => {
                 f.write_str("a member runs an older build that does not know this; upgrade it")
             }

@@ -44,6 +44,12 @@ pub trait Proposable: Any + Debug + Send + Sync {
 
     /// The requirements of the command.
     fn needs(&self) -> Needs;
+
+    /// Whether a client could miss the command's effect in a copy that lacks it. A cluster that a
+    /// standby replaces takes only other commands.
+    fn changes_data(&self) -> bool {
+        true
+    }
 }
 
 /// A command whose answers all have one type, so that callers need not unpack a [`crate::Parcel`].

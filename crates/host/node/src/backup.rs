@@ -7,3 +7,4 @@ pub(crate) mod backup_moment;
 pub(crate) mod backup_rules;
 pub(crate) mod disaster_recovery;
 pub(crate) mod restoration;
+pub(crate) mod standby;

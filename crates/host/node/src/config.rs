@@ -25,7 +25,7 @@ mod tls_settings;
 mod web_settings;
 mod yaml;
 
-pub use archive_settings::{ArchiveConfig, archive_keys, long_duration};
+pub use archive_settings::{ArchiveConfig, StandbyConfig, archive_keys, long_duration};
 pub use etcd_flags::{Translated, translate};
 pub use face_listeners::{FaceListen, FaceSettings, Protocol};
 pub use file_settings::FileConfig;
@@ -117,6 +117,13 @@ pub struct Settings {
     pub archive_endpoint: Option<String>,
     /// Where its S3 credentials come from: `environment` or `instance`.
     pub archive_credentials: Option<String>,
+    /// The archive that this node follows until it is promoted.
+    pub standby_of: Option<String>,
+    /// The id of the followed cluster, if that location has several.
+    #[serde(deserialize_with = "setting_errors::text_or_number")]
+    pub standby_cluster: Option<String>,
+    /// The URL of that archive's S3 store, if it differs from `archive_endpoint`.
+    pub standby_endpoint: Option<String>,
     /// Hosts of the endpoints of S3's clients, separated by commas.
     pub s3_domains: Option<String>,
     /// More addresses for clients; etcd serves only HTTP at these.
@@ -268,6 +275,7 @@ pub struct NodeConfig {
     pub web: WebConfig,
     pub files: FileConfig,
     pub archive: Option<ArchiveConfig>,
+    pub standby: Option<StandbyConfig>,
     /// Whether a restore makes a frozen clone. It is not a setting.
     pub is_clone: bool,
     /// Whether rows of tables move by themselves to groups that have less to do.
@@ -413,6 +421,7 @@ impl Settings {
             web_serves web_origins
             files_window_mib backup_files s3_domains
             archive archive_key archive_keep archive_endpoint archive_credentials
+            standby_of standby_cluster standby_endpoint
             auth_token auth_token_ttl bcrypt_cost
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
             log_level
@@ -441,10 +450,8 @@ impl Settings {
     /// One sentence about the first setting that is wrong.
     pub fn resolve(self) -> Result<NodeConfig, String> {
         let (sync_form, name) = (self.sync_form()?, self.own_name()?);
-        let cluster_state = ClusterState::of(
-            self.initial_cluster.is_some(),
-            self.initial_cluster_state.as_deref(),
-        )?;
+        let state = self.initial_cluster_state.as_deref();
+        let cluster_state = ClusterState::of(self.initial_cluster.is_some(), state)?;
         let token = self.initial_cluster_token.as_deref().unwrap_or("quorate-cluster");
         let (members, own) = initial_cluster::members(
             &name,
@@ -462,6 +469,7 @@ impl Settings {
             web: WebConfig::of(&self)?,
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
+            standby: StandbyConfig::of(&self)?,
             is_clone: false,
             rack: self.rack,
             region: self.region,

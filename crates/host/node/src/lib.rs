@@ -36,6 +36,7 @@ pub use backup::backup_file::{
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster};
 pub use backup::restoration::{OnProgress, Replay, Restoration, restore};
+pub use backup::standby::{StandbyReport, StandbyState, follow_until_promoted, is_standby};
 pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
@@ -52,8 +53,9 @@ pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Word
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
     InitialMember, Listen, LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig,
-    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, TRANSACTION_OPERATIONS_MOST, TlsConfig,
-    Translated, Transport, WebConfig, WebPart, archive_keys, long_duration, translate,
+    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, StandbyConfig,
+    TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport, WebConfig, WebPart,
+    archive_keys, long_duration, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{

@@ -19,7 +19,7 @@ mod core_setup;
 mod core_threads;
 mod first_start;
 pub(crate) mod injected_faults;
-mod listeners;
+pub(crate) mod listeners;
 mod log_observer;
 mod member_directory;
 mod parking;
@@ -33,6 +33,7 @@ mod urgency;
 
 use crate::backup::archiving::{self, ArchiveStore};
 use crate::backup::disaster_recovery::force_new_cluster;
+use crate::backup::standby;
 use crate::budgets::accountant;
 use crate::clients::client_port::ClientPort;
 use crate::clients::connection_limit::ConnectionLimit;
@@ -144,6 +145,7 @@ impl NodeSeat {
                         QUORATE_ARCHIVE, and run quorate thaw first"
                 .to_owned());
         }
+        standby::check_promoted(config)?;
         let open_archive = |archive| ArchiveStore::open(archive, &config.data_dir);
         let archive = config.archive.as_ref().map(open_archive).transpose()?;
         let mut directory = DataDirectory::open(&config.data_dir)?;

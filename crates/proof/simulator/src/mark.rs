@@ -466,6 +466,16 @@ marks! {
     CutRestored,
     /// The cluster was replaced by one that is restored to a cut.
     RestoredToCut,
+    /// A node of a standby lost power, and continued with what it had stored.
+    StandbyRestarted,
+    /// A standby sealed the archive without the cluster's help.
+    ArchiveSealed,
+    /// The cluster stopped its writes, and sealed its archive for a standby.
+    ArchiveHandedOver,
+    /// A write was rejected, since a standby takes the place of the cluster.
+    WriteFenced,
+    /// The cluster was replaced by its standby.
+    StandbyPromoted,
     /// A group got a newer base in the archive.
     BaseReplaced,
     /// The archive lost a part of a log.

@@ -25,7 +25,7 @@ pub enum Profile {
     /// Groups are founded in every seed, and members replaced, so that in the end no founder of the
     /// cluster may be left.
     Founding,
-    /// Every seed has an archive, and is restored to one of its cuts.
+    /// Every seed has an archive, and is restored to one of its cuts or replaced by a standby.
     Archive,
     /// Monotonic clocks differ in rate by more than the bound that leases rely on.
     BeyondClockBound,
@@ -57,6 +57,9 @@ impl Profile {
         if self == Profile::Archive {
             features.extend([Feature::ARCHIVE, Feature::POINT_IN_TIME]);
             features.remove(&Feature::RESTORES);
+        }
+        if !features.contains(&Feature::ARCHIVE) {
+            features.remove(&Feature::STANDBY);
         }
         if self != Profile::Founding {
             return;

@@ -3,6 +3,7 @@
 
 mod archives;
 mod clones;
+mod standbys;
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -1,5 +1,9 @@
-//! Asks a running cluster about its archive.
+//! Asks a running cluster about its archive, and a standby about its state.
 
+use std::time::Duration;
+
+use clients::client_access::ClientAccess;
+use clients::http_connection::{HttpConnection, HttpRequest};
 use etcd_api::quorate::archive_client::ArchiveClient;
 use etcd_api::quorate::{ArchiveStatusRequest, ListEventsRequest, MarkArchiveRequest};
 
@@ -8,6 +12,7 @@ use crate::target_cluster::TargetCluster;
 
 /// The most events with the longest texts fit.
 const REPLY_BYTES_MAX: usize = 64 << 20;
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub enum Question {
     Status,
@@ -30,4 +35,18 @@ pub async fn ask(cluster: TargetCluster<'_>, question: Question) -> Result<Strin
         Ok(response?.into_inner().json)
     };
     cluster.at_length(&member, call).await
+}
+
+/// The body of a page of a node's admin port, or why there is none.
+pub async fn read_admin_port(address: &str, path: &str) -> Result<String, String> {
+    let exchange = async {
+        let connection = HttpConnection::open(&ClientAccess::default(), address).await?;
+        connection.with_body_limit(REPLY_BYTES_MAX).send(HttpRequest::new("GET", path)).await
+    };
+    match tokio::time::timeout(ADMIN_TIMEOUT, exchange).await {
+        Ok(Ok(page)) if page.is_success() => Ok(String::from_utf8_lossy(&page.body).into_owned()),
+        Ok(Ok(page)) => Err(format!("{path} has the HTTP status {}", page.status)),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err("it does not answer".to_owned()),
+    }
 }

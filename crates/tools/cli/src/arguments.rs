@@ -33,7 +33,7 @@ mod workflow_options;
 pub use access_options::{AccessOptions, Contact};
 pub use archive_options::{
     ArchiveAccess, ArchiveChoice, ArchiveOptions, ArchiveSettings, ArchiveTask, ArchiveView,
-    RestoreSource,
+    PromoteOptions, RestoreSource, StandbyNodes, StandbyOptions, StandbyTask,
 };
 pub use backup_options::{RestoreOptions, SnapshotOptions, SnapshotTask};
 pub use batch_options::{
@@ -109,6 +109,10 @@ pub enum Task {
     /// Restore a backup or an archive into the data directory of a node of a new cluster. Run it
     /// once for each node, with the same backup and options.
     Restore(RestoreOptions),
+    /// Inspect a standby cluster, whose nodes run with --standby-of.
+    Standby(StandbyOptions),
+    /// Make a standby cluster the primary (failover). The old one is read-only from then on.
+    Promote(PromoteOptions),
     /// Move data in from PostgreSQL, Redis or Valkey.
     Import(ImportOptions),
     /// Drop old revisions of etcd keys.

@@ -135,6 +135,8 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Snapshot(options) => snapshot::run(binary, options),
         Task::Archive(options) => archive::run(binary, options.task),
         Task::Restore(options) => restore::run(binary, options),
+        Task::Standby(options) => archive::standby::run(options.task),
+        Task::Promote(options) => archive::standby::promote(&options),
         Task::Import(options) => imports::run(options),
         Task::Member(options) => member::run(options),
         Task::Compact(options) => key_history::compact(&options),

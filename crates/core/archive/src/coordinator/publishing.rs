@@ -9,7 +9,9 @@ use super::{Activity, Coordinator, Head, TOLERATED_INTERVALS};
 use crate::archiver::Identity;
 use crate::calls::{Answer, Call, call, leader_of, members, unexpected};
 use crate::entries::Run;
-use crate::limits::{FOUNDATIONS_INTERVAL, UPLOAD_TIMEOUT, UPLOADING_GROUPS, UPTIME_STEP_MAX};
+use crate::limits::{
+    FOUNDATIONS_INTERVAL, PROMOTION_INTERVAL, UPLOAD_TIMEOUT, UPLOADING_GROUPS, UPTIME_STEP_MAX,
+};
 use crate::manifest::encode;
 use crate::sealing::HEADER_BYTES;
 use crate::uploads::{LogOrder, work};
@@ -33,8 +35,14 @@ impl Coordinator<'_> {
         loop {
             let loaded = self.load_head().await;
             if let Some(head) = self.outcome(Activity::Publishing, loaded) {
-                self.continue_from(Arc::new(head)).await;
-                self.want_cut();
+                let head = Arc::new(head);
+                if let Some(seal) = head.manifest.seal() {
+                    self.obey_seal(seal).await;
+                } else {
+                    first_of(self.continue_from(Arc::clone(&head)), self.hand_over(&head.manifest))
+                        .await;
+                    self.want_cut();
+                }
             }
             self.host.pause(self.limits.cut_interval).await;
         }
@@ -49,8 +57,8 @@ impl Coordinator<'_> {
         Ok(Head { identity, manifest, header, since: self.host.now() })
     }
 
-    /// Returns once the archive has another head: a second coordinator was faster, the store has
-    /// lost its content, or the cluster was set back.
+    /// Returns once the archive has another head: a second coordinator or a promotion was faster,
+    /// the store has lost its content, or the cluster was set back.
     async fn continue_from(&self, first: Arc<Head>) {
         let (mut head, mut batch, mut checked) = (Arc::clone(&first), Batch::new(), first.since);
         let mut next_check = first.since;
@@ -60,7 +68,8 @@ impl Coordinator<'_> {
         }
         loop {
             if batch.is_empty() {
-                batch = self.next_batch(&first).await;
+                let Some(next) = self.next_batch(&first, &head).await else { return };
+                batch = next;
             }
             if let Some(cut) = batch.front()
                 && let Some(why) = self.discontinuity(&first, &head, cut, &mut next_check).await
@@ -139,8 +148,9 @@ impl Coordinator<'_> {
     }
 
     /// Waits for cuts, and drops those that another coordinator has overtaken before `first` was
-    /// read. Returns none while no cut can be taken.
-    async fn next_batch(&self, first: &Head) -> Batch {
+    /// read. The batch is empty while no cut can be taken. `None`: `head` has a successor.
+    async fn next_batch(&self, first: &Head, head: &Head) -> Option<Batch> {
+        let mut looked = head.since;
         let is_old = |queued: &mut QueuedCut| {
             queued.begun <= first.since && self.is_behind(queued, &first.manifest)
         };
@@ -156,12 +166,18 @@ impl Coordinator<'_> {
                 batch.push_back(cut);
             }
             if !batch.is_empty() {
-                return batch;
+                return Some(batch);
             }
             let patience = self.limits.cut_interval * TOLERATED_INTERVALS;
             let is_late = self.host.within(patience, self.has_cuts.notified()).await.is_none();
+            if is_late && self.host.now().since(looked) >= PROMOTION_INTERVAL {
+                looked = self.host.now();
+                if self.is_overtaken(head).await {
+                    return None;
+                }
+            }
             if is_late && self.state().failures.contains_key(&Activity::Cutting) {
-                return batch;
+                return Some(batch);
             }
         }
     }

@@ -2,12 +2,13 @@
 //!
 //! The cluster's clock is the median of the members' wall clocks. It only names cuts.
 
-use super::{Activity, Coordinator};
+use super::{Activity, Coordinator, fence_of};
 use crate::Error;
 use crate::archiver::Report;
 use crate::calls::{Answer, Call, call, members};
 use crate::limits::CALL_TIMEOUT;
 use clocks::NodeId;
+use cluster::WriteFence;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tasks::join::all;
@@ -31,6 +32,9 @@ impl Coordinator<'_> {
             let middle = middle.into_iter().filter_map(|at| sorted.get(at).copied());
             median = middle.min_by_key(|skew| skew.abs_diff(median)).unwrap_or(median);
             self.archiver.state().clock_offset_ms = median;
+            if fence_of(self.host) == WriteFence::Temporary {
+                self.has_fence.notify_one();
+            }
             self.host.sleep(next).await;
         }
     }

@@ -5,7 +5,7 @@ use super::Applier;
 use crate::LogEvent;
 use crate::request_waiting_list::start_of;
 use clocks::{GroupId, NodeId};
-use cluster::{ClusterError, GroupTable, MembershipRefusal, Outcome, Reader};
+use cluster::{ClusterError, GroupTable, MembershipRefusal, Outcome, Reader, WriteFence};
 use std::collections::BTreeMap;
 use store::{Answered, Parcel, Refusal, StateMachine, StoreFailure};
 
@@ -136,6 +136,15 @@ impl Applier {
         let spoken = started().map(|member| member.feature_level).min().unwrap_or(0);
         let possible = if known { spoken.max(level) } else { level };
         self.tell_log(LogEvent::FeatureLevel { level, possible });
+        Ok(())
+    }
+
+    /// Call it after `Applied`: by then the host rejects the writes that have no log.
+    pub(super) fn tell_fence(&mut self) -> Result<(), StoreFailure> {
+        let is_fenced = self.core().write_fence()? != WriteFence::Open;
+        if std::mem::replace(&mut self.is_fenced, is_fenced) != is_fenced {
+            self.tell_log(LogEvent::Fenced(is_fenced));
+        }
         Ok(())
     }
 }

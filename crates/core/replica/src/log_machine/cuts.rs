@@ -103,6 +103,8 @@ impl LogMachine {
                     Err(error) => Err(error),
                 }
             }
+            CutAsk::CheckFenced if self.is_fenced && !self.has_writes() => Ok(CutReply::Noted),
+            CutAsk::CheckFenced => Err(RequestError::Behind),
             CutAsk::Archived(indexes) => {
                 for log in self.groups.values_mut() {
                     log.cuts.archived = indexes.get(&log.group).copied().unwrap_or(0);
@@ -111,6 +113,15 @@ impl LogMachine {
             }
         };
         self.answer_cut(request, group, answer);
+    }
+
+    /// Whether this node may still acknowledge a change of data.
+    fn has_writes(&self) -> bool {
+        self.groups.values().any(|log| {
+            let mut sent =
+                log.waiting.sequences().into_iter().filter_map(|it| log.waiting.find(it));
+            log.admission.queued() > 0 || sent.any(|(command, _)| command.changes_data())
+        })
     }
 
     fn release(&mut self, request: RequestId, group: GroupId, attempt: u64, now: Monotonic) {

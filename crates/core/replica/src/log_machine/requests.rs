@@ -104,6 +104,9 @@ impl LogMachine {
         if needs.feature_level.max(of_size) > self.level_to_write() {
             return Err(RequestError::NotCapable);
         }
+        if self.is_fenced && command.changes_data() {
+            return Err(RequestError::Fenced);
+        }
         if !self.has_space_for(group, needs) {
             return Err(RequestError::NoSpace);
         }

@@ -42,6 +42,8 @@ pub struct ArchiveOverview {
     /// `None` before the first cut, or if the store cannot be read.
     pub restorable: Option<Extent>,
     pub marks: Vec<Note>,
+    /// The standby whose promotion has ended the archive, hexadecimal.
+    pub promoted: Option<String>,
     /// `None` unless a running node tells it.
     pub health: Option<ArchiveReport>,
 }
@@ -88,7 +90,8 @@ impl ArchiveOverview {
         let (restorable, mut marks) = (archive.extent().await?, archive.marks(SHOWN_MARKS).await?);
         marks.retain(|mark| mark.cut >= restorable.as_ref().map(|extent| extent.first.number));
         let cluster = format!("{:016x}", archive.cluster());
-        Ok(ArchiveOverview { cluster, restorable, marks, health: None })
+        let promoted = archive.head().await?.seal().map(|seal| format!("{:016x}", seal.standby));
+        Ok(ArchiveOverview { cluster, restorable, marks, promoted, health: None })
     }
 }
 
@@ -138,5 +141,6 @@ impl NodeHandle {
         let help = "Problems of the archive that quorate status names.";
         let mut problems = LabelledGauge::begin(text, "quorate_archive_problems", help);
         health.iter().for_each(|health| problems.sample(&[], health.problems.len() as f64));
+        super::standby::render_metrics(None, text);
     }
 }

@@ -90,7 +90,7 @@ pub fn force_new_cluster(
     let interrupted = match directory.unfinished()? {
         None => false,
         Some(Unfinished::ForceNewCluster) => true,
-        Some(Unfinished::Restore) => return directory.check_finished().map(|()| None),
+        Some(_) => return directory.check_finished().map(|()| None),
     };
     let Some(old) = directory.identity().cloned() else {
         return Err(format!(

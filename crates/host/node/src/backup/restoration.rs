@@ -26,8 +26,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use store::{
-    Engine, SnapshotRefusal, SnapshotWrite, StateMachine, StateView, StoreFailure, StoreLimits,
+    Engine, MemEngine, SnapshotRefusal, SnapshotWrite, StateMachine, StateView, StoreFailure,
+    StoreLimits,
 };
+
+const CORE: GroupId = GroupId::CONSISTENT_CORE;
+/// Up to so many members get all groups. A larger cluster first reads group 0 to place the others.
+const UNPLACED_MEMBERS: usize = 3;
 
 /// Hears how far a restore has come. An error ends the restore.
 pub type OnProgress<'a> = &'a mut dyn FnMut(Progress) -> Result<(), Error>;
@@ -52,12 +57,51 @@ struct Source {
     kinds: BTreeMap<GroupId, u8>,
 }
 
-struct Plan {
+impl Source {
+    fn of_point(archive: &Archive, Point { cut, .. }: &Point) -> Source {
+        Source {
+            digest: format!("{:016x} {} {}", archive.cluster(), cut.number, cut.time_ms),
+            feature_level: cut.feature_level,
+            label: Some(BackupLabel { taken_ms: cut.time_ms, ..BackupLabel::of_cut(&cut.groups) }),
+            kinds: cut.groups.iter().map(|(group, at)| (GroupId(*group), at.kind)).collect(),
+        }
+    }
+}
+
+pub(super) struct Plan {
     source: Source,
-    cluster: ClusterIdentity,
+    pub(super) cluster: ClusterIdentity,
     placements: Placements,
     /// Those that this member gets.
     groups: BTreeSet<GroupId>,
+}
+
+impl Plan {
+    fn needs_placements(&self) -> bool {
+        let is_cut = self.source.label.as_ref().is_some_and(BackupLabel::is_cut);
+        is_cut && self.cluster.members.len() > UNPLACED_MEMBERS
+    }
+
+    /// Takes the placements of a standby, whose members had other ids before their last cut.
+    pub(super) fn take_placements(
+        &mut self,
+        mut placements: Placements,
+        standby: &ClusterIdentity,
+    ) {
+        let new_ids: BTreeMap<_, _> = standby.ids.iter().zip(&self.cluster.ids).collect();
+        placements.values_mut().flatten().for_each(|member| *member = *new_ids[&*member]);
+        self.placements = placements;
+    }
+
+    /// Leaves out the groups of other members. `core` has group 0.
+    fn place(&mut self, core: &Arc<dyn Engine>) -> Result<(), StoreFailure> {
+        let Plan { source, cluster, placements, groups } = self;
+        let kinds = groups.iter().map(|group| (*group, source.kinds[group])).collect();
+        let members = cluster.ids.iter().copied().collect();
+        *placements = archive::placements(&cluster::Reader::open(core)?, &kinds, &members)?;
+        groups.retain(|group| placements.get(group).is_none_or(|at| at.contains(&cluster.node)));
+        Ok(())
+    }
 }
 
 /// Restores all services from a file that is not encrypted.
@@ -83,7 +127,7 @@ impl Restoration<'_> {
         let description = backup.description();
         self.revision_after(backup.summary().revision)?;
         let snapshots = description.snapshots().filter(|part| !part.is_log());
-        let plan = self.plan(Source {
+        let mut plan = self.plan(Source {
             digest: backup.digest().to_owned(),
             feature_level: description.feature_level,
             label: description.label.clone(),
@@ -91,8 +135,13 @@ impl Restoration<'_> {
         })?;
         let directory = self.begin()?;
         let restored = engine_in(&directory.state()).and_then(|engine| {
-            self.install(backup, &plan, &engine, on_progress)?;
-            self.refound(&plan, &engine)
+            if plan.needs_placements() {
+                let core: Arc<dyn Engine> = Arc::new(MemEngine::new());
+                self.install(backup, &plan.source, &[CORE].into(), &core, on_progress)?;
+                plan.place(&core).map_err(sentence)?;
+            }
+            self.install(backup, &plan.source, &plan.groups, &engine, on_progress)?;
+            counted(self.refound(&plan, &engine)?, &engine)
         });
         end(directory, &plan, restored)
     }
@@ -103,19 +152,29 @@ impl Restoration<'_> {
         point: &Point,
         on_progress: OnProgress<'_>,
     ) -> Result<Refounded, String> {
-        let cut = &point.cut;
-        let plan = self.plan(Source {
-            digest: format!("{:016x} {} {}", archive.cluster(), cut.number, cut.time_ms),
-            feature_level: cut.feature_level,
-            label: Some(BackupLabel { taken_ms: cut.time_ms, ..BackupLabel::of_cut(&cut.groups) }),
-            kinds: cut.groups.iter().map(|(group, at)| (GroupId(*group), at.kind)).collect(),
-        })?;
-        let (directory, mut refounded) = (self.begin()?, None);
-        let mut refound = |engine: &_| self.refound(&plan, engine).map(|it| refounded = Some(it));
-        let replay = Replay { archive, point, services: self.services };
-        let restored =
-            replay.run(&plan.groups, &directory.state(), on_progress, &mut refound).await;
-        end(directory, &plan, restored.map(|()| refounded.expect("a restore ends with it")))
+        let mut plan = self.plan(Source::of_point(archive, point))?;
+        let (directory, replay) =
+            (self.begin()?, Replay { archive, point, services: self.services });
+        let restoring = async {
+            if plan.needs_placements() {
+                let core: Arc<dyn Engine> = Arc::new(MemEngine::new());
+                replay.run(&[CORE].into(), &core, on_progress, &mut |_| Ok(())).await?;
+                plan.place(&core).map_err(sentence)?;
+            }
+            let (engine, mut refounded) = (engine_in(&directory.state())?, None);
+            let mut refound =
+                |engine: &_| self.refound(&plan, engine).map(|it| refounded = Some(it));
+            replay.run(&plan.groups, &engine, on_progress, &mut refound).await?;
+            counted(refounded.expect("a restore ends with it"), &engine)
+        };
+        let restored = restoring.await;
+        end(directory, &plan, restored)
+    }
+
+    /// A standby places its groups in another way than a restore, so it gets other ids.
+    pub(super) fn plan_promotion(&self, archive: &Archive, last: &Point) -> Result<Plan, String> {
+        let source = Source::of_point(archive, last);
+        self.plan(Source { digest: format!("promoted {}", source.digest), ..source })
     }
 
     fn plan(&self, source: Source) -> Result<Plan, String> {
@@ -133,13 +192,12 @@ impl Restoration<'_> {
             self.config.cluster.salted(&self.config.name, &(salt + &self.only.join(",")))?;
         let (unwanted, mut kinds) = (self.unwanted_kinds()?, source.kinds.clone());
         kinds.retain(|_, kind| !unwanted.contains(kind));
-        let mut groups: BTreeSet<GroupId> = kinds.keys().copied().collect();
-        let is_cut = source.label.as_ref().is_some_and(BackupLabel::is_cut);
-        kinds.retain(|_, kind| is_cut && self.services.iter().any(|one| one.has_kind(*kind)));
-        let members = cluster.founders().into_iter().map(|(id, _)| id).collect();
-        let placements = archive::placements(&kinds, &members);
-        groups.retain(|group| placements.get(group).is_none_or(|at| at.contains(&cluster.node)));
-        Ok(Plan { source, cluster, placements, groups })
+        Ok(Plan {
+            source,
+            cluster,
+            placements: Placements::new(),
+            groups: kinds.into_keys().collect(),
+        })
     }
 
     fn unwanted_kinds(&self) -> Result<Vec<u8>, String> {
@@ -173,7 +231,8 @@ impl Restoration<'_> {
     fn install(
         &self,
         backup: &BackupFile,
-        plan: &Plan,
+        source: &Source,
+        groups: &BTreeSet<GroupId>,
         engine: &Arc<dyn Engine>,
         on_progress: OnProgress<'_>,
     ) -> Result<(), String> {
@@ -182,7 +241,7 @@ impl Restoration<'_> {
         backup.chunks(|part, number, chunk, done| {
             progress.done += chunk.len() as u64;
             on_progress(progress).map_err(|error| error.to_string())?;
-            if !plan.groups.contains(&part.group) {
+            if !groups.contains(&part.group) {
                 return Ok(());
             }
             if let Some(state) = state.filter(|state| state.place().code == part.kind) {
@@ -191,14 +250,14 @@ impl Restoration<'_> {
                 return flushed.map_err(|error| error.to_string());
             }
             if number == 0 {
-                let kind = kind_of(self.services, plan.source.kinds[&part.group])?;
+                let kind = kind_of(self.services, source.kinds[&part.group])?;
                 machine = Some(open_machine(engine, (part.group, kind))?);
             }
             let machine = machine.as_mut().expect("each part begins with its first chunk");
             take_chunk(machine, part, number, chunk, done)
         })?;
-        let Some(label) = &plan.source.label else { return Ok(()) };
-        for group in &plan.groups {
+        let Some(label) = &source.label else { return Ok(()) };
+        for group in groups {
             let Some(hash) = label.cut.get(&group.0) else { continue };
             if StateView::open(engine, *group).map_err(sentence)?.chain_hash() != *hash {
                 return Err(format!("after replay, group {group} differs from the backup's cut"));
@@ -215,7 +274,11 @@ impl Restoration<'_> {
         })
     }
 
-    fn refound(&self, plan: &Plan, engine: &Arc<dyn Engine>) -> Result<Refounded, String> {
+    pub(super) fn refound(
+        &self,
+        plan: &Plan,
+        engine: &Arc<dyn Engine>,
+    ) -> Result<Refounded, String> {
         let Plan { source, cluster, placements, .. } = plan;
         let mut machine = open_machine(engine, (GroupId::KEYSPACE, keyspace::kind()))?;
         let revision = self.revision_after(Keyspace::of(&machine).revision())?;
@@ -228,7 +291,7 @@ impl Restoration<'_> {
         let new = NewCluster { id, member, placements, missing, label, is_clone };
         let level = source.feature_level;
         let topics = refound_others(engine, self.services, &new, level, &founders(cluster))?;
-        let (keys, label) = (count_keys(engine)?, label.cloned());
+        let (keys, label) = (0, label.cloned());
         Ok(Refounded { cluster: id, member, revision, keys, topics, label, former_ports })
     }
 }
@@ -255,7 +318,10 @@ impl Replay<'_> {
     ) -> Result<(), String> {
         DataDirectory::refuse_if_not_empty(folder)?;
         let (directory, groups) = (DataDirectory::open(folder)?, [GroupId(group)].into());
-        let replayed = self.run(&groups, &directory.state(), on_progress, &mut |_| Ok(())).await;
+        let replayed = match engine_in(&directory.state()) {
+            Ok(engine) => self.run(&groups, &engine, on_progress, &mut |_| Ok(())).await,
+            Err(why) => Err(why),
+        };
         directory.undo_restore();
         replayed
     }
@@ -263,7 +329,7 @@ impl Replay<'_> {
     async fn run(
         &self,
         groups: &BTreeSet<GroupId>,
-        state: &Path,
+        engine: &Arc<dyn Engine>,
         on_progress: OnProgress<'_>,
         refound: Refound<'_>,
     ) -> Result<(), String> {
@@ -272,7 +338,7 @@ impl Replay<'_> {
             archive: self.archive,
             point: self.point,
             groups: groups.iter().map(|group| group.0).collect(),
-            engine: &engine_in(state)?,
+            engine,
             kinds: &all_kinds(self.services),
             leaderless: leaderless.as_deref(),
             store_limits: StoreLimits { feature_level: FEATURE_LEVEL, ..StoreLimits::default() },
@@ -323,9 +389,10 @@ fn advertised_ports(engine: &Arc<dyn Engine>) -> Result<BTreeSet<u16>, StoreFail
     Ok(addresses.iter().filter_map(|address| address.rsplit_once(':')?.1.parse().ok()).collect())
 }
 
-fn count_keys(engine: &Arc<dyn Engine>) -> Result<u64, String> {
+fn counted(refounded: Refounded, engine: &Arc<dyn Engine>) -> Result<Refounded, String> {
     let all = Range::of(KeyRange::From(Bytes::from_static(&[0])));
     let reader = keyspace::Reader::open(engine, GroupId::KEYSPACE).map_err(sentence)?;
     let counted = reader.range(&Range { projection: Projection::CountOnly, ..all });
-    Ok(counted.map_err(sentence)?.map_or(0, |reply| reply.count.unsigned_abs()))
+    let keys = counted.map_err(sentence)?.map_or(0, |reply| reply.count.unsigned_abs());
+    Ok(Refounded { keys, ..refounded })
 }

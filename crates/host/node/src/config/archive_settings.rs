@@ -45,6 +45,37 @@ impl ArchiveConfig {
     }
 }
 
+/// The archive that a standby follows. It has the keys and credentials of the node's own archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StandbyConfig {
+    pub location: Location,
+    pub keys: Keys,
+    pub cluster: Option<u64>,
+}
+
+impl StandbyConfig {
+    pub(super) fn of(settings: &Settings) -> Result<Option<StandbyConfig>, String> {
+        let Settings { standby_of, standby_cluster, standby_endpoint, .. } = settings.clone();
+        if standby_of.is_none() && (standby_cluster.is_some() || standby_endpoint.is_some()) {
+            return Err("standby-cluster and standby-endpoint need standby-of".to_owned());
+        }
+        let parse = |id: String| {
+            u64::from_str_radix(&id, 16).map_err(|_| {
+                format!("standby-cluster is {id:?}; give an id that quorate archive status shows")
+            })
+        };
+        let cluster = standby_cluster.map(parse).transpose()?;
+        let archive_endpoint = standby_endpoint.or_else(|| settings.archive_endpoint.clone());
+        let source = Settings { archive: standby_of, archive_endpoint, ..settings.clone() };
+        let source = ArchiveConfig::of(&source)?;
+        Ok(source.map(|ArchiveConfig { location, keys, .. }| StandbyConfig {
+            location,
+            keys,
+            cluster,
+        }))
+    }
+}
+
 /// Reads a key file. The name `none` stands for no encryption.
 ///
 /// # Errors

@@ -77,7 +77,7 @@ impl AdminEndpoint {
     }
 }
 
-async fn accept(listener: TcpListener, routes: Router) {
+pub(crate) async fn accept(listener: TcpListener, routes: Router) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {

@@ -60,12 +60,16 @@ pub(crate) async fn tell(handle: NodeHandle) {
         return;
     }
     tracing::info!("ready to serve client requests");
+    tell_service_manager();
+    tell_when_voting(&handle).await;
+}
+
+pub(crate) fn tell_service_manager() {
     if let Some(socket) = std::env::var_os(SOCKET)
         && let Err(error) = notify(&socket)
     {
         tracing::warn!("cannot tell the service manager at {}: {error}", socket.display());
     }
-    tell_when_voting(&handle).await;
 }
 
 /// A new member copies the data before it votes. Until it votes wherever it is needed and has the

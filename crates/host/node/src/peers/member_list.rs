@@ -5,7 +5,7 @@
 
 use crate::handle::{NodeHandle, Shared};
 use clocks::{LogIndex, NodeId};
-use cluster::{AvailableDatabases, ListedMember, Member, MemberTable, Reader};
+use cluster::{AvailableDatabases, ListedMember, Member, MemberTable, Reader, WriteFence};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{Engine, StoreFailure};
@@ -26,6 +26,8 @@ pub struct MemberList {
     pub regions: BTreeMap<NodeId, String>,
     /// Redis' databases that each member changes alone.
     pub available: AvailableDatabases,
+    /// Whether writes are rejected, since a standby takes the place of this cluster.
+    pub is_fenced: bool,
 }
 
 impl MemberList {
@@ -40,7 +42,16 @@ impl MemberList {
         let (members, available) = (core.listed_members()?, core.available_databases()?);
         let of_table = table.as_ref().map(|table| (table.changed_at, table.regions.clone()));
         let (changed_at, regions) = of_table.unwrap_or_default();
-        let list = MemberList { members, removed, feature_level, changed_at, regions, available };
+        let is_fenced = core.write_fence()? != WriteFence::Open;
+        let list = MemberList {
+            members,
+            removed,
+            feature_level,
+            changed_at,
+            regions,
+            available,
+            is_fenced,
+        };
         Ok((list, table))
     }
 

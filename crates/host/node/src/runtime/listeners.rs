@@ -79,6 +79,18 @@ impl Listeners {
     }
 }
 
+/// Binds the admin port of a standby. It also tries the other ports and the certificates, so that a
+/// mistake shows before the promotion.
+pub(crate) fn bind_standby(
+    config: &NodeConfig,
+    fixtures: &Path,
+) -> Result<(Vec<TcpListener>, SocketAddr), String> {
+    let listeners = Listeners::bind(config, None)?;
+    bind_faces(config)?;
+    TlsPorts::load(config, fixtures)?;
+    Ok((listeners.admin, listeners.addresses.admin))
+}
+
 /// The listeners of one client protocol.
 pub(super) struct BoundFace {
     pub(super) places: Vec<Listen>,

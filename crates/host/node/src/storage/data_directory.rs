@@ -6,6 +6,7 @@
 //! log-made   empty; the log exists (written before the member promises anything)
 //! unfinished names an interrupted operation; while it exists no node starts (`unfinished`)
 //! forced     empty; --force-new-cluster took effect and has been set at every start since
+//! promoted   empty; the member began as a standby, and now ignores `standby-of`
 //! removed    empty; the member was removed from its cluster
 //! frozen     empty; the node is a clone that expires nothing (`freeze`)
 //! members    the other members' addresses, for a start without a state (`damaged_state`)

@@ -73,6 +73,7 @@ impl Mutant {
     /// Features that must be on for the bug to show.
     pub(crate) fn features(self) -> &'static [Feature] {
         match self {
+            Mutant::Core(Bug::SealOmitted) => &[Feature::ARCHIVE, Feature::STANDBY],
             Mutant::Core(bug) if backups::settings::BUGS.contains(&bug) => &[Feature::ARCHIVE],
             Mutant::OldBuildLies => &[Feature::ROLLING_UPGRADE],
             Mutant::CorrectedAtOnce => &[Feature::ROLLING_UPGRADE, Feature::FOUNDING],

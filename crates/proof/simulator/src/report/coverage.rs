@@ -73,6 +73,7 @@ pub(crate) fn of_ending(result: &Result<Reply, RequestError>) -> Option<Mark> {
             RequestError::Refused(refusal) => return of_refusal(*refusal),
             RequestError::Overloaded => Mark::Overloaded,
             RequestError::NoSpace => Mark::NoSpace,
+            RequestError::Fenced => Mark::WriteFenced,
             RequestError::NotCapable => Mark::NotCapable,
             RequestError::TimedOut | RequestError::Behind => Mark::TimedOut,
             RequestError::OutcomeUnknown => Mark::OutcomeOvertaken,
@@ -142,6 +143,7 @@ fn of_core_command(command: &::cluster::Command) -> Option<Mark> {
         | ::cluster::Command::Slots(_)
         | ::cluster::Command::Moves(_)
         | ::cluster::Command::SetBudget { .. }
+        | ::cluster::Command::Fence(_)
         | ::cluster::Command::DeclareDatabase { .. } => return None,
     })
 }

@@ -3,16 +3,18 @@
 //!
 //! Cuts are checked against their definition (`timeline`), manifests when they are created
 //! (`judge`), and the whole archive by restores (`audits`). The judges of all other workloads check
-//! the restored cluster (`point_in_time`).
+//! the restored cluster (`point_in_time`), or the promoted standby (`promotion`).
 
 mod audits;
 mod cut_client;
 mod judge;
 mod object_store;
 mod point_in_time;
+mod promotion;
 mod relay_client;
 pub(super) mod restored_member;
 pub(crate) mod settings;
+mod standby_node;
 mod timeline;
 
 use crate::cluster::front_end::Origin;
@@ -45,6 +47,8 @@ impl Feature {
     pub const ARCHIVE: Feature = Feature::new(90, "Archive", 30).late();
     /// It is restored to a random cut of that backup, and all clients go on.
     pub const POINT_IN_TIME: Feature = Feature::new(91, "PointInTime", 75).late();
+    /// A standby follows that backup and is promoted, in place of the restore.
+    pub const STANDBY: Feature = Feature::new(140, "Standby", 50).late();
 }
 
 const RELAY_CLIENTS: usize = 2;
@@ -64,7 +68,7 @@ pub(super) struct Backups;
 
 impl Workload for Backups {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::ARCHIVE, Feature::POINT_IN_TIME]
+        &[Feature::ARCHIVE, Feature::POINT_IN_TIME, Feature::STANDBY]
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
@@ -96,7 +100,7 @@ impl Workload for Backups {
     fn shape(&self, feature: Feature, swarm: &mut Swarm, rng: &mut Rng) {
         match feature {
             Feature::ARCHIVE => swarm.archive = Some(ArchiveProfile::draw(rng)),
-            Feature::POINT_IN_TIME => point_in_time::shape(swarm),
+            Feature::POINT_IN_TIME | Feature::STANDBY => point_in_time::shape(swarm),
             _ => {}
         }
     }
@@ -111,7 +115,12 @@ impl Workload for Backups {
 
     fn before_run(&self, world: &mut World, seed: Seed, options: &Options) {
         let has = |feature| world.swarm.features.contains(&feature);
-        if is_on(world) && has(Feature::POINT_IN_TIME) && !has(Feature::RESTORES) {
+        if !is_on(world) || has(Feature::RESTORES) {
+            return;
+        }
+        if has(Feature::STANDBY) {
+            promotion::promote_standby(world, seed, options);
+        } else if has(Feature::POINT_IN_TIME) {
             point_in_time::restore_at_random_cut(world, seed, options);
         }
     }

@@ -6,3 +6,4 @@ mod available_databases;
 mod finding_cuts;
 mod model;
 mod publishing;
+mod standbys;

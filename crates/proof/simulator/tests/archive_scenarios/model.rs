@@ -36,6 +36,8 @@ pub(crate) struct State {
     pub(crate) groups: BTreeMap<GroupId, Group>,
     /// Members that do not answer.
     pub(crate) silent: BTreeSet<u64>,
+    /// Whether members have writes under way.
+    pub(crate) has_writes: bool,
     pub(crate) store_fault: Option<StoreFault>,
     /// Happens once, just before the keyspace is released.
     pub(crate) before_release: Option<fn(&mut State)>,
@@ -63,7 +65,7 @@ pub(crate) struct Group {
     released: BTreeMap<u64, LogIndex>,
 }
 
-fn kinds() -> Vec<Kind> {
+pub(crate) fn kinds() -> Vec<Kind> {
     vec![cluster::kind(), keyspace::kind()]
 }
 
@@ -86,6 +88,11 @@ impl State {
     }
 
     pub(crate) fn commit(&mut self, group: GroupId, command: Bytes) {
+        let outcome = self.try_commit(group, command);
+        assert!(!matches!(outcome, store::Outcome::Refused(_)), "{outcome:?}");
+    }
+
+    pub(crate) fn try_commit(&mut self, group: GroupId, command: Bytes) -> store::Outcome {
         let Group { machine, term, log, .. } = self.group(group);
         let (session, sequence) =
             (SessionId { member: NodeId(1), incarnation: 1 }, log.len() as u64 + 1);
@@ -100,8 +107,7 @@ impl State {
         let position = LogPosition::new(Term(*term), sequence);
         let entry = ToApply { position, content: Content::Command(envelope.encode()) };
         log.push(entry.clone());
-        let outcome = machine.apply(vec![entry]).unwrap().answers.pop().unwrap().outcome;
-        assert!(!matches!(outcome, store::Outcome::Refused(_)), "{outcome:?}");
+        machine.apply(vec![entry]).unwrap().answers.pop().unwrap().outcome
     }
 
     pub(crate) fn put(&mut self, group: GroupId, key: &str) {
@@ -164,7 +170,7 @@ impl State {
                 }
                 CutReply::Entries(log[after.index as usize..through.index as usize].to_vec())
             }
-            CutAsk::Archived(_) => CutReply::Noted,
+            CutAsk::Archived(_) | CutAsk::CheckFenced => CutReply::Noted,
         }
     }
 }
@@ -302,10 +308,7 @@ impl Model {
 
     /// The keys of a restored group, in one string.
     pub(crate) fn restored_keys(&self, group: GroupId, target: &Target) -> String {
-        let reader = keyspace::Reader::open(&self.restore(target).unwrap(), group).unwrap();
-        let all = keyspace::range::Range::of(keyspace::range::KeyRange::From("\0".into()));
-        let pairs = reader.range(&all).unwrap().unwrap().pairs;
-        pairs.iter().map(|pair| String::from_utf8_lossy(&pair.key)).collect()
+        keys_in(&self.restore(target).unwrap(), group)
     }
 
     pub(crate) fn verify(&self) -> Result<(), Error> {
@@ -313,11 +316,28 @@ impl Model {
     }
 }
 
+pub(crate) fn keys_in(engine: &Arc<dyn Engine>, group: GroupId) -> String {
+    let reader = keyspace::Reader::open(engine, group).unwrap();
+    let all = keyspace::range::Range::of(keyspace::range::KeyRange::From("\0".into()));
+    let pairs = reader.range(&all).unwrap().unwrap().pairs;
+    pairs.iter().map(|pair| String::from_utf8_lossy(&pair.key)).collect()
+}
+
 impl Host for Model {
     fn ask(&self, asked: Asked) -> Pending<Result<Reply, RequestError>> {
-        let Ask::Cut(ask) = asked.ask else { panic!("the archive only takes part in cuts") };
-        let reply = self.state().serve(self.member, asked.group, &ask);
-        Box::pin(ready(Ok(Reply::Cut(Box::new(reply)))))
+        let mut state = self.state();
+        Box::pin(ready(match asked.ask {
+            Ask::Cut(ask) if matches!(*ask, CutAsk::CheckFenced) && state.has_writes => {
+                Err(RequestError::Behind)
+            }
+            Ask::Cut(ask) => Ok(Reply::Cut(Box::new(state.serve(self.member, asked.group, &ask)))),
+            Ask::ReadBarrier => Ok(Reply::ReadReady),
+            Ask::Write(command) => match state.try_commit(asked.group, command.to_bytes()) {
+                store::Outcome::Done(answer) => Ok(Reply::Written(answer)),
+                outcome => panic!("{outcome:?}"),
+            },
+            other => panic!("the archive does not ask for {other:?}"),
+        }))
     }
 
     fn applied_beyond(&self, _: GroupId, _: LogIndex) -> Pending<()> {

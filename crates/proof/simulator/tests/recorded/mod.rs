@@ -291,6 +291,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::UnarchivedLogReleased), 0, "logs are kept for the archive";
             fn refounding_before_replay_is_caught() =
                 Mutant::Core(Bug::RefoundBeforeReplay), 0, "every kept cut can be restored";
+            fn a_promotion_without_a_seal_is_caught() =
+                Mutant::Core(Bug::SealOmitted), 0, "one standby is promoted";
             fn retention_that_deletes_a_needed_base_is_caught() =
                 Mutant::Core(Bug::NeededBaseExpired), 0, "every kept cut can be restored";
         }

@@ -207,6 +207,26 @@ fn a_restore_is_like_a_loss_of_power() {
     }
 }
 
+/// They also go on in a standby that is promoted, after a disaster or by plan.
+#[test]
+fn a_promotion_is_like_a_loss_of_power() {
+    let redis = [Feature::STRUCTURES, Feature::CACHES, Feature::HANDOVERS];
+    let gaps = [Feature::AVAILABLE, Feature::OLDER_DISKS, Feature::TIGHT_DISKS];
+    let plan = Plan { safety: 20 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
+    let options =
+        Options { profile: Profile::Archive, plan, clients: Some(2), ..with_thresholds() };
+    for (seed, others, seal) in
+        [(9, redis, Mark::ArchiveSealed), (8, gaps, Mark::ArchiveHandedOver)]
+    {
+        let features = Some(others.into_iter().chain([Feature::STANDBY]).collect());
+        let report = run_seed(seed, &Options { features, ..options.clone() });
+        assert!(report.violation.is_none(), "{report}");
+        for mark in [seal, Mark::StandbyRestarted, Mark::StandbyPromoted] {
+            assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
+        }
+    }
+}
+
 /// Nothing but the seed decides: a second run is the same run, event by event.
 #[test]
 fn a_seed_repeats_itself() {

@@ -103,7 +103,7 @@ impl From<&RequestError> for ErrorCode {
             RequestError::Stopping
             | RequestError::NotLeader
             | RequestError::BadLeaderTransferee => ErrorCode::NotLeaderOrFollower,
-            RequestError::NoSpace => ErrorCode::KafkaStorageError,
+            RequestError::NoSpace | RequestError::Fenced => ErrorCode::KafkaStorageError,
             RequestError::TooLarge => ErrorCode::MessageTooLarge,
             RequestError::NotCapable => ErrorCode::UnsupportedVersion,
             // The group is new, and this member opens it just now.

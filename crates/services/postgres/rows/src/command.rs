@@ -319,6 +319,18 @@ impl Command {
 }
 
 impl Proposable for Command {
+    /// Readers need the others, also to get past transactions that were under way.
+    fn changes_data(&self) -> bool {
+        !matches!(
+            self,
+            Command::Advance(_)
+                | Command::Hold { .. }
+                | Command::Decide { at: None, .. }
+                | Command::Resolve { .. }
+                | Command::Forget(_)
+        )
+    }
+
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Command::Commit(commit) => {

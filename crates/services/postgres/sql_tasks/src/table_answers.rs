@@ -42,6 +42,7 @@ fn refusal(refused: Refused) -> Error {
         Refused::By(error) => {
             let code = match error {
                 RequestError::NoSpace => DISK_FULL,
+                RequestError::Fenced => state::READ_ONLY_TRANSACTION,
                 RequestError::TooLarge => state::PROGRAM_LIMIT,
                 RequestError::NotCapable => state::FEATURE_NOT_SUPPORTED,
                 _ => TOO_BUSY,

@@ -61,6 +61,8 @@ pub(crate) struct Available {
     changes: broadcast::Sender<Notice>,
     /// Whether clients have to wait, since writes that they have seen here are being salvaged.
     is_mending: AtomicBool,
+    /// Whether a standby takes the place of this cluster.
+    is_fenced: AtomicBool,
     /// A random number of this process, which names its log to other members.
     log: u64,
     /// See [`COPIES`].
@@ -99,6 +101,7 @@ impl Default for Available {
             version: watch::Sender::new(0),
             changes: broadcast::Sender::new(BATCHES_WAITING),
             is_mending: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(false),
             log: random.max(1),
             declared: Default::default(),
             urgent,
@@ -230,9 +233,17 @@ impl Available {
         input: Input,
         ran: oneshot::Receiver<Result<Ran, String>>,
     ) -> Result<Ran, String> {
+        if self.is_fenced.load(Ordering::SeqCst) {
+            return Err(crate::structure_group::failed(&replica::RequestError::Fenced));
+        }
         let sent = self.inputs.try_send(Message::Keeper(Box::new(input)));
         sent.map_err(|_| "ERR this node is overloaded or stopping")?;
-        ran.await.map_err(|_| "ERR this node is stopping")?
+        let ran = ran.await.map_err(|_| "ERR this node is stopping")?;
+        // The last cut has only what was stored before the fence.
+        if self.is_fenced.load(Ordering::SeqCst) {
+            return Err("ERR the cluster became read-only; the write may have taken effect".into());
+        }
+        ran
     }
 
     /// Runs calls through a quorum view. They see what a quorum has, and a quorum has what they

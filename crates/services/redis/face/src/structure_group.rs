@@ -79,6 +79,7 @@ type Read = Result<Result<Ending, Failed>, StoreFailure>;
 pub(crate) fn failed(error: &RequestError) -> Failed {
     match error {
         RequestError::NoSpace => format!("OOM {error}"),
+        RequestError::Fenced => format!("READONLY {error}"),
         RequestError::TimedOut => {
             "ERR too few members answer in time; a write may still take effect".to_owned()
         }

@@ -41,7 +41,9 @@ pub(crate) fn of_request(error: &RequestError) -> Status {
             ResourceExhaustedScope::System,
             error.to_string(),
         ),
-        RequestError::NotCapable => Status::failed_precondition(error.to_string()),
+        RequestError::NotCapable | RequestError::Fenced => {
+            Status::failed_precondition(error.to_string())
+        }
         RequestError::TooLarge => {
             Status::resource_exhausted(format!("grpc: received message larger than max: {error}"))
         }

@@ -152,6 +152,51 @@ pub enum ArchiveTask {
     },
 }
 
+/// Nodes of one standby cluster.
+#[derive(Debug, Args)]
+pub struct StandbyNodes {
+    /// Admin addresses of one or more nodes of the standby: host:port, separated by commas.
+    #[arg(long, value_delimiter = ',', default_value = "127.0.0.1:2381")]
+    pub admin: Vec<String>,
+    /// Print JSON.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Options of `standby`.
+#[derive(Debug, Args)]
+pub struct StandbyOptions {
+    #[command(subcommand)]
+    pub task: StandbyTask,
+}
+
+/// Commands for a standby cluster.
+#[derive(Debug, Subcommand)]
+pub enum StandbyTask {
+    /// Show each node's last cut and lag. Fails unless all follow the archive.
+    Status(StandbyNodes),
+}
+
+/// Options of `promote`. It needs the archive's key, and permission to write to its store.
+#[derive(Debug, Args)]
+pub struct PromoteOptions {
+    /// The primary's archive, as this machine reaches it [default: as in --standby-of].
+    pub location: Option<String>,
+    /// Switchover: the running primary first stops its writes and archives all, so none is lost.
+    #[arg(long)]
+    pub planned: bool,
+    /// Promote a standby even if it reports a problem or is still copying.
+    #[arg(long)]
+    pub force: bool,
+    /// Seconds to wait for the primary, and then for the new cluster.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    pub timeout: u32,
+    #[command(flatten)]
+    pub nodes: StandbyNodes,
+    #[command(flatten)]
+    pub access: ArchiveAccess,
+}
+
 fn target(text: &str) -> Result<Target, String> {
     match text.split_once(':') {
         Some(("mark", name)) => Ok(Target::Mark(name.to_owned())),

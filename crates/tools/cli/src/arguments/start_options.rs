@@ -93,6 +93,16 @@ pub struct StartOptions {
     pub backup_files: Option<bool>,
     #[command(flatten)]
     pub archive: super::ArchiveSettings,
+    /// Run as a standby: follow the archive in this location, and serve no clients until `quorate
+    /// promote`. Needs --archive-key.
+    #[arg(long, value_name = "LOCATION")]
+    pub standby_of: Option<String>,
+    /// Id of the cluster to follow, if that location has several.
+    #[arg(long, value_name = "ID")]
+    pub standby_cluster: Option<String>,
+    /// URL of the S3 store of --standby-of [default: as --archive-endpoint].
+    #[arg(long, value_name = "URL")]
+    pub standby_endpoint: Option<String>,
     /// Hosts of the endpoints that S3's clients use, beside that of --advertise-s3, separated by
     /// commas. Each serves path style, and the names below it are buckets.
     #[arg(long, value_name = "HOSTS")]

@@ -1,5 +1,7 @@
 //! `quorate archive`: the key, the state, the marks and the upkeep of the continuous backup.
 
+pub(super) mod standby;
+
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -99,7 +101,7 @@ async fn status(view: &ArchiveView) -> Result<(), Failure> {
     if overviews.iter().all(is_well) { Ok(()) } else { Err(Failure::Told) }
 }
 
-fn show(ArchiveOverview { cluster, restorable, marks, health }: &ArchiveOverview) {
+fn show(ArchiveOverview { cluster, restorable, marks, promoted, health }: &ArchiveOverview) {
     say(format!("cluster     {cluster}"));
     if let Some(extent) = restorable {
         say(format!("restorable  from {} to {}", extent.first, extent.last));
@@ -109,6 +111,7 @@ fn show(ArchiveOverview { cluster, restorable, marks, health }: &ArchiveOverview
         }
     }
     marks.iter().for_each(|mark| say(format!("mark        {}", mark_line(mark))));
+    promoted.iter().for_each(|id| say(format!("sealed      by the promotion of standby {id}")));
     match health {
         Some(health) => {
             say(format!("state       {health}"));

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Protocol, Settings, Stopper};
+use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Protocol, Service, Settings};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::dev::as_it_was_made;
@@ -26,9 +26,35 @@ pub(super) fn run(
         .start_logging(&config.observation.log_outputs, config.log_level.as_deref())
         .map_err(Failure::Usage)?;
     let services = binary.services(&config).map_err(Failure::Usage)?;
+    if node::is_standby(&config) {
+        return stand_by(&config, &services, stop_with_stdin);
+    }
     let node = Node::start(&config, services).map_err(|sentence| failure(&config, sentence))?;
     node.leave_merges_unfinished();
     serve(node, &config, stop_with_stdin)
+}
+
+/// Follows an archive, and starts again as a member once the standby is promoted.
+fn stand_by(
+    config: &NodeConfig,
+    services: &[Service],
+    stop_with_stdin: bool,
+) -> Result<(), Failure> {
+    // The archive has all that a standby has, so it can stop at any point.
+    stop_when_told(|| std::process::exit(0), stop_with_stdin)?;
+    super::on_one_thread(node::follow_until_promoted(config, services))?;
+    Err(Failure::Failed(format!("cannot start again: {}", start_again())))
+}
+
+fn stop_when_told(
+    stop: impl Fn() + Clone + Send + 'static,
+    stop_with_stdin: bool,
+) -> Result<(), Failure> {
+    stop_on_signals(stop.clone()).map_err(Failure::Failed)?;
+    if stop_with_stdin {
+        stop_at_end_of_input(stop).map_err(Failure::Failed)?;
+    }
+    Ok(())
 }
 
 /// Runs a started node until it is told to stop.
@@ -36,11 +62,8 @@ pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> R
     let Addresses { etcd, peer, admin } = node.addresses();
     let name = &config.name;
     eprintln!("{name} serves etcd clients on {etcd}, members on {peer}, operators on {admin}");
-    stop_on_signals(node.stopper()).map_err(Failure::Failed)?;
-    if stop_with_stdin {
-        stop_at_end_of_input(node.stopper()).map_err(Failure::Failed)?;
-    }
-    let stopper = node.stopper();
+    let (stopper, told) = (node.stopper(), node.stopper());
+    stop_when_told(move || told.stop(), stop_with_stdin)?;
     let ended = node.wait();
     if stopper.wants_restart() {
         return Err(Failure::Failed(format!("cannot start again: {}", start_again())));
@@ -74,7 +97,7 @@ pub(super) fn log_to_stderr(binary: &dyn Binary, level: Option<&str>) -> Result<
 }
 
 /// Stops the node in good order on SIGINT and SIGTERM.
-fn stop_on_signals(stopper: Stopper) -> Result<(), String> {
+fn stop_on_signals(stop: impl Fn() + Send + 'static) -> Result<(), String> {
     let cannot = |error: std::io::Error| format!("cannot listen for signals: {error}");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(cannot)?;
@@ -89,7 +112,7 @@ fn stop_on_signals(stopper: Stopper) -> Result<(), String> {
                 _ = terminate.recv() => {}
             }
         });
-        stopper.stop();
+        stop();
     };
     std::thread::Builder::new().name("signals".to_owned()).spawn(wait).map_err(cannot)?;
     Ok(())
@@ -97,11 +120,11 @@ fn stop_on_signals(stopper: Stopper) -> Result<(), String> {
 
 /// Stops the node at the end of standard input: the process that started the node holds the other
 /// end of the pipe, and has gone.
-fn stop_at_end_of_input(stopper: Stopper) -> Result<(), String> {
+fn stop_at_end_of_input(stop: impl Fn() + Send + 'static) -> Result<(), String> {
     let wait = move || {
         // An error counts like the end of the input.
         drop(std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink()));
-        stopper.stop();
+        stop();
     };
     let thread = std::thread::Builder::new().name("standard-input".to_owned()).spawn(wait);
     thread.map(drop).map_err(|error| format!("cannot watch standard input: {error}"))
@@ -180,6 +203,9 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,
         backup_files: options.backup_files,
+        standby_of: options.standby_of,
+        standby_cluster: options.standby_cluster,
+        standby_endpoint: options.standby_endpoint,
         s3_domains: options.s3_domains,
         heartbeat_ms: options.heartbeat_ms,
         election_ms: options.election_ms,

@@ -1,5 +1,5 @@
-//! Operations on a data directory that take several steps: restoring a backup, and forcing a new
-//! cluster.
+//! Operations on a data directory that take several steps: restoring a backup, following an
+//! archive, and forcing a new cluster.
 //!
 //! A mark in the directory names the operation in progress. While the mark exists, no node starts.
 //!
@@ -17,6 +17,8 @@ const UNFINISHED: &str = "unfinished";
 const UNFINISHED_NEW: &str = "unfinished.new";
 /// The mark that --force-new-cluster took effect.
 const FORCED: &str = "forced";
+/// The mark that the member began as a standby.
+const PROMOTED: &str = "promoted";
 /// The old cluster's log while it is being deleted.
 const DISCARDED_LOG: &str = "log.discarded";
 
@@ -27,6 +29,8 @@ pub enum Unfinished {
     Restore,
     /// The member is becoming the only one of a new cluster.
     ForceNewCluster,
+    /// The node follows an archive, and has not been promoted.
+    Standby,
 }
 
 impl Unfinished {
@@ -34,6 +38,7 @@ impl Unfinished {
         match self {
             Unfinished::Restore => "restore",
             Unfinished::ForceNewCluster => "force-new-cluster",
+            Unfinished::Standby => "standby",
         }
     }
 }
@@ -84,6 +89,9 @@ impl DataDirectory {
             Some(Unfinished::Restore) => Err(format!(
                 "the restore into {path} was interrupted: remove that directory, and restore again"
             )),
+            Some(Unfinished::Standby) => Err(format!(
+                "{path} belongs to a standby: start it with --standby-of, and run quorate promote"
+            )),
             Some(Unfinished::ForceNewCluster) => Err(format!(
                 "making a new cluster of {path} was interrupted: start once more with \
                  --force-new-cluster"
@@ -107,6 +115,16 @@ impl DataDirectory {
             File::open(&self.path)?.sync_all()
         };
         remove().map_err(|error| format!("cannot remove {}: {error}", mark.display()))
+    }
+
+    /// Durably ends a standby whose state and identity are those of the new cluster.
+    pub(crate) fn finish_promotion(&self) -> Result<(), String> {
+        mark(&self.path, PROMOTED)?;
+        self.finish()
+    }
+
+    pub(crate) fn is_promoted(path: &Path) -> bool {
+        path.join(PROMOTED).exists() && read_mark(path) != Ok(Some(Unfinished::Standby))
     }
 
     /// Whether --force-new-cluster took effect earlier and has been set at every start since.
@@ -167,7 +185,7 @@ pub(super) fn read_mark(path: &Path) -> Result<Option<Unfinished>, String> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(format!("cannot read {}: {error}", mark.display())),
     };
-    let known = [Unfinished::Restore, Unfinished::ForceNewCluster];
+    let known = [Unfinished::Restore, Unfinished::ForceNewCluster, Unfinished::Standby];
     let work = known.into_iter().find(|work| word.trim_ascii() == work.word().as_bytes());
     work.map(Some).ok_or_else(|| {
         format!(

@@ -7,9 +7,12 @@ use archive::{ChangePage, Chunks, Leaderless};
 use available_tasks::Archiving;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, WallTime};
+use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use store::{Engine, EngineError, StoreFailure};
+use store::{
+    Checkpoint, Engine, EngineError, EngineSnapshot, Pair, StoreFailure, WriteBatch, as_slices,
+};
 
 pub(crate) const AVAILABLE: GroupId = GroupId(3);
 
@@ -18,9 +21,20 @@ pub(crate) struct ArchivedCopy {
     pub(super) archiving: Archiving,
     /// That of the keeper, once it is open.
     pub(super) engine: OnceLock<Arc<dyn Engine>>,
+    /// Whether a restored copy shares its engine with the Raft groups, under [`AVAILABLE`].
+    is_renumbered: bool,
 }
 
 impl ArchivedCopy {
+    pub(crate) fn of_standby() -> ArchivedCopy {
+        ArchivedCopy { is_renumbered: true, ..ArchivedCopy::default() }
+    }
+
+    fn restored(&self, engine: &Arc<dyn Engine>) -> Arc<dyn Engine> {
+        let engine = Arc::clone(engine);
+        if self.is_renumbered { Arc::new(Renumbered(engine)) } else { engine }
+    }
+
     fn engine(&self) -> Result<&Arc<dyn Engine>, StoreFailure> {
         self.engine.get().ok_or_else(|| EngineError("no database is declared".to_owned()).into())
     }
@@ -63,7 +77,7 @@ impl Leaderless for ArchivedCopy {
     }
 
     fn install(&self, engine: &Arc<dyn Engine>, chunk: Bytes) -> Result<(), StoreFailure> {
-        self.archiving.install(engine, chunk)
+        self.archiving.install(&self.restored(engine), chunk)
     }
 
     fn replay(
@@ -72,10 +86,67 @@ impl Leaderless for ArchivedCopy {
         elapsed: Duration,
         changes: Bytes,
     ) -> Result<(), StoreFailure> {
-        self.archiving.replay(engine, elapsed, changes)
+        self.archiving.replay(&self.restored(engine), elapsed, changes)
     }
 
     fn end_restore(&self, engine: &Arc<dyn Engine>, date: WallTime) -> Result<(), StoreFailure> {
-        self.archiving.end_restore(engine, date)
+        self.archiving.end_restore(&self.restored(engine), date)
     }
+}
+
+/// An engine or a snapshot that keeps each group under the next number.
+struct Renumbered<T>(T);
+
+type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
+
+/// The same key in the group whose number differs by `offset`.
+pub(crate) fn renumbered(key: &[u8], offset: i32) -> Bytes {
+    let (group, rest) = key.split_first_chunk().expect("a key begins with its group");
+    [&u32::from_be_bytes(*group).wrapping_add_signed(offset).to_be_bytes(), rest].concat().into()
+}
+
+impl Engine for Renumbered<Arc<dyn Engine>> {
+    fn write(&self, mut batch: WriteBatch) -> Result<(), EngineError> {
+        batch.changes.iter_mut().for_each(|(key, _)| *key = renumbered(key, 1));
+        self.0.write(batch)
+    }
+
+    fn snapshot(&self) -> Box<dyn EngineSnapshot> {
+        Box::new(Renumbered(self.0.snapshot()))
+    }
+
+    fn flush(&self) -> Result<(), EngineError> {
+        self.0.flush()
+    }
+
+    fn checkpoint_by(&self, _: GroupId, checkpoint: Checkpoint) {
+        self.0.checkpoint_by(AVAILABLE, checkpoint);
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.0.disk_bytes()
+    }
+}
+
+impl EngineSnapshot for Renumbered<Box<dyn EngineSnapshot>> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.0.get(&renumbered(key, 1))
+    }
+
+    fn scan<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
+        scan_renumbered([from, to], |from, to| self.0.scan(from, to))
+    }
+
+    fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
+        scan_renumbered([from, to], |from, to| self.0.scan_back(from, to))
+    }
+}
+
+fn scan_renumbered<'a>(
+    bounds: [Bound<&[u8]>; 2],
+    scan: impl FnOnce(Bound<&[u8]>, Bound<&[u8]>) -> Pairs<'a>,
+) -> Pairs<'a> {
+    let bounds = bounds.map(|bound| bound.map(|key| renumbered(key, 1))).into();
+    let (from, to) = as_slices(&bounds);
+    Box::new(scan(from, to).map(|pair| pair.map(|(key, value)| (renumbered(&key, -1), value))))
 }

@@ -10,8 +10,10 @@ use crate::cluster::world::World;
 use crate::mark::Mark;
 use crate::workloads::available;
 use archive::{Error, Point, Target};
+use cluster::Placements;
 use determinism::SECOND;
 use std::sync::Arc;
+use store::MemEngine;
 
 /// Nanoseconds before the first audit. Each further one waits for twice the time so far.
 const FIRST_AUDIT: u64 = 10 * SECOND;
@@ -60,15 +62,23 @@ pub(super) fn audit(world: &mut World) -> Result<(), Violation> {
 }
 
 pub(super) fn check_restore(world: &mut World, point: &Point) -> Result<(), Violation> {
-    let clone = NewCluster::of(point, 1);
+    let clone = NewCluster::placed(1, Placements::new());
     let engine = restore_groups(world, point, &clone, clone.founders[0].id)?;
     world.judges.of::<Relays>().check(Arc::new(engine))?;
+    let copy = restore_available(world, point)?;
+    world.marks.reach(Mark::CutRestored);
+    check_available(world, point, &copy)
+}
+
+pub(super) fn check_available(
+    world: &mut World,
+    point: &Point,
+    copy: &MemEngine,
+) -> Result<(), Violation> {
     let takes = takes_of(world, &point.cut.groups).into_iter().map(|take| take.gathered);
     let gathered = takes.reduce(|mut least, other| {
         least.meet(&other);
         least
     });
-    let copy = restore_available(world, point)?;
-    world.marks.reach(Mark::CutRestored);
-    available::archiving::check_restored(world, &copy, &gathered.unwrap_or_default())
+    available::archiving::check_restored(world, copy, &gathered.unwrap_or_default())
 }

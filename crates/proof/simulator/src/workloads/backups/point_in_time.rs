@@ -10,7 +10,7 @@
 //! design (`available::archiving`).
 
 use super::audits::{check_restore, kept_cuts};
-use super::judge::{ArchiveJudge, takes_of};
+use super::judge::{ArchiveJudge, Take, takes_of};
 use super::restored_member::{NewCluster, logged_groups, restore_available, restore_groups};
 use super::timeline::{Moment, Timeline};
 use super::{CORE, SOUND};
@@ -43,11 +43,14 @@ const INHERITED_TERM: Term = Term(1 << 20);
 /// Cuts that are looked at before the rehearsal goes on.
 const CANDIDATES: usize = 8;
 
-struct Choice {
-    point: Point,
+pub(super) struct Choice {
+    pub(super) point: Point,
     /// The power fails just before this.
-    instant: Moment,
-    available: MemEngine,
+    pub(super) instant: Moment,
+    pub(super) available: MemEngine,
+    pub(super) new: NewCluster,
+    /// Those of its founders.
+    pub(super) engines: Vec<MemEngine>,
 }
 
 /// A restore shortens times to live by the time since the cut, so it needs true dates.
@@ -79,11 +82,14 @@ fn rehearse(rehearsal: &mut World, rng: &mut Rng) -> Result<Option<Choice>, Viol
             // Later cuts have more history.
             let point = kept.remove(rng.index(kept.len()).max(rng.index(kept.len())));
             let [take] = &takes_of(rehearsal, &point.cut.groups)[..] else { continue };
-            let (excluded, _) = rehearsal.judges.of::<Timeline>().first_excluded(&point.cut.groups);
-            let (instant, copy) = (excluded.min(take.ended), restore_available(rehearsal, &point)?);
+            let instant = instant_of(rehearsal, &point, take);
+            let copy = restore_available(rehearsal, &point)?;
             if available::archiving::can_go_on(rehearsal, &copy, instant.at) {
                 check_restore(rehearsal, &point)?;
-                return Ok(Some(Choice { point, instant, available: copy }));
+                let new = NewCluster::of(rehearsal, &point, rehearsal.swarm.nodes)?;
+                let restore = |it: &Member| restore_groups(rehearsal, &point, &new, it.id);
+                let engines = new.founders.iter().map(restore).collect::<Result<_, _>>()?;
+                return Ok(Some(Choice { point, instant, available: copy, new, engines }));
             }
         }
         until += safety / 8;
@@ -91,10 +97,16 @@ fn rehearse(rehearsal: &mut World, rng: &mut Rng) -> Result<Option<Choice>, Viol
     Ok(None)
 }
 
-fn replace(
+/// The last moment of a take at which nothing is committed that its cut lacks.
+pub(super) fn instant_of(rehearsal: &mut World, point: &Point, take: &Take) -> Moment {
+    let (excluded, _) = rehearsal.judges.of::<Timeline>().first_excluded(&point.cut.groups);
+    excluded.min(take.ended)
+}
+
+pub(super) fn replace(
     world: &mut World,
     rehearsal: &mut World,
-    Choice { point, instant, available }: &Choice,
+    Choice { point, instant, available, new, engines }: &Choice,
     seed: Seed,
 ) -> Result<(), Violation> {
     while world.counts.events + 1 < instant.event {
@@ -108,11 +120,10 @@ fn replace(
         world.judges.on_handed(&Committed { group, kind, entries, now: world.heap.now() })?;
     }
     (0..world.nodes.len()).for_each(|slot| destroy(world, slot));
-    let new = NewCluster::of(point, world.swarm.nodes);
-    forget_members(world, point, &new, seed);
-    for (slot, founder) in new.founders.iter().enumerate() {
-        world.nodes[slot].engine = restore_groups(rehearsal, point, &new, founder.id)?;
-        move_in(world, slot, &new);
+    forget_members(world, point, new, seed);
+    for (slot, engine) in engines.iter().enumerate() {
+        world.nodes[slot].engine = engine.clone();
+        move_in(world, slot, new);
     }
     let engine: Arc<dyn Engine> = Arc::new(world.nodes[0].engine.clone());
     world.judges.of::<Timeline>().on_core(&cluster::Reader::open(&engine).expect(SOUND));

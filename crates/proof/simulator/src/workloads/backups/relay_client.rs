@@ -21,6 +21,17 @@ use store::{Engine, StateMachine, StoreLimits};
 pub(super) struct Relays(BTreeMap<u64, Vec<(GroupId, u64)>>);
 
 impl Relays {
+    /// A state has every write that was acknowledged.
+    pub(super) fn check_complete(&self, state: &Arc<dyn Engine>) -> Result<(), Violation> {
+        let mut writes = self.0.values().flatten();
+        match writes.find(|(group, number)| progress(state, *group) < *number) {
+            Some(lost) => {
+                violation("a planned promotion loses nothing", format!("it lacks {lost:?}"))
+            }
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn check(&self, restored: Arc<dyn Engine>) -> Result<(), Violation> {
         let mut reached = BTreeMap::new();
         let mut has = |(group, number): &(GroupId, u64)| {

@@ -3,10 +3,9 @@
 
 use super::audits::unrestorable;
 use super::object_store::{at_once, direct_archive};
-use super::{CORE, all_kinds};
+use super::{CORE, SOUND, all_kinds};
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
-use crate::faults::membership_nemesis::is_founded;
 use crate::swarm::KEYSPACES;
 use crate::workloads::available::archived_copy::{AVAILABLE, ArchivedCopy};
 use archive::{Cut, Error, Point, Restore};
@@ -27,16 +26,31 @@ pub(super) struct NewCluster {
 }
 
 impl NewCluster {
-    pub(super) fn of(point: &Point, members: usize) -> NewCluster {
-        let ids: BTreeSet<NodeId> = (FIRST_MEMBER..).take(members).map(NodeId).collect();
-        let kinds = logged_groups(&point.cut).filter(|(group, _)| is_founded(*group)).collect();
+    pub(super) fn ids(members: usize) -> BTreeSet<NodeId> {
+        (FIRST_MEMBER..).take(members).map(NodeId).collect()
+    }
+
+    pub(super) fn of(
+        world: &mut World,
+        point: &Point,
+        members: usize,
+    ) -> Result<NewCluster, Violation> {
+        let core: Arc<dyn Engine> = Arc::new(restore(world, point, [CORE.0].into(), &|restore| {
+            Ok(restore.engine.flush()?)
+        })?);
+        let (core, kinds) =
+            (cluster::Reader::open(&core).expect(SOUND), logged_groups(&point.cut).collect());
+        let placements = archive::placements(&core, &kinds, &NewCluster::ids(members));
+        Ok(NewCluster::placed(members, placements.expect(SOUND)))
+    }
+
+    pub(super) fn placed(members: usize, placements: Placements) -> NewCluster {
         let founder = |id: &NodeId| Member {
             id: *id,
             peer_addresses: vec![format!("n{}:2380", id.0)],
             ..Member::default()
         };
-        let founders = ids.iter().map(founder).collect();
-        NewCluster { founders, placements: archive::placements(&kinds, &ids) }
+        NewCluster { founders: NewCluster::ids(members).iter().map(founder).collect(), placements }
     }
 
     pub(super) fn voters(&self, group: GroupId) -> Vec<NodeId> {
@@ -91,7 +105,7 @@ fn restore(
     Ok(engine.crash(0))
 }
 
-fn refound(restore: &Restore<'_>, new: &NewCluster) -> Result<(), StoreFailure> {
+pub(super) fn refound(restore: &Restore<'_>, new: &NewCluster) -> Result<(), StoreFailure> {
     let (engine, cut) = (restore.engine, &restore.point.cut);
     let topics = cluster::Reader::open(engine)?.topics()?;
     let is_own = |(group, _): &(GroupId, u8)| *group != CORE && restore.groups.contains(&group.0);

@@ -248,6 +248,7 @@ fn on_refused(world: &mut World, index: usize, operation: &Operation, error: &Re
             give_up(world, index, &Ending::Failed);
         }
         RequestError::Overloaded
+        | RequestError::Fenced
         | RequestError::TooLarge
         | RequestError::NotLeader
         | RequestError::BadLeaderTransferee => {

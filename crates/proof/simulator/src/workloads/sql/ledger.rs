@@ -6,6 +6,7 @@
 use super::feeds::FeedLedger;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
+use replica::RequestError;
 use sql::{Error, SqlState, state};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -72,6 +73,9 @@ impl SharedLedger {
     pub(super) fn note(&self, stop: Stop) {
         let violation = match stop {
             Stop::Violation(violation) => violation,
+            Stop::Failed(error) if error.message.ends_with(&RequestError::Fenced.to_string()) => {
+                return self.reach(Mark::WriteFenced);
+            }
             Stop::Failed(error) if is_expected(&error) => {
                 return self.lock().marks.reach_some(mark_of(&error));
             }

@@ -278,6 +278,10 @@ impl From<RequestError> for ProtocolError {
             },
             RequestError::Overloaded => TOO_MANY_REQUESTS,
             RequestError::NoSpace => NO_SPACE,
+            RequestError::Fenced => ProtocolError::of(
+                Code::FailedPrecondition,
+                "quorate: this cluster is read-only: a standby takes its place",
+            ),
             RequestError::TooLarge => REQUEST_TOO_LARGE,
             RequestError::NotCapable => NOT_CAPABLE,
             RequestError::TimedOut | RequestError::Behind => TIMEOUT,

@@ -13,6 +13,7 @@ use node::{
 };
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use store::{Engine, StoreFailure, WriteBatch};
 use tokio::sync::mpsc::error::TrySendError;
@@ -37,6 +38,7 @@ impl LeaderlessState for Available {
 
     fn on_members(&self, list: &MemberList) {
         self.declare(&list.available);
+        self.is_fenced.store(list.is_fenced, Ordering::SeqCst);
     }
 
     fn run(self: Arc<Self>, node: NodeHandle, journals: Journals) -> Result<(), String> {

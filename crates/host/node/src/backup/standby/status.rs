@@ -1,0 +1,150 @@
+//! The admin port of a standby: its report, its metrics and health checks. No request changes
+//! anything. It has a thread of its own, since replay blocks the other.
+
+use crate::metrics::admin::accept;
+use crate::{LabelledGauge, monotonic_now, wall_now};
+use archive::{CutName, Standby, Step};
+use archive_store::Location;
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use clocks::Monotonic;
+use serde::{Deserialize, Serialize};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// What a node of a standby says at `/status`. Fields are only added.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct StandbyReport {
+    pub name: String,
+    pub state: StandbyState,
+    /// The location of the followed archive, and the URL of its store if the settings give one.
+    pub standby_of: String,
+    pub endpoint: Option<String>,
+    /// The ids of the standby and of the followed cluster, hexadecimal. Empty until that is found.
+    pub standby: String,
+    pub cluster: String,
+    /// The last cut that the node has applied.
+    pub cut: Option<CutName>,
+    /// The node has all that the archive had this long ago. At first, the time since its start.
+    pub lag_seconds: f64,
+    pub problem: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StandbyState {
+    /// It has not reached the newest cut since its start.
+    #[default]
+    Copying,
+    Following,
+    Promoting,
+    /// Another standby was promoted.
+    Superseded,
+}
+
+#[derive(Clone)]
+pub(super) struct Status(Arc<Mutex<Known>>);
+
+struct Known {
+    report: StandbyReport,
+    caught_up: Monotonic,
+}
+
+impl Status {
+    pub(super) fn new(name: &str, location: &Location) -> Status {
+        let endpoint = match location {
+            Location::Bucket { endpoint, .. } => endpoint.clone(),
+            Location::Directory(_) => None,
+        };
+        let (name, standby_of) = (name.to_owned(), location.to_string());
+        let report = StandbyReport { name, standby_of, endpoint, ..StandbyReport::default() };
+        Status(Arc::new(Mutex::new(Known { report, caught_up: monotonic_now() })))
+    }
+
+    /// Serves until the process ends.
+    pub(super) fn serve(&self, listeners: Vec<TcpListener>) -> std::io::Result<()> {
+        let routes = Router::new()
+            .route("/status", get(report))
+            .route("/metrics", get(metrics))
+            .route("/livez", get(async || "ok\n"))
+            .fallback(async || (StatusCode::SERVICE_UNAVAILABLE, "this node is a standby\n"))
+            .with_state(self.clone());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        for listener in listeners {
+            let _context = runtime.enter();
+            runtime.spawn(accept(tokio::net::TcpListener::from_std(listener)?, routes.clone()));
+        }
+        let serve = move || runtime.block_on(std::future::pending::<()>());
+        std::thread::Builder::new().name("admin".to_owned()).spawn(serve).map(drop)
+    }
+
+    pub(super) fn on_opened(&self, standby: &Standby<'_>, cluster: u64) {
+        let report = &mut self.known().report;
+        [report.standby, report.cluster] = [standby.id(), cluster].map(|id| format!("{id:016x}"));
+        report.cut = standby.reached();
+        let from = report.cut.map_or("its bases".to_owned(), |cut| cut.to_string());
+        tracing::info!("standby {} follows cluster {} from {from}", report.standby, report.cluster);
+    }
+
+    pub(super) fn on_step(&self, step: &Step, cut: Option<CutName>, begun: Monotonic) {
+        let state = match step {
+            Step::Following => StandbyState::Following,
+            Step::Chosen { .. } => StandbyState::Promoting,
+            Step::Superseded(other) => {
+                self.set_problem(Some(format!("another standby, {other:016x}, was promoted")));
+                StandbyState::Superseded
+            }
+        };
+        let mut known = self.known();
+        (known.report.state, known.report.cut, known.caught_up) = (state, cut, begun);
+    }
+
+    /// Logs each change.
+    pub(super) fn set_problem(&self, problem: Option<String>) {
+        let before = std::mem::replace(&mut self.known().report.problem, problem.clone());
+        match (before, problem) {
+            (Some(before), None) => tracing::info!("standby: resolved: {before}"),
+            (before, Some(now)) if before.as_ref() != Some(&now) => {
+                tracing::warn!("standby: {now}")
+            }
+            _ => {}
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn report(&self) -> StandbyReport {
+        let known = self.known();
+        let lag_seconds = monotonic_now().since(known.caught_up).as_secs_f64();
+        StandbyReport { lag_seconds, ..known.report.clone() }
+    }
+}
+
+async fn report(State(status): State<Status>) -> impl IntoResponse {
+    let json = serde_json::to_string_pretty(&status.report());
+    ([(header::CONTENT_TYPE, "application/json")], json.expect("numbers and strings are JSON"))
+}
+
+async fn metrics(State(status): State<Status>) -> String {
+    let mut text = String::new();
+    render_metrics(Some(&status.report()), &mut text);
+    text
+}
+
+/// Nodes that are no standby have no samples.
+pub(crate) fn render_metrics(report: Option<&StandbyReport>, text: &mut String) {
+    let mut gauge = |name, help, value: Option<f64>| {
+        let mut gauge = LabelledGauge::begin(text, name, help);
+        value.into_iter().for_each(|value| gauge.sample(&[], value));
+    };
+    let help = "This standby has all that the archive had this long ago.";
+    gauge("quorate_standby_lag_seconds", help, report.map(|it| it.lag_seconds));
+    let age_ms = report.and_then(|it| it.cut).map(|cut| wall_now().0.saturating_sub(cut.time_ms));
+    let help = "Age of the last cut that this standby has applied.";
+    gauge("quorate_standby_cut_age_seconds", help, age_ms.map(|ms| ms as f64 / 1000.0));
+}
