@@ -1,11 +1,13 @@
-"""MinIO, and a proxy before it that counts bytes, refuses connections or hangs."""
+"""MinIO, and a proxy before it that counts bytes, delays them, refuses connections or hangs."""
 
 import contextlib
 import os
+import queue
 import shutil
 import socket
 import subprocess
 import threading
+import time
 
 import boto3
 from botocore.config import Config
@@ -119,3 +121,28 @@ class Proxy:
         if direction == "up" or not lost.is_set():
             with contextlib.suppress(OSError):
                 sink.shutdown(socket.SHUT_RDWR)
+
+
+class DistantProxy(Proxy):
+    """Adds a round trip to each request, and limits no bandwidth."""
+
+    def __init__(self, direct: Archive, round_trip_seconds: float) -> None:
+        self.delay = round_trip_seconds / 2
+        super().__init__(direct)
+
+    def copy(self, source: socket.socket, sink: socket.socket, *_: object) -> None:
+        line: queue.SimpleQueue[tuple[float, bytes] | None] = queue.SimpleQueue()
+
+        def deliver() -> None:
+            with contextlib.suppress(OSError):
+                for due, data in iter(line.get, None):
+                    time.sleep(max(0, due - time.monotonic()))
+                    sink.sendall(data)
+                sink.shutdown(socket.SHUT_RDWR)
+
+        threading.Thread(target=deliver, daemon=True).start()
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                line.put((time.monotonic() + self.delay, data))
+        line.put(None)
+        self.sockets.discard(source)

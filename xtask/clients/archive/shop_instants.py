@@ -42,40 +42,40 @@ def run_chaos(archive):
     print(f"ARCHIVE_SEED={seed}: {done.stdout.splitlines()[-1]}")
 
 
-def recorded(kind):
-    lines = next(REPORT.rglob("times.jsonl")).read_text().splitlines()
+def recorded(kind, report=REPORT):
+    lines = next(report.rglob("times.jsonl")).read_text().splitlines()
     return [entry for entry in map(json.loads, lines) if entry["kind"] == kind]
 
 
-def faults_near(mark):
+def faults_near(mark, report):
     """The name and beginning of each fault that can have lasted until the cut."""
-    faults = recorded("fault")
+    faults = recorded("fault", report)
     return [(begin["words"][1], begin["at"])
             for begin, end in zip(faults[::2], faults[1::2], strict=True)
             if begin["at"] < mark["at"] and mark["began"] < end["at"] + RETURN_SECONDS]
 
 
-def write_acknowledged(directory, mark, orders):
+def write_acknowledged(directory, mark, orders, report):
     """The audit's input. An order that is there must be whole, even if no customer was told.
 
     Baskets are active-active: a cut lacks those that only an unreachable node has.
     """
-    splits = [at - SPREAD_SECONDS for name, at in faults_near(mark)
+    splits = [at - SPREAD_SECONDS for name, at in faults_near(mark, report)
               if name in ("kill", "partition")]
     ends = {"orders": mark["began"], "baskets": min([mark["began"], *splits])}
     owed = {(kind, it["id"]) for kind, end in ends.items()
-            for it in recorded(kind) if it["at"] < end}
+            for it in recorded(kind, report) if it["at"] < end}
     with open(directory / "load.out", "w") as file:
         for service, key in owed | {("orders", key) for key in orders}:
             print(json.dumps({"service": service, "ok": True, "id": key}), file=file)
 
 
-def write_payments(directory, mark, orders):
+def write_payments(directory, mark, orders, report):
     """The books of the payment service, had the shop lost power at the cut.
 
     That was after the mark began, and before the first payment for an order that the cut lacks.
     """
-    with contextlib.closing(sqlite3.connect(next(REPORT.rglob("payments.sqlite")))) as old:
+    with contextlib.closing(sqlite3.connect(next(report.rglob("payments.sqlite")))) as old:
         history = old.execute("select id, cents, at from history order by rowid").fetchall()
     with contextlib.closing(PaymentService(directory).books) as books:
         for key, cents, at in history:
@@ -84,19 +84,28 @@ def write_payments(directory, mark, orders):
             books.execute("insert or replace into payments values (?, ?)", [key, cents])
 
 
+def shop_variables(cluster):
+    variables = os.environ | {f"CHAOS_{name.upper()}": cluster.all(name) for name in PROTOCOLS}
+    return variables | {"CHAOS_QUORATE": BINARY, "CHAOS_DIR": str(cluster.directory)}
+
+
 def passes_audit(archive, mark, first_port):
     with restored(archive.at(f"cut:{mark['cut']}"), first_port=first_port) as copy:
-        with sql_client(copy.nodes[0].at) as sql:
-            orders = dict(sql.execute("select id, state from orders").fetchall())
-        write_acknowledged(copy.directory, mark, orders)
-        write_payments(copy.directory, mark, orders)
-        variables = os.environ | {f"CHAOS_{name.upper()}": copy.all(name) for name in PROTOCOLS}
-        variables |= {"CHAOS_QUORATE": BINARY, "CHAOS_DIR": str(copy.directory)}
-        subprocess.run([*SHOP, "finish"], env=variables, check=True)
-        done = subprocess.run(AUDIT, env=variables, check=False, capture_output=True, text=True)
+        return copy_passes_audit(copy, mark, REPORT)
+
+
+def copy_passes_audit(copy, mark, report):
+    """`report` is the folder with the records of the load."""
+    with sql_client(copy.nodes[0].at) as sql:
+        orders = dict(sql.execute("select id, state from orders").fetchall())
+    write_acknowledged(copy.directory, mark, orders, report)
+    write_payments(copy.directory, mark, orders, report)
+    variables = shop_variables(copy)
+    subprocess.run([*SHOP, "finish"], env=variables, check=True)
+    done = subprocess.run(AUDIT, env=variables, check=False, capture_output=True, text=True)
     wrong = [line for line in done.stdout.splitlines() if line.startswith("WRONG")]
     verdict = "; ".join(wrong) or done.stderr if done.returncode else "the audit passes"
-    faults = ", ".join(name for name, _ in faults_near(mark)) or "no fault"
+    faults = ", ".join(name for name, _ in faults_near(mark, report)) or "no fault"
     print(f"cut:{mark['cut']} ({faults}) has {len(orders)} orders, "
           f"{list(orders.values()).count('open')} of them open: {verdict}")
     return done.returncode == 0
