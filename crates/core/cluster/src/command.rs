@@ -11,6 +11,7 @@ use crate::partition_moves::{self, MoveCommand};
 use crate::replication_factor::{REPLICATION_LEVEL, ReplicationFactor};
 use crate::slot_map::{SLOT_COMMAND, SLOTS_LEVEL, SlotCommand};
 use crate::topic_table::{self, TopicCommand, TopicRefusal};
+use crate::write_fence::{FENCE_LEVEL, FenceChange};
 use crate::{FaceAddress, FoundedGroup, Member, Topic, group_table};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, NodeId};
@@ -71,6 +72,7 @@ pub enum Command {
     },
     Topics(TopicCommand),
     Moves(MoveCommand),
+    Fence(FenceChange),
     Slots(SlotCommand),
 }
 
@@ -83,6 +85,7 @@ const DRAIN_MEMBER: u8 = 54;
 const DECLARE_DATABASE: u8 = 59;
 const SET_BUDGET: u8 = 61;
 const SET_REPLICATION_FACTOR: u8 = 62;
+const FENCE: u8 = 63;
 
 impl Command {
     /// Reads a command.
@@ -121,6 +124,7 @@ impl Command {
             SET_BUDGET => {
                 Command::SetBudget { name: get_string(input)?, budget: get_budget(input)? }
             }
+            FENCE => Command::Fence(FenceChange::decode(input)?),
             SLOT_COMMAND => Command::Slots(SlotCommand::decode(input)?),
             kind if member_table::KINDS.contains(&kind) => {
                 Command::Membership(MembershipCommand::decode(kind, input)?)
@@ -155,6 +159,10 @@ impl Proposable for Command {
             Command::Topics(command) => command.encode(out),
             Command::Moves(command) => command.encode(out),
             Command::Slots(command) => command.encode(out),
+            Command::Fence(change) => {
+                out.put_u8(FENCE);
+                change.encode(out);
+            }
             Command::FoundGroup { kind, wanted, since } => {
                 out.put_u8(FOUND_GROUP);
                 out.put_u8(*kind);
@@ -215,8 +223,24 @@ impl Proposable for Command {
                 | Command::SetReplicationFactor(_)
                 | Command::DrainMember { .. }
                 | Command::DeclareDatabase { .. }
+                | Command::Fence(_)
                 | Command::Moves(_) => 0,
             }
+    }
+
+    /// A new cluster has other members, so it does not miss what concerns them.
+    fn changes_data(&self) -> bool {
+        !matches!(
+            self,
+            Command::Fence(_)
+                | Command::RegisterMember(_)
+                | Command::RegisterAddresses { .. }
+                | Command::RaiseFeatureLevel { .. }
+                | Command::Membership(_)
+                | Command::PlaceGroup { .. }
+                | Command::SetReplicationFactor(_)
+                | Command::DrainMember { .. }
+        )
     }
 
     fn needs(&self) -> Needs {
@@ -234,6 +258,7 @@ impl Proposable for Command {
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
             Command::SetReplicationFactor(_) => REPLICATION_LEVEL,
+            Command::Fence(_) => FENCE_LEVEL,
             Command::Slots(_) => SLOTS_LEVEL,
             Command::SetBudget { .. } => BUDGETS_LEVEL,
         };

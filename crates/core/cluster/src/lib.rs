@@ -22,6 +22,7 @@ mod replication_factor;
 mod slot_map;
 mod snapshot;
 mod topic_table;
+mod write_fence;
 
 pub use available_databases::{ALL_COPIES, AvailableDatabase, AvailableDatabases, QuorumView};
 pub use budget_table::{BUDGET_DOES_NOT_FIT, BUDGETS_LEVEL, BudgetTable};
@@ -40,3 +41,4 @@ pub use slot_map::{
 };
 pub use snapshot::is_topic;
 pub use topic_table::{PartitionPlace, Topic, TopicCommand, TopicRefusal};
+pub use write_fence::{FenceChange, WriteFence};

@@ -320,6 +320,8 @@ pub enum Bug {
     UnarchivedLogReleased,
     /// A restore converts the state for the new cluster before it replays the log.
     RefoundBeforeReplay,
+    /// A promotion does not seal the archive.
+    SealOmitted,
     /// Retention deletes a base that a kept cut needs.
     NeededBaseExpired,
 }
@@ -329,7 +331,7 @@ impl Bug {
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 123] = [
+    pub const ALL: [Bug; 125] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -453,6 +455,7 @@ impl Bug {
         Bug::ManifestBeforePieces,
         Bug::UnarchivedLogReleased,
         Bug::RefoundBeforeReplay,
+        Bug::SealOmitted,
         Bug::NeededBaseExpired,
     ];
 }

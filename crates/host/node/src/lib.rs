@@ -37,6 +37,7 @@ pub use backup::backup_file::{
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster};
 pub use backup::restoration::{OnProgress, Replay, Restoration, restore};
+pub use backup::standby::{StandbyReport, StandbyState, follow_until_promoted, is_standby};
 pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
@@ -53,7 +54,7 @@ pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Word
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
     InitialMember, Listen, LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig,
-    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, SpreadConfig,
+    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, SpreadConfig, StandbyConfig,
     TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport, WebConfig, WebPart,
     archive_keys, long_duration, translate,
 };
