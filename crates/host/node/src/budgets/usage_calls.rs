@@ -15,6 +15,8 @@ use store::{DecodeError, Shortage, Usage};
 use tasks::join::all;
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// Longer, since a late response fails an operator's command.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl NodeHandle {
     pub(crate) fn on_usage_call(&self, content: &[u8]) -> Option<Bytes> {
@@ -31,7 +33,7 @@ impl NodeHandle {
     /// Asks the group's leader, or else the other nodes in turn. Keeps `known` if none responds.
     pub(super) async fn update_from_replica(&self, group: GroupId, known: &mut Arc<Usage>) {
         for member in self.leader(group).map_or_else(|| self.other_member_ids(), |one| vec![one]) {
-            if let Some(usage) = self.usage_at(member, group).await {
+            if let Some(usage) = self.usage_at(member, group, CALL_TIMEOUT).await {
                 *known = Arc::new(usage);
                 return;
             }
@@ -40,7 +42,7 @@ impl NodeHandle {
 
     /// The rejections by budget, for each other node that responds.
     pub(super) async fn rejections_elsewhere(&self) -> Vec<BTreeMap<String, u64>> {
-        let ask = |member| self.usage_at(member, GroupId::CONSISTENT_CORE);
+        let ask = |member| self.usage_at(member, GroupId::CONSISTENT_CORE, CALL_TIMEOUT);
         let calls: Vec<_> = self.other_member_ids().into_iter().map(ask).collect();
         all(calls).await.into_iter().flatten().map(|usage| usage.rejected).collect()
     }
@@ -50,20 +52,20 @@ impl NodeHandle {
         if member == self.member_id() {
             return Some(self.own_room());
         }
-        Some(self.usage_at(member, GroupId::CONSISTENT_CORE).await?.bytes)
+        Some(self.usage_at(member, GroupId::CONSISTENT_CORE, ROOM_TIMEOUT).await?.bytes)
     }
 
     fn own_room(&self) -> u64 {
         self.engine().room_before(Shortage::Streams)
     }
 
-    async fn usage_at(&self, member: NodeId, group: GroupId) -> Option<Usage> {
+    async fn usage_at(&self, member: NodeId, group: GroupId, within: Duration) -> Option<Usage> {
         let level = self.shared.member_list.borrow().feature_level;
         if level < BUDGETS_LEVEL || self.connected_for(member).is_none() {
             return None;
         }
         let call = self.call_as(CallKind::Usage, member, &group.0.to_be_bytes());
-        decode(tokio::time::timeout(CALL_TIMEOUT, call).await.ok()??).ok()
+        decode(tokio::time::timeout(within, call).await.ok()??).ok()
     }
 }
 
