@@ -67,6 +67,7 @@ pub enum Mutant {
 /// The features with which transactions use the outbox.
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
 const NEW_GROUPS: &[Feature] = &[Feature::MEMBERSHIP, Feature::FOUNDING];
+const MOVED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::PARTITION_MOVES];
 const RESTORED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::RESTORES];
 
 impl Mutant {
@@ -112,9 +113,7 @@ impl Mutant {
             Mutant::Core(Bug::OldInstanceCounts | Bug::OutcomeNotKept | Bug::RecordsNotLoaded) => {
                 &[Feature::TOPICS, Feature::TRANSACTIONS]
             }
-            Mutant::Core(Bug::PartitionLeftOpen | Bug::ProducersLeftBehind) => {
-                &[Feature::TOPICS, Feature::PARTITION_MOVES]
-            }
+            Mutant::Core(Bug::PartitionLeftOpen | Bug::ProducersLeftBehind) => MOVED_TOPICS,
             Mutant::Core(
                 Bug::CommitRepeated
                 | Bug::SpansUnchecked
