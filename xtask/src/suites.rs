@@ -152,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 40] = [
+pub(crate) const DEEP: [(&str, Suite); 41] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -176,6 +176,7 @@ pub(crate) const DEEP: [(&str, Suite); 40] = [
     ("files", Suite::deep(deep::FILES)),
     ("file-seeds", Suite::deep(deep::FILE_SEEDS)),
     ("healing", Suite::deep(deep::HEALING)),
+    ("growth", Suite::deep(deep::GROWTH)),
     ("archive", Suite::deep(client_suites::archive::DEEP)),
     ("import", Suite::deep(client_suites::import::DEEP)),
     ("changefeeds", Suite::deep(client_suites::changefeeds::DEEP)),

@@ -18,7 +18,16 @@ from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from nodes import Node, until
 from object_stores import BUCKET, DistantProxy, minio
-from scene import FIRST_PORT, PATIENCE, Archive, FullCluster, attempt, quorate, run, scaled
+from scene import (
+    FIRST_PORT,
+    PATIENCE,
+    Archive,
+    FullCluster,
+    attempt,
+    quorate,
+    run,
+    scaled,
+)
 from service_loads import SMALL, redis_client, s3_client, sql_client
 from shop_instants import SHOP, copy_passes_audit, shop_variables
 from temporalio.client import Client

@@ -191,6 +191,15 @@ pub(super) const HEALING: &[Step] = &[
     ("short-lived", healing_steps::short_lived),
 ];
 
+/// Clusters of more than three nodes, and standbys.
+pub(super) const GROWTH: &[Step] = &[
+    ("build", build),
+    ("replicas", |context, tally| client_suites::archive::run(context, tally, "replicas", "2100")),
+    ("revive", healing_steps::revive),
+    ("spreading", healing_steps::spreading),
+    ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
+];
+
 /// Ten million rows on nodes with little memory.
 pub(super) const LARGE_TABLES: &[Step] = &[
     ("build", build),

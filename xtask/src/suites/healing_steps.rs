@@ -37,6 +37,26 @@ pub(super) fn last_copy(context: &Context, tally: &mut Tally) {
     run(context, tally, "last-copy");
 }
 
+/// Groups of tables lose their majority amid transactions.
+pub(super) fn revive(context: &Context, tally: &mut Tally) {
+    for check in ["rollback", "first-group", "rebuild", "sequences", "two-survivors"] {
+        if let Err(why) = run_program(context, tally, "revive.py", check, check.as_ref()) {
+            tally.fail(&format!("healing: {check} runs to its end"), &why);
+        }
+    }
+}
+
+/// A database grows on six nodes, and shrinks again.
+pub(super) fn spreading(context: &Context, tally: &mut Tally) {
+    let told = python_program(context, "postgres", "spreading.py").and_then(|mut checks| {
+        checks.arg(context.binary()).arg(context.scratch("spreading")?).arg(FIRST_PORT);
+        told(tally, "spreading", &mut checks)
+    });
+    if let Err(why) = told {
+        tally.fail("spreading runs to its end", &why);
+    }
+}
+
 /// A member starts on an older copy of its directory.
 pub(super) fn set_back(context: &Context, tally: &mut Tally) {
     run(context, tally, "set-back");

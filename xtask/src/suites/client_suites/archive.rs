@@ -35,7 +35,7 @@ const MODULES: [&str; 5] = [
     "examples/shop",
 ];
 
-fn run(context: &Context, tally: &mut Tally, name: &str, first_port: &str) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally, name: &str, first_port: &str) {
     let checks = program(context, name);
     if let Err(why) = checks.and_then(|mut checks| told(tally, "archive", checks.arg(first_port))) {
         tally.fail(&format!("archive: {name} runs to its end"), &why);
