@@ -123,7 +123,7 @@ def kafka_health_and_backups_agree_with_the_factor():
         errors, producer = [], Producer(settings | {"message.timeout.ms": 20_000})
         producer.produce(topic, "x", on_delivery=lambda error, _: errors.append(error))
         producer.flush()
-        return errors == [None]
+        return errors[0] is None
 
     file = folder("backup") / "backup.db"
     with FullCluster(5) as cluster:
