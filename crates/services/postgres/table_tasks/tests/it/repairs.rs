@@ -2,7 +2,7 @@
 //!
 //! In each of its storages, a transaction raises a counter and adds a row of its own. So it is
 //! whole if it has all of its rows or none, and lacks nothing that it has read if the counters
-//! equal the numbers of rows. `REPAIR_SEEDS` sets how many seeds run.
+//! equal the numbers of rows.
 
 use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND};
@@ -178,9 +178,8 @@ fn run(seed: u64) -> Result<Findings, String> {
 
 #[test]
 fn transactions_are_whole_after_a_repair_unless_it_says_otherwise() {
-    let seeds = std::env::var("REPAIR_SEEDS").map_or(SEEDS, |n| n.parse().expect("a number"));
     let (mut rolled_back, mut torn, mut torn_by_moves) = (0, 0, 0);
-    for seed in 0..seeds {
+    for seed in 0..SEEDS {
         println!("seed {seed}");
         let findings = run(seed).expect("the repair has reported no tear");
         rolled_back += u64::from(findings.discarded_commits > 0);
@@ -188,7 +187,7 @@ fn transactions_are_whole_after_a_repair_unless_it_says_otherwise() {
         torn_by_moves += u64::from(findings.is_torn && seed % 5 != 4);
     }
     println!("{rolled_back} rolled back; {torn} torn, {torn_by_moves} of them within the history");
-    assert!(rolled_back > seeds / 4 && torn > 0 && torn_by_moves <= seeds / 20);
+    assert!(rolled_back > SEEDS / 4 && torn > 0 && torn_by_moves <= SEEDS / 20);
 }
 
 #[test]
