@@ -134,7 +134,7 @@ fn shape_for_state(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Replacement, 1_500)]);
         }
-        Bug::PlacementNotGrown => (swarm.nodes, swarm.faults) = (5, [].into()),
+        Bug::PlacementNotGrown => five_replicas(swarm),
         Bug::VotesGivenUp => {
             // Votes move all the time, to members that come back or have just joined.
             swarm.nodes = 5;
@@ -328,4 +328,11 @@ fn elections(swarm: &mut Swarm) {
     swarm.downtime_max = 300 * MILLISECOND;
     let crashes = [(FaultKind::Kill, 1_000), (FaultKind::PowerLoss, 2_000)];
     swarm.faults = crashes.into_iter().map(|(kind, ms)| (kind, ms * MILLISECOND)).collect();
+}
+
+/// A seed that drew fewer machines has dropped the feature.
+fn five_replicas(swarm: &mut Swarm) {
+    swarm.nodes = 5;
+    swarm.features.insert(crate::Feature::FIVE_REPLICAS);
+    swarm.faults.clear();
 }
