@@ -143,7 +143,7 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 17] = [
+    const NO_CLIENTS: [&str; 19] = [
         "import postgres",
         "import redis",
         "start",
@@ -155,6 +155,8 @@ mod tests {
         "archive keygen",
         "archive verify",
         "archive expire",
+        "standby status",
+        "promote",
         "sim",
         "chaos",
         "failover",
