@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import http.client
 import itertools
 import json
 import random
@@ -135,6 +136,12 @@ def prepare(node: Node) -> None:
     redis_client(node.at).config_set("database-8", "available w=1")
 
 
+def readiness(node: Node) -> str:
+    with contextlib.closing(http.client.HTTPConnection(node.at["admin"])) as connection:
+        connection.request("GET", "/readyz")
+        return connection.getresponse().read().decode()
+
+
 def check_fenced(node: Node) -> None:
     before = counts(node)
     for service, write in writes(node).items():
@@ -147,6 +154,7 @@ def check_fenced(node: Node) -> None:
         else:
             raise AssertionError(f"the old cluster accepts a write of {service}")
     assert counts(node) == before
+    until(lambda: "a standby was promoted" in readiness(node), PATIENCE, "it passes /readyz")
 
 
 @contextlib.contextmanager

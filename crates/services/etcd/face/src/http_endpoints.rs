@@ -174,6 +174,8 @@ async fn report(handle: &NodeHandle, probes: &[Probe], uri: &Uri) -> Response {
     for probe in probes.iter().filter(|probe| !excluded.contains(probe.name())) {
         let name = probe.name();
         let _ = match probe.ask(handle).await {
+            // A healthy member's list is etcd's.
+            Ok(()) if *probe == Probe::Primary => continue,
             Ok(()) => writeln!(details, "[+]{name} ok"),
             Err(error) => {
                 failed = true;

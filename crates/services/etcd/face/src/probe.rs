@@ -2,6 +2,7 @@
 
 use super::limits::REQUEST_TIME_BASE;
 use clocks::GroupId;
+use cluster::WriteFence;
 use node::NodeHandle;
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ pub(super) enum Probe {
     LinearizableRead,
     /// This member has a vote, and the cluster lists its name and addresses.
     NonLearner,
+    /// No standby has taken the place of this cluster. Only Quorate has this check.
+    Primary,
     /// This member has what all its groups have committed. Only Quorate has this check, and
     /// `/readyz` leaves it out.
     CaughtUp,
@@ -35,11 +38,12 @@ impl Probe {
     pub(super) const LIVE: [Probe; 1] = [Probe::SerializableRead];
 
     /// Checks for `/readyz`: whether the member should get requests.
-    pub(super) const READY: [Probe; 4] = [
+    pub(super) const READY: [Probe; 5] = [
         Probe::DataCorruption,
         Probe::SerializableRead,
         Probe::LinearizableRead,
         Probe::NonLearner,
+        Probe::Primary,
     ];
 
     pub(super) fn name(self) -> &'static str {
@@ -48,6 +52,7 @@ impl Probe {
             Probe::SerializableRead => "serializable_read",
             Probe::LinearizableRead => "linearizable_read",
             Probe::NonLearner => "non_learner",
+            Probe::Primary => "primary",
             Probe::CaughtUp => "caught_up",
             Probe::Quorum => "quorum",
         }
@@ -73,6 +78,11 @@ impl Probe {
             Probe::NonLearner if handle.is_learner() => Err("this member is a learner".to_owned()),
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
+            Probe::Primary => match handle.cluster().and_then(|core| core.write_fence()) {
+                Ok(WriteFence::Open | WriteFence::Temporary) => Ok(()),
+                Ok(WriteFence::Permanent) => Err("a standby was promoted".to_owned()),
+                Err(failure) => Err(failure.to_string()),
+            },
             Probe::CaughtUp => handle.await_groups().await,
             Probe::Quorum => handle.confirm_majorities().await,
         }
