@@ -9,6 +9,8 @@
 mod arguments;
 mod batch;
 pub(crate) mod bounds;
+mod bulk;
+mod bulk_data;
 mod comparisons;
 mod contestant;
 mod failover;
@@ -69,6 +71,9 @@ impl Binaries {
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
     if let ["batch", words @ ..] = words {
         return batch::run(context, words);
+    }
+    if let ["bulk", words @ ..] = words {
+        return bulk::TURNS.run(context, words);
     }
     if let ["files", words @ ..] = words {
         return files::run(context, words);

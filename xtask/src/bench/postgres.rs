@@ -10,7 +10,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::other_server::{self, OtherServer, wait_until};
-use super::quorate_cluster::{AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, at_one_port};
+use super::quorate_cluster::{
+    AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, USED_NODE, at_one_port,
+};
 use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
 use crate::suites::shell::{ensure_installed, output};
 
@@ -21,23 +23,22 @@ const QUICK_LOAD_TIME: Duration = Duration::from_secs(1);
 const LOADS: [&str; 3] = ["select-only", LONG_LOAD, "tpcb-like"];
 const LONG_LOAD: &str = "simple-update";
 
-const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
+pub(super) const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 /// Of the primary, without the offset. The standbys have the next ones.
 const PORT: u16 = 6_394;
 
-const POSTGRES: &str = "PostgreSQL";
+pub(super) const POSTGRES: &str = "PostgreSQL";
 const REPLICATED: &str = "PostgreSQL, two standbys";
 
 pub(super) const TURNS: Turns = Turns {
     name: "postgres",
-    servers: &[ONE_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    servers: &[ONE_NODE, USED_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, REPLICATED],
     has_long_run: true,
     measure,
 };
 
 fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     ensure_installed("pgbench", "postgresql-contrib")?;
-    ensure_installed(&format!("{PROGRAMS}/initdb"), "postgresql-15")?;
     let server = Server::start(name, options)?;
     server.fill(if options.is_quick { "1" } else { "10" })?;
     let cells = if let Some(long) = options.long_run() {
@@ -60,7 +61,7 @@ pub(super) fn client(program: &str, port: &str) -> Command {
     command
 }
 
-enum Server {
+pub(super) enum Server {
     Quorate(QuorateCluster),
     /// The primary's port, and all servers.
     Postgres(String, Vec<OtherServer>),
@@ -68,7 +69,8 @@ enum Server {
 
 impl Server {
     /// Starts it without data, and waits until it serves.
-    fn start(name: &'static str, options: &Options) -> Result<Server, String> {
+    pub(super) fn start(name: &'static str, options: &Options) -> Result<Server, String> {
+        ensure_installed(&format!("{PROGRAMS}/initdb"), "postgresql-15")?;
         let directory = fresh_directory("postgres")?;
         if QuorateCluster::is_called(name) {
             return QuorateCluster::start(name, "tables", options, &directory).map(Server::Quorate);
@@ -85,16 +87,25 @@ impl Server {
     }
 
     fn fill(&self, scale: &str) -> Result<(), String> {
-        let port = match self {
+        output(client("pgbench", self.any_port()).args(["-q", "-i", "-s", scale]))?;
+        self.flush()
+    }
+
+    /// It also serves before there are tables, and so a leader.
+    pub(super) fn any_port(&self) -> &str {
+        match self {
             Server::Quorate(quorate) => {
                 turns::port_of(quorate.cluster.members[0].postgres.as_deref())
             }
             Server::Postgres(port, _) => port,
-        };
-        output(client("pgbench", port).args(["-q", "-i", "-s", scale]))?;
+        }
+    }
+
+    /// Writes the buffers to their files.
+    pub(super) fn flush(&self) -> Result<(), String> {
         match self {
             Server::Quorate(quorate) => quorate.move_into_tables(),
-            Server::Postgres(..) => query(port, "checkpoint").map(drop),
+            Server::Postgres(port, _) => query(port, "checkpoint").map(drop),
         }
     }
 
@@ -131,14 +142,14 @@ impl Server {
         Ok(Cell { per_second, per_server_second, p99_ms: None })
     }
 
-    fn processor_seconds(&self) -> Result<f64, String> {
+    pub(super) fn processor_seconds(&self) -> Result<f64, String> {
         match self {
             Server::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
             Server::Postgres(_, servers) => other_server::processor_seconds(servers),
         }
     }
 
-    fn stop(self) -> Result<(), String> {
+    pub(super) fn stop(self) -> Result<(), String> {
         match self {
             Server::Quorate(quorate) => quorate.cluster.stop(),
             Server::Postgres(..) => Ok(()),
@@ -181,6 +192,6 @@ fn as_postgres(program: &str) -> Command {
     command
 }
 
-fn query(port: &str, statement: &str) -> Result<String, String> {
+pub(super) fn query(port: &str, statement: &str) -> Result<String, String> {
     output(client(&format!("{PROGRAMS}/psql"), port).args(["-XAtc", statement]))
 }

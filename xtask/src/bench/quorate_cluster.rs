@@ -9,11 +9,14 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use super::bulk_data::{BulkData, create_bucket};
 use super::turns::{self, Options};
 use crate::suites::client_cluster::{AnnouncedMember, ClientCluster};
 use crate::suites::shell::output;
 
 pub(super) const ONE_NODE: &str = "Quorate, one node";
+/// It already holds rows, objects and records, which share the engine with the measured data.
+pub(super) const USED_NODE: &str = "Quorate, one node with other data";
 pub(super) const AT_LEADER: &str = "Quorate, three nodes, at the leader";
 pub(super) const AT_FOLLOWER: &str = "Quorate, three nodes, at a follower";
 
@@ -28,7 +31,7 @@ pub(super) struct QuorateCluster {
 
 impl QuorateCluster {
     pub(super) fn is_called(name: &str) -> bool {
-        [ONE_NODE, AT_LEADER, AT_FOLLOWER].contains(&name)
+        [ONE_NODE, USED_NODE, AT_LEADER, AT_FOLLOWER].contains(&name)
     }
 
     /// Starts it without data.
@@ -38,9 +41,27 @@ impl QuorateCluster {
         options: &Options,
         directory: &Path,
     ) -> Result<QuorateCluster, String> {
-        let nodes = if name == ONE_NODE { "1" } else { "3" };
+        let nodes = if [ONE_NODE, USED_NODE].contains(&name) { "1" } else { "3" };
         let cluster = turns::start_quorate(options, nodes, directory)?;
-        Ok(QuorateCluster { cluster, binary: options.binary.clone(), name, holds })
+        let quorate = QuorateCluster { cluster, binary: options.binary.clone(), name, holds };
+        if name == USED_NODE {
+            quorate.add_other_data(&BulkData::write(options)?)?;
+        }
+        Ok(quorate)
+    }
+
+    fn add_other_data(&self, data: &BulkData) -> Result<(), String> {
+        let (node, name) = (&self.cluster.members[0], "other");
+        self.create_bucket_and_topic(name)?;
+        data.copy(turns::port_of(node.postgres.as_deref()), name)?;
+        data.upload(turns::port_of(node.s3.as_deref()), name)?;
+        data.produce(turns::port_of(node.kafka.as_deref()), name)?;
+        self.move_into_tables()
+    }
+
+    pub(super) fn create_bucket_and_topic(&self, name: &str) -> Result<(), String> {
+        create_bucket(turns::port_of(self.cluster.members[0].s3.as_deref()), name)?;
+        self.ask(&["topics", "create", name]).map(drop)
     }
 
     /// The member that clients have to talk to now. The group must have been founded.

@@ -13,10 +13,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::other_server::{self, OtherServer, wait_until};
-use super::quorate_cluster::{AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, at_one_port};
+use super::quorate_cluster::{
+    AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, USED_NODE, at_one_port,
+};
 use super::redis_client::RedisClient;
 use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
-use crate::suites::shell::{ensure_installed, output};
+use crate::suites::shell::{ensure_installed, from_conda_forge, output};
 
 /// Of the primary, without the offset. The replicas have the next ones.
 const PORT: u16 = 6_397;
@@ -28,11 +30,13 @@ const QUICK_PART: u32 = 50;
 const AVAILABLE_DATABASE: &str = "8";
 
 const REDIS: &str = "Redis, always synced";
+/// Like Quorate, it keeps the keys in a tree on disk.
+const KVROCKS: &str = "Kvrocks, always synced";
 const REPLICATED: &str = "Redis, two synced replicas";
 
 pub(super) const TURNS: Turns = Turns {
     name: "redis",
-    servers: &[ONE_NODE, REDIS, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    servers: &[ONE_NODE, USED_NODE, REDIS, KVROCKS, AT_LEADER, AT_FOLLOWER, REPLICATED],
     has_long_run: true,
     measure,
 };
@@ -114,8 +118,11 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
             let time = MAJORITY_TIME / part;
             cells.push((load, server.measure(|port| server.set_on_majority(port, at_once, time))?));
         }
-        let program = turns::go_load("redis/near_cache", ".")?;
-        cells.push((FROM_COPIES, server.measure(|port| server.read_copies(port, &program))?));
+        // Kvrocks has no client tracking.
+        if name != KVROCKS {
+            let program = turns::go_load("redis/near_cache", ".")?;
+            cells.push((FROM_COPIES, server.measure(|port| server.read_copies(port, &program))?));
+        }
     }
     server.processes.stop()?;
     Ok(cells)
@@ -237,6 +244,10 @@ impl Processes {
         }
         let port = PORT + options.offset;
         let (primary, replicas) = (port.to_string(), if name == REPLICATED { 2 } else { 0 });
+        if name == KVROCKS {
+            let server = start_kvrocks(options, &directory, &primary)?;
+            return Ok(Processes::Redis(primary, vec![server]));
+        }
         let mut servers = vec![start_redis(&directory, &primary, &[])?];
         for own in port + 1..=port + replicas {
             let follows = ["--replicaof", "127.0.0.1", &primary];
@@ -280,6 +291,16 @@ fn start_redis(directory: &Path, port: &str, settings: &[&str]) -> Result<OtherS
     command.args(["--repl-diskless-sync-delay", "0"]).args(settings);
     let server = OtherServer::start(command.stdout(Stdio::null()), "-TERM")?;
     wait_until("Redis serves", || info(port).is_ok())?;
+    Ok(server)
+}
+
+fn start_kvrocks(options: &Options, directory: &Path, port: &str) -> Result<OtherServer, String> {
+    let program = from_conda_forge(&options.programs, "kvrocks", "kvrocks")?;
+    let mut command = super::bound_to_us("TERM", &program);
+    command.args(["--bind", "127.0.0.1", "--port", port, "--rocksdb.write_options.sync", "yes"]);
+    command.arg("--dir").arg(directory).stdout(Stdio::null());
+    let server = OtherServer::start(&mut command, "-TERM")?;
+    wait_until("Kvrocks serves", || info(port).is_ok())?;
     Ok(server)
 }
 

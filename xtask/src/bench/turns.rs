@@ -24,6 +24,8 @@ const QUICK_LONG_RUN: LongRun =
 /// What the command line asks of each turn.
 pub(super) struct Options {
     pub(super) binary: PathBuf,
+    /// Where other servers are installed.
+    pub(super) programs: PathBuf,
     /// It is added to all ports.
     pub(super) offset: u16,
     /// Loads are only tried.
@@ -92,7 +94,7 @@ impl Turns {
             let binary = super::given_or_built(context, binary)?;
             self.rounds(
                 context,
-                &Options { binary, offset, is_quick, is_long },
+                &Options { binary, programs: context.target.join("ci"), offset, is_quick, is_long },
                 rounds,
                 &load_before,
             )

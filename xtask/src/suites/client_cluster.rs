@@ -37,6 +37,8 @@ pub(crate) struct AnnouncedMember {
     pub(crate) sentinel: Option<String>,
     /// Stock etcd serves no Temporal clients.
     pub(crate) temporal: Option<String>,
+    /// Stock etcd serves no S3 clients.
+    pub(crate) s3: Option<String>,
 }
 
 /// A running cluster of three.
@@ -172,6 +174,7 @@ fn parse(line: &str) -> Result<AnnouncedMember, String> {
         redis: text("redis"),
         sentinel: text("sentinel"),
         temporal: text("temporal"),
+        s3: text("s3"),
     })
 }
 

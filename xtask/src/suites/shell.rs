@@ -19,6 +19,22 @@ pub(crate) fn run_to_end(command: &mut Command) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("{} ended with {status}", named(command))) }
 }
 
+/// A program that Debian lacks. Its package is installed below `folder`, unless it is there.
+pub(crate) fn from_conda_forge(
+    folder: &Path,
+    package: &str,
+    program: &str,
+) -> Result<PathBuf, String> {
+    let prefix = folder.join(package.replace('=', "-"));
+    let program = prefix.join("bin").join(program);
+    if !program.exists() {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--yes", "--override-channels", "--channel", "conda-forge"]);
+        output(install.args([package, "--prefix"]).arg(&prefix))?;
+    }
+    Ok(program)
+}
+
 /// Runs a program and returns what it said, whatever its exit code.
 pub(crate) fn listen(command: &mut Command, input: &str) -> Result<Said, String> {
     let mut child = command

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{python_program_within, told};
-use crate::suites::shell::{ensure_installed, installed, output};
+use crate::suites::shell::{ensure_installed, from_conda_forge, installed};
 use crate::suites::tally::Tally;
 use crate::suites::{Context, Step, deep};
 
@@ -54,14 +54,7 @@ fn program(context: &Context, name: &str) -> Result<Command, String> {
     Ok(program)
 }
 
-/// Debian has none, so it comes from conda-forge.
 fn minio(context: &Context) -> Result<PathBuf, String> {
-    let prefix = context.target.join("ci/minio");
-    let server = installed("minio").unwrap_or_else(|| prefix.join("bin/minio"));
-    if !server.exists() {
-        let mut install = Command::new("micromamba");
-        install.args(["create", "--yes", "--override-channels", "--channel", "conda-forge"]);
-        output(install.args(["minio-server", "--prefix"]).arg(&prefix))?;
-    }
-    Ok(server)
+    let install = || from_conda_forge(&context.target.join("ci"), "minio-server", "minio");
+    installed("minio").map_or_else(install, Ok)
 }

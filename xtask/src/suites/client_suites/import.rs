@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{python_program_within, told};
-use crate::suites::shell::{ensure_installed, output, run_to_end};
+use crate::suites::shell::{ensure_installed, from_conda_forge, run_to_end};
 use crate::suites::tally::Tally;
 use crate::suites::{Context, Step, deep};
 
@@ -63,12 +63,5 @@ fn program(context: &Context, name: &str) -> Result<Command, String> {
 
 /// Valkey's package has its server under Redis' name too.
 fn server(context: &Context, package: &str) -> Result<PathBuf, String> {
-    let prefix = context.target.join("ci").join(package.replace('=', "-"));
-    let server = prefix.join("bin/redis-server");
-    if !server.exists() {
-        let mut install = Command::new("micromamba");
-        install.args(["create", "--yes", "--override-channels", "--channel", "conda-forge"]);
-        output(install.args([package, "--prefix"]).arg(&prefix))?;
-    }
-    Ok(server)
+    from_conda_forge(&context.target.join("ci"), package, "redis-server")
 }
