@@ -51,25 +51,22 @@ pub(super) fn plan(
     let (first, first_reader) = &groups[0];
     let mut pieces = pieces(groups)?;
     pieces.retain(|piece| piece.claims[0].to.is_none_or(|to| !options.lost.contains(&to)));
-    let (tails, is_dated) = tails(groups, &pieces)?;
+    let tails = tails(groups, &pieces)?;
     let lacks_move = |tail: &LostTail| {
         !planted(Bug::LostMoveIgnored) && pieces.iter().any(|piece| piece.has_moved_in(tail))
     };
     let torn: Vec<_> = tails.iter().filter(|tail| tail.is_torn || lacks_move(tail)).collect();
     let begun = earlier.until.filter(|_| !earlier.is_applied);
     let needed = torn.iter().map(|tail| tail.complete_until).chain(begun).min();
-    let until = needed.filter(|until| {
-        (options.torn == TornTransactions::RollBack || begun.is_some())
-            && is_dated
-            && pieces.iter().all(|piece| piece.source_at(*until).is_some())
-    });
+    let rolls_back = options.torn == TornTransactions::RollBack || begun.is_some();
+    let until = needed.filter(|_| rolls_back).and_then(|needed| last_restorable(&pieces, needed));
     let assignments: Vec<_> = pieces.iter().filter_map(|piece| piece.assign(until)).collect();
 
     let mut findings = earlier.findings;
     let lost = assignments.iter().filter(|one| one.is_lost);
     findings.lost_rows.extend(lost.map(|one| one.span.clone()));
     let lacks_rows = until.is_none() && pieces.iter().any(|one| one.claims[0].history.is_none());
-    findings.is_torn |= needed != until || !is_dated || lacks_rows;
+    findings.is_torn |= needed.is_some() != until.is_some() || lacks_rows;
     findings.has_lost_moves |= lacks_rows || tails.iter().any(lacks_move);
 
     let mut used = vec![*first];
@@ -96,32 +93,51 @@ pub(super) fn plan(
     })
 }
 
-/// What the revived groups may lack, and whether it is known from when on.
+/// The last timestamp up to `needed` whose versions exist of all rows.
 ///
-/// The clock of a group that had no rows yet says nothing. Its losses begin with its first rows.
-fn tails(
-    groups: &[(GroupId, Reader)],
-    pieces: &[Piece],
-) -> Result<(Vec<LostTail>, bool), StoreFailure> {
-    let (mut tails, mut is_dated, (_, first)) = (Vec::new(), true, &groups[0]);
-    for tail in rows::lost_tails(groups)? {
+/// A new group has none from before it came into use. Its rows may still have a copy from before
+/// they went there.
+fn last_restorable(pieces: &[Piece], needed: Timestamp) -> Option<Timestamp> {
+    let mut until = needed;
+    while let Some(piece) = pieces.iter().find(|piece| piece.source_at(until).is_none()) {
+        let moves = piece.claims.iter().map(|claim| claim.since).filter(|since| *since <= until);
+        until = Timestamp(moves.max()?.0.checked_sub(1)?);
+    }
+    Some(until)
+}
+
+/// What the revived groups may lack.
+///
+/// The clock of a group that had no rows yet says nothing. Its losses begin with the first rows
+/// that went there, or with the first decision that another group waits for. Rows that have come
+/// back have brought their commits.
+fn tails(groups: &[(GroupId, Reader)], pieces: &[Piece]) -> Result<Vec<LostTail>, StoreFailure> {
+    let (_, first) = &groups[0];
+    let has_begun = |tail: &LostTail| {
         let mut own = groups[1..].iter().filter(|(group, _)| *group == tail.group);
-        let since = if own.all(|(_, reader)| reader.horizon() > Timestamp(0)) {
-            Some(tail.complete_until)
-        } else if !first.groups().contains(&tail.group) {
-            first.fence().filter(|fence| fence.is_revived).map(|_| first.clock())
-        } else {
+        own.all(|(_, reader)| reader.horizon() > Timestamp(0))
+    };
+    let (mut tails, unused): (Vec<_>, Vec<_>) =
+        rows::lost_tails(groups)?.into_iter().partition(has_begun);
+    // A revived group may have forgotten that it has sent rows.
+    let forgotten = tails.iter().map(|tail| tail.complete_until).min();
+    let mut held = Vec::new();
+    for (_, reader) in groups {
+        held.extend(reader.held()?);
+    }
+    for tail in unused {
+        let since = if first.groups().contains(&tail.group) {
             let claims = pieces.iter().flat_map(|piece| &piece.claims);
-            let sent = claims.filter(|claim| claim.to == Some(tail.group));
-            let since = sent.map(|claim| Timestamp(claim.since.0 - 1)).min();
-            // Rows that have come back no longer show when they left.
-            is_dated &=
-                (since.is_some() || !tail.is_torn) && !pieces.iter().any(Piece::has_unknown_origin);
-            since
+            let sent = claims.filter(|claim| claim.to == Some(tail.group)).map(|claim| claim.since);
+            let undecided = held.iter().filter(|(holder, _)| holder.decided_in == tail.group);
+            let traces = sent.chain(undecided.map(|(_, prepared)| *prepared));
+            traces.map(|at| Timestamp(at.0 - 1)).chain(forgotten).min()
+        } else {
+            first.fence().filter(|fence| fence.is_revived).map(|_| first.clock())
         };
         tails.extend(since.map(|complete_until| LostTail { complete_until, ..tail }));
     }
-    Ok((tails, is_dated))
+    Ok(tails)
 }
 
 fn pieces(groups: &[(GroupId, Reader)]) -> Result<Vec<Piece>, StoreFailure> {
@@ -167,14 +183,6 @@ impl Claim {
 }
 
 impl Piece {
-    /// Whether the rows have arrived, but no group remembers sending them.
-    fn has_unknown_origin(&self) -> bool {
-        let Claim { since, to, .. } = self.claims[0];
-        to.is_none()
-            && since > Timestamp(0)
-            && self.claims[1..].iter().all(|claim| claim.since != since)
-    }
-
     /// Whether the rows may have left a revived group with a part of a commit that it has lost.
     ///
     /// Later moves overwrite the traces of earlier ones, so each move counts. The exception is one
