@@ -1,7 +1,7 @@
 """Groups lose their majority while a replica is behind, and `quorate revive` repairs the tables.
 
 Usage: revive.py CHECK QUORATE DIRECTORY FIRST_PORT [ROWS]. CHECK is rollback, first-group, rebuild,
-sequences or two-survivors. Prints `ok <name>` or `FAIL <name>: <why>`.
+sequences, lost-table or two-survivors. Prints `ok <name>` or `FAIL <name>: <why>`.
 """
 
 import contextlib
@@ -101,6 +101,17 @@ def shop(which: str = "max", factor: int = 3) -> Iterator[tuple[Cluster, str, li
         group = str(ask(node, shards)[0][0])
         voters = settle(cluster, node, factor)[group]
         yield cluster, group, [one for one in cluster.nodes if one.name in voters]
+
+
+def sparing(cluster: Cluster, first: str, table: str) -> tuple[Node, list[Node], str]:
+    """One voter of the first group, the other two, and a group of the table that survives these."""
+    shards = f"select max(groupid) from quorate_shards where tablename = '{table}'"
+    voters = settle(cluster, cluster.nodes[0], 3)
+    other = str(ask(cluster.nodes[0], shards)[0][0])
+    nodes = [one for one in cluster.nodes if one.name in voters[first]]
+    late, *lost = sorted(nodes, key=lambda one: one.name not in voters[other])
+    assert not all(one.name in voters[other] for one in lost), "both groups have the same voters"
+    return late, lost, other
 
 
 def fall_behind(late: Node, other: Node) -> None:
@@ -223,12 +234,7 @@ def commits_stay_if_none_is_torn_and_sequences_pass_their_rows() -> None:
         node = cluster.nodes[0]
         ask(node, "create table events (id serial primary key)")
         ask(node, "alter table events split at values (0)")
-        shards = "select max(groupid) from quorate_shards where tablename = 'events'"
-        voters = settle(cluster, node, 3)
-        other = voters[str(ask(node, shards)[0][0])]
-        first = [one for one in cluster.nodes if one.name in voters[group]]
-        late, *lost = sorted(first, key=lambda one: one.name not in other)
-        assert not all(one.name in other for one in lost), "both groups have the same voters"
+        late, lost, _ = sparing(cluster, group, "events")
         fall_behind(late, lost[0])
         ask(lost[0], "insert into events select from generate_series(1, 100)")
         lose(lost, late)
@@ -236,6 +242,22 @@ def commits_stay_if_none_is_torn_and_sequences_pass_their_rows() -> None:
         assert "no commit had to be" in said and "advanced sequence events_id_seq" in said, said
         ask(late, "insert into events default values")
         equal(ask(late, "select count(*) from events"), [(101,)])
+
+
+def rows_of_a_lost_table_do_not_appear_in_the_next_one() -> None:
+    with shop("min") as (cluster, group, _):
+        create = "create table {} (id int primary key)"
+        late, lost, other = sparing(cluster, group, "accounts")
+        expected = contents(late)
+        fall_behind(late, lost[0])
+        ask(lost[0], create.format("lost"))
+        ask(lost[0], "insert into lost select generate_series(1, 100)")
+        ask(lost[0], f"alter table lost move to group {other}")
+        lose(lost, late)
+        revive(late, "--keep-commits")
+        ask(late, create.format("next"))
+        equal(ask(late, "table next"), [])
+        check_recovered(cluster, lost, expected)
 
 
 def the_more_current_of_two_survivors_wins() -> None:
@@ -256,6 +278,7 @@ CHECKS = {
     "first-group": the_first_group_is_revived_by_its_number,
     "rebuild": without_a_rollback_indexes_are_rebuilt_and_violations_listed,
     "sequences": commits_stay_if_none_is_torn_and_sequences_pass_their_rows,
+    "lost-table": rows_of_a_lost_table_do_not_appear_in_the_next_one,
     "two-survivors": the_more_current_of_two_survivors_wins,
 }
 

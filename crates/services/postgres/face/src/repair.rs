@@ -9,7 +9,9 @@ use crate::session_calls;
 use node::{NodeHandle, Pending, RepairReport, RepairRequest};
 use rows::Span;
 use rows::limits::SHARED_STORAGES;
-use sql::stored_tables::{Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity};
+use sql::stored_tables::{
+    Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity, unused_storages,
+};
 use sql::{DataRow, Error, Request, Session};
 use sql_tasks::OwnSession;
 use std::sync::{Arc, PoisonError};
@@ -37,7 +39,7 @@ pub(crate) async fn run(
     let torn =
         if request.keeps_commits { TornTransactions::Keep } else { TornTransactions::RollBack };
     let options = RepairOptions { torn, lost: request.lost };
-    let repair = Repair { host: &*host, options, end_sessions: &end_sessions };
+    let repair = Repair { host: &*host, options, unused_storages, end_sessions: &end_sessions };
     let unfinished = |error: RepairError| error.to_string();
     if request.acknowledges {
         return repair.acknowledge().await.map(|()| RepairReport::default()).map_err(unfinished);

@@ -5,7 +5,7 @@
 
 mod integrity;
 
-pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity};
+pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity, unused_storages};
 
 use std::sync::Arc;
 

@@ -21,6 +21,7 @@ use plan::Plan;
 use replica::RequestError;
 use rows::{Command, Fence, Outcome, Reader, RepairCommand};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use store::{Engine, StoreFailure};
 use tasks::{Host, Pending};
@@ -47,6 +48,9 @@ pub struct RepairOptions {
     /// Groups without any replica. Their rows stay unavailable.
     pub lost: BTreeSet<GroupId>,
 }
+
+/// Reads from the first group which numbers it will give to future storages.
+pub type UnusedStorages = fn(&Reader) -> Result<Range<u32>, String>;
 
 /// Why a repair has stopped. Another one continues it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +86,7 @@ type Repaired<T> = Result<T, RepairError>;
 pub struct Repair<'a> {
     pub host: &'a dyn Host,
     pub options: RepairOptions,
+    pub unused_storages: UnusedStorages,
     /// Runs while all groups are fenced. Sessions remember definitions and numbers of sequences.
     pub end_sessions: &'a (dyn Fn() -> Pending<Repaired<()>> + Sync),
 }

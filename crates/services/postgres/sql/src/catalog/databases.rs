@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_types::error::state;
 use transactions::{Check, Transaction};
 
 use super::collations::Locale;
-use super::storage::{FIRST_STORAGE, damaged, descriptor_key, encode};
+use super::storage::{FIRST_STORAGE, Root, damaged, descriptor_key, encode, root_key};
 use crate::outcome::{Result, refuse};
 use crate::temporary;
 
@@ -49,7 +50,11 @@ pub(crate) struct InitialSettings {
 
 impl Databases {
     pub(crate) fn load(transaction: &mut Transaction, check: Check) -> Result<Self> {
-        match transaction.get(&descriptor_key(SHARED, 0), check)? {
+        Self::decode(transaction.get(&descriptor_key(SHARED, 0), check)?)
+    }
+
+    fn decode(stored: Option<Bytes>) -> Result<Self> {
+        match stored {
             Some(value) => serde_json::from_slice(&value).map_err(damaged),
             None => Ok(Self::default()),
         }
@@ -166,6 +171,17 @@ pub(crate) fn refuse_if_renamed(transaction: &mut Transaction, oid: u32, name: &
         return Ok(());
     }
     refuse(state::INVALID_DATABASE, "the database was renamed or dropped")
+}
+
+/// The numbers that no database has taken. `get` reads a committed row.
+pub(crate) fn unused_numbers(get: impl Fn(&[u8]) -> Result<Option<Bytes>>) -> Result<Range<u32>> {
+    let databases = Databases::decode(get(&descriptor_key(SHARED, 0))?)?;
+    let mut first = databases.next_oid;
+    for (database, _) in databases.all() {
+        let root = Root::decode(get(&root_key(database))?, database)?;
+        first = first.max(root.map_or(0, |root| root.next_oid));
+    }
+    Ok(first..temporary::NUMBERS.start)
 }
 
 /// Takes as many numbers as `wanted` has, and no smaller ones.

@@ -52,7 +52,7 @@ impl Root {
         Self::decode(view.get(&root_key(database))?, database)
     }
 
-    fn decode(stored: Option<Bytes>, database: u32) -> Result<Option<Self>> {
+    pub(super) fn decode(stored: Option<Bytes>, database: u32) -> Result<Option<Self>> {
         let first = Self { next_oid: FIRST_STORAGE, ..Self::default() };
         match stored {
             Some(value) => serde_json::from_slice(&value).map(Some).map_err(damaged),

@@ -1,16 +1,19 @@
 //! Integrity: the statements that rebuild a table's indexes, check its foreign keys and advance its
 //! sequences, after a revived group has lost commits.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use rows::Span;
+use rows::{Reader, Span};
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::oid;
 use transactions::{Check, RowView, Transaction};
 
 use super::Unread;
-use crate::catalog::databases::Databases;
-use crate::catalog::{Catalog, ConstraintKind, ForeignKey, Relation, load, storage_prefix};
+use crate::catalog::databases::{Databases, unused_numbers};
+use crate::catalog::{
+    Catalog, ConstraintKind, ForeignKey, Relation, damaged, load, storage_prefix,
+};
 use crate::outcome::Fail;
 use crate::step::Request;
 
@@ -68,6 +71,16 @@ pub fn table_integrity(view: &Arc<dyn RowView>) -> Result<Vec<TableIntegrity>, U
         }
     }
     Ok(all)
+}
+
+/// The numbers of future storages, as the first group knows them. No transaction may hold its rows.
+///
+/// # Errors
+/// One sentence.
+pub fn unused_storages(first: &Reader) -> Result<Range<u32>, String> {
+    let get =
+        |key: &[u8]| first.get(key, first.clock()).map_err(|error| damaged(format!("{error:?}")));
+    unused_numbers(get).map_err(|_| "the list of databases cannot be read".to_owned())
 }
 
 fn qualified(catalog: &Catalog, table: &Relation, name: &str) -> String {

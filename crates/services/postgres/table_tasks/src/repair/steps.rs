@@ -5,9 +5,10 @@ use super::{Repair, RepairError, Repaired, open};
 use crate::stage_care::fold_all;
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE};
+use rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};
 use rows::{
-    ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, Span, Timestamp, is_shared,
+    ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, Span, Timestamp, Write,
+    is_shared,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +67,9 @@ impl Repair<'_> {
             if let Some(until) = plan.until.or(of_definitions) {
                 self.roll_back(plan, *group, until, &mut tally).await?;
             }
+        }
+        if plan.definitions_until.is_some() {
+            self.empty_unused_storages(plan).await?;
         }
         let mut applied = Plan { is_applied: true, assignments: Vec::new(), ..plan.clone() };
         applied.findings.discarded_commits += tally.commits.len() as u64;
@@ -182,6 +186,38 @@ impl Repair<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Rows of a lost CREATE TABLE would otherwise appear in the next table that is created.
+    async fn empty_unused_storages(&self, plan: &Plan) -> Repaired<()> {
+        let (first, unused_storages) = (plan.groups[0], self.unused_storages);
+        self.host.barrier(first).await.map_err(|error| RepairError::Unanswered(first, error))?;
+        let unused = self.read(move |engine| Ok(unused_storages(&Reader::open(engine, first)?)));
+        let unused = unused.await?.map_err(RepairError::Because)?;
+        let key_of = |storage: u32| Bytes::copy_from_slice(&storage.to_be_bytes());
+        let unused = Span { start: key_of(unused.start), end: key_of(unused.end) };
+        for &group in plan.fences.keys() {
+            let shards = self.read(move |engine| Reader::open(engine, group)?.shards()).await?;
+            for (span, place) in shards.pieces(&unused) {
+                if matches!(place, Some(Place::Here { .. })) {
+                    self.delete_rows(plan, group, span).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_rows(&self, plan: &Plan, group: GroupId, mut rest: Span) -> Repaired<()> {
+        loop {
+            let (span, bytes) = (rest.clone(), STAGED_BYTES as u64);
+            let page = move |engine: &_| Reader::open(engine, group)?.row_sizes(&span, bytes);
+            let mut rows = self.read(page).await?;
+            rows.truncate(STAGED_KEYS);
+            let Some((last, _)) = rows.last() else { return Ok(()) };
+            rest.start = Span::key(last).end;
+            let deletions = rows.into_iter().map(|(key, _)| Write { key, value: None });
+            self.step(plan, group, RepairStep::Restore(deletions.collect())).await?;
+        }
     }
 
     async fn step(&self, plan: &Plan, group: GroupId, step: RepairStep) -> Repaired<()> {

@@ -5,13 +5,15 @@
 //! equal the numbers of rows.
 
 use crate::client::{Client, addition, row, storage};
-use crate::cluster::{Cluster, FIRST, SECOND};
+use crate::cluster::{Cluster, FIRST, Fate, SECOND};
+use crate::commits::command;
 use crate::stages::{commit, staging_of, tiny};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Assertions, Bug, plant};
-use rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL};
+use rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL, STAGED_KEYS};
 use rows::{Command, RepairCommand};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use table_tasks::{Ending, Findings, MetObstacle, Repair, RepairOptions, TornTransactions};
 use transactions::RowView;
@@ -20,26 +22,52 @@ use transactions::RowView;
 const STORAGES: [u32; 5] = [20, 30, 40, 50, 60];
 /// The last one is unused at first.
 const GROUPS: [GroupId; 4] = [FIRST, GroupId(17), GroupId(18), GroupId(19)];
+/// The first group has not given out this storage, nor later ones.
+const UNUSED: u32 = 70;
 const SEEDS: u64 = 60;
+/// Rows move to a group that comes into use after the end of a lost log.
+const NEW_GROUP_SEEDS: [u64; 2] = [73, 615];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Moves {
+    None,
+    Some,
+    /// One storage moves again and again.
+    Restless,
+}
 
 struct World {
     cluster: Cluster,
     random: u64,
     /// The storages of each transaction. Its rows have its number, from 1 on.
     transactions: Vec<Vec<u32>>,
+    /// The storages that have begun to move.
+    moved: BTreeSet<u32>,
+    /// A second move can remove old versions before their time.
+    has_moved_twice: bool,
 }
 
 async fn repair(client: Client, torn: TornTransactions) -> Option<Findings> {
     let options = RepairOptions { torn, ..RepairOptions::default() };
-    let repair =
-        Repair { host: &*client.host, options, end_sessions: &|| Box::pin(async { Ok(()) }) };
+    let repair = Repair {
+        host: &*client.host,
+        options,
+        unused_storages: |_| Ok(UNUSED..u32::MAX),
+        end_sessions: &|| Box::pin(async { Ok(()) }),
+    };
     repair.run().await.expect("all groups answer")
 }
 
 impl World {
     fn new(seed: u64) -> World {
         let cluster = Cluster::of_level(2, REPAIR_LEVEL);
-        let mut world = World { cluster, random: seed, transactions: Vec::new() };
+        let mut world = World {
+            cluster,
+            random: seed,
+            transactions: Vec::new(),
+            moved: BTreeSet::new(),
+            has_moved_twice: false,
+        };
         world.add(&STORAGES);
         world.cluster.spread(&STORAGES[..3]);
         let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 4, since: 4 };
@@ -71,10 +99,16 @@ impl World {
     }
 
     /// Begins a transaction or a move, and lets a moment pass.
-    fn act(&mut self, has_moves: bool) {
+    fn act(&mut self, moves: Moves) {
         let (client, kind) = (self.client(), self.below(8));
         let mut storages: Vec<u32> = (0..2).map(|_| STORAGES[self.below(5)]).collect();
-        if kind < 2 && has_moves {
+        if moves == Moves::Restless && kind > 3 {
+            // A move takes longer than most pauses.
+            self.cluster.pass(SECOND / 4);
+            storages[0] = STORAGES[3];
+        }
+        if (kind < 2 && moves != Moves::None) || (kind > 5 && moves == Moves::Restless) {
+            self.has_moved_twice |= !self.moved.insert(storages[0]);
             let (spans, to) = ([storage(storages[0])], Some(GROUPS[self.below(4)].0));
             self.cluster
                 .begin(async move { client.tables.move_rows(&*client.host, &spans, to).await });
@@ -143,13 +177,14 @@ impl World {
 
 fn run(seed: u64) -> Result<Findings, String> {
     let (_tiny, mut world) = (tiny(), World::new(seed));
-    let (has_moves, lacks_history) = (seed % 2 == 1, seed % 5 == 4);
+    let moves = [Moves::None, Moves::Some, Moves::Restless, Moves::Some][seed as usize % 4];
+    let (acts, lacks_history) = (if moves == Moves::Restless { 24 } else { 8 }, seed % 5 == 4);
     let (mut ends, first) = (Vec::new(), world.below(4));
     for group in (first..=first + world.below(3)).map(|place| GROUPS[place % 4]) {
-        (0..=world.below(8)).for_each(|_| world.act(has_moves));
+        (0..=world.below(8)).for_each(|_| world.act(moves));
         ends.push((group, world.cluster.entries(group).saturating_sub(world.below(2)).max(2)));
     }
-    (0..world.below(8)).for_each(|_| world.act(has_moves));
+    (0..world.below(acts)).for_each(|_| world.act(moves));
     world.cluster.kill_all();
     for group in GROUPS.into_iter().filter(|_| lacks_history) {
         let clock = world.cluster.reader(group).clock();
@@ -163,7 +198,7 @@ fn run(seed: u64) -> Result<Findings, String> {
         world.cluster.kill_all();
     }
     let findings = world.repair(TornTransactions::RollBack);
-    assert!(!findings.is_torn || lacks_history || has_moves, "all versions were there");
+    assert!(!findings.is_torn || lacks_history || world.has_moved_twice, "all versions were there");
     // All rows can be written and moved again.
     world.add(&STORAGES);
     let (client, to) = (world.client(), GROUPS[world.below(4)]);
@@ -178,16 +213,14 @@ fn run(seed: u64) -> Result<Findings, String> {
 
 #[test]
 fn transactions_are_whole_after_a_repair_unless_it_says_otherwise() {
-    let (mut rolled_back, mut torn, mut torn_by_moves) = (0, 0, 0);
-    for seed in 0..SEEDS {
+    let (mut rolled_back, mut torn) = (0, 0);
+    for seed in (0..SEEDS).chain(NEW_GROUP_SEEDS) {
         println!("seed {seed}");
         let findings = run(seed).expect("the repair has reported no tear");
         rolled_back += u64::from(findings.discarded_commits > 0);
         torn += u64::from(findings.is_torn);
-        torn_by_moves += u64::from(findings.is_torn && seed % 5 != 4);
     }
-    println!("{rolled_back} rolled back; {torn} torn, {torn_by_moves} of them within the history");
-    assert!(rolled_back > SEEDS / 4 && torn > 0 && torn_by_moves <= SEEDS / 20);
+    assert!(rolled_back > SEEDS / 4 && torn > 0);
 }
 
 #[test]
@@ -285,4 +318,55 @@ fn a_storage_keeps_its_rows_if_the_first_group_has_lost_its_drop() {
     assert!(keeps_rows(TornTransactions::RollBack) && keeps_rows(TornTransactions::Keep));
     let _planted = plant(Some(Bug::RevokedDropCollected), Assertions::On);
     assert!(!keeps_rows(TornTransactions::RollBack));
+}
+
+#[test]
+fn a_storage_loses_its_moved_rows_if_the_first_group_has_lost_its_creation() {
+    let mut world = World::new(0);
+    let (client, entries) = (world.client(), world.cluster.entries(FIRST));
+    let rows: Vec<Bytes> = (0..=STAGED_KEYS as u32).map(|number| row(UNUSED, number)).collect();
+    rows.chunks(500).for_each(|some| _ = world.cluster.run(client.add(some)));
+    world.cluster.run(client.move_to(GROUPS[1].0, &[UNUSED, 60]));
+    world.revive(FIRST, entries);
+    world.repair(TornTransactions::Keep);
+    let (_, numbers) = world.cluster.run(client.read(&rows));
+    assert_eq!(numbers.iter().sum::<u64>(), 0);
+    assert_eq!(world.cluster.run(client.view()).0.count(UNUSED).expect("it is readable").rows, 0);
+    assert_eq!(world.audit(), Ok(vec![true, true]));
+}
+
+#[test]
+fn a_group_loses_nothing_if_all_its_rows_have_left_again() {
+    let mut world = World::new(0);
+    let (client, entries) = (world.client(), world.cluster.entries(GROUPS[3]));
+    world.cluster.run(client.move_to(GROUPS[3].0, &[50]));
+    world.add(&[30, 50]);
+    for group in [FIRST, GROUPS[2]] {
+        world.cluster.run(client.move_to(group.0, &[50]));
+    }
+    world.revive(GROUPS[3], entries);
+    assert!(!world.repair(TornTransactions::RollBack).is_torn);
+    assert_eq!(world.audit(), Ok(vec![true; 3]));
+}
+
+#[test]
+fn a_lost_decision_is_noticed_after_all_rows_have_left_its_group() {
+    let (mut world, fifth) = (World::new(0), GroupId(20));
+    let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 5, since: 4 };
+    world.cluster.enter(GroupId::CONSISTENT_CORE, found);
+    world.cluster.pass(SECOND);
+    let (client, entries) = (world.client(), world.cluster.entries(GROUPS[3]));
+    world.cluster.run(client.move_to(fifth.0, &[60]));
+    world.cluster.run(client.move_to(GROUPS[3].0, &[50]));
+    world.cluster.decide(|_, ask| match command(ask) {
+        Some(Command::Resolve { .. }) => Fate::Lost,
+        _ => Fate::Answered,
+    });
+    world.add(&[50, 60]);
+    for group in [FIRST, GROUPS[2]] {
+        world.cluster.run(client.move_to(group.0, &[50]));
+    }
+    world.revive(GROUPS[3], entries);
+    assert!(!world.repair(TornTransactions::RollBack).is_torn);
+    assert_eq!(world.audit(), Ok(vec![true, true, false]));
 }
