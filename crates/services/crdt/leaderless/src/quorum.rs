@@ -16,7 +16,8 @@ use clocks::{Monotonic, NodeId};
 use mutants::{Bug, planted};
 use std::collections::BTreeSet;
 
-/// Rounds of questions that are open at the same time. Further calls share the next one.
+/// Rounds of questions that are open at the same time. Further calls share the next one. Each scope
+/// counts its own, since a wider one can wait for members that a narrower one does not need.
 const ROUNDS_MAX: usize = 8;
 
 /// The members that a call needs. A later scope asks all members that an earlier one asks.
@@ -131,13 +132,13 @@ impl<T> QuorumCalls<T> {
 
     /// Begins a round for the calls that have none. Returns its number and the members to ask.
     pub fn next_round(&mut self) -> Option<(u64, BTreeSet<NodeId>)> {
-        let open: BTreeSet<u64> =
-            self.asking.iter().map(|(round, _)| *round).filter(|round| *round > 0).collect();
-        if open.len() >= ROUNDS_MAX {
-            return None;
-        }
+        let open: BTreeSet<_> =
+            self.asking.iter().map(|(round, call)| (call.scope, *round)).collect();
+        let has_room = |scope| open.range((scope, 1)..=(scope, u64::MAX)).count() < ROUNDS_MAX;
         let mut scopes = BTreeSet::new();
-        for (round, call) in self.asking.iter_mut().filter(|(round, _)| *round == 0) {
+        for (round, call) in
+            self.asking.iter_mut().filter(|(round, call)| *round == 0 && has_room(call.scope))
+        {
             *round = self.round + 1;
             scopes.insert(call.scope);
         }
@@ -236,6 +237,17 @@ mod tests {
     fn answer(number: u64, list: u64) -> Answer {
         let read = ReadUpTo { log: 7, serial: 1, version: number };
         Answer::Changes { read, list, has: vector(number), entries: Vec::new() }
+    }
+
+    #[test]
+    fn calls_that_wait_for_all_members_leave_rounds_to_a_quorum() {
+        let (mut calls, _) = world();
+        for open in 0..=ROUNDS_MAX {
+            calls.begin("all", Scope::All, NOW);
+            assert_eq!(calls.next_round().is_some(), open < ROUNDS_MAX);
+        }
+        calls.begin("quorum", Scope::Cluster, NOW);
+        assert!(calls.next_round().is_some());
     }
 
     #[test]
