@@ -53,17 +53,24 @@ impl Coordinator<'_> {
 
     async fn archive_all_writes(&self) -> Result<(), Error> {
         let until = self.host.now().after(HANDOVER_TIMEOUT);
-        if let Some(down) = members(self.host)?.into_iter().find(|it| self.is_unreachable(*it)) {
-            return Err(self.unreachable(down).await);
-        }
+        self.check_members_reachable().await?;
         self.set_fence(WriteFence::Temporary).await?;
         while let Err(error) = self.check_members_fenced().await {
             if self.host.now() >= until {
                 return Err(error);
             }
+            // Leases cannot be renewed behind the fence, so it does not wait for a lost member.
+            self.check_members_reachable().await?;
             self.host.pause(self.limits.cut_interval / 10).await;
         }
         self.archiver.next_cut(self.host, until.since(self.host.now())).await.map(drop)
+    }
+
+    async fn check_members_reachable(&self) -> Result<(), Error> {
+        match members(self.host)?.into_iter().find(|it| self.is_unreachable(*it)) {
+            Some(down) => Err(self.unreachable(down).await),
+            None => Ok(()),
+        }
     }
 
     /// Also fails while this member lacks changes that others have made to the leaderless state.
