@@ -6,6 +6,7 @@ import http.client
 import itertools
 import json
 import random
+import shutil
 import statistics
 import subprocess
 import threading
@@ -18,7 +19,7 @@ import redis
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from nodes import Node, until
-from object_stores import BUCKET, DistantProxy, minio
+from object_stores import BUCKET, DistantProxy, certificates, minio
 from scene import (
     FIRST_PORT,
     PATIENCE,
@@ -316,8 +317,41 @@ def a_majority_is_enough_and_a_node_killed_during_promotion_joins() -> None:
             assert probes(east.nodes[0]) == 2 and put_probe(east.nodes[0]) > token
 
 
+def no_switchover_goes_to_nodes_that_cannot_serve() -> None:
+    """The standby's certificate names 127.0.0.1, but not localhost."""
+    archive, tls = Archive(), certificates()
+    west = Standby(3, archive, WEST_PORT)
+    west.options += ("--peer-cert-file", tls / "public.crt", "--peer-key-file", tls / "private.key",
+                     "--peer-trusted-ca-file", tls / "ca.pem")
+    for node, host in zip(west.nodes, ("127.0.0.1", "127.0.0.1", "localhost"), strict=True):
+        node.at["peer"] = f"https://{host}:{node.at['peer'].split(':')[1]}"
+    with FullCluster(1, *archive.options) as primary, west:
+        until(lambda: [it["state"] for it in west.status()["nodes"]] == ["following"] * 3, PATIENCE,
+              "the standby does not follow")
+        for admin, why in ((west.nodes[0].at["admin"], "n2 may not be ready"),
+                           (west.all("admin"), "n3: its peer certificate is not valid")):
+            done = attempt("promote", "--planned", "--admin", admin, "--archive-key", archive.key)
+            assert done.returncode and why in done.stderr, done
+        put_probe(primary.nodes[0])
+
+
+def an_emptied_node_does_not_promote_itself_by_an_old_seal() -> None:
+    archive = Archive()
+    with FullCluster(1, *archive.options), Standby(2, archive, WEST_PORT) as west:
+        west.wait_until_following()
+        west.options += ("--standby-cluster", west.status()["nodes"][0]["cluster"])
+        west.promote("--planned")
+        for node in west.nodes:
+            node.kill()
+            shutil.rmtree(node.data)
+        west.start()
+        until(lambda: str(west.status()["problems"]).count("has sealed") == 2, PATIENCE, "it serves")
+
+
 if __name__ == "__main__":
     run(losses_of_the_primary_region_meet_rpo_and_rto,
         a_planned_promotion_loses_nothing_and_fences_all_services,
         of_two_standbys_promoted_at_once_one_wins,
-        a_majority_is_enough_and_a_node_killed_during_promotion_joins)
+        a_majority_is_enough_and_a_node_killed_during_promotion_joins,
+        no_switchover_goes_to_nodes_that_cannot_serve,
+        an_emptied_node_does_not_promote_itself_by_an_old_seal)

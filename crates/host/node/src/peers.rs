@@ -18,7 +18,7 @@ mod outgoing_queue;
 mod sender;
 #[cfg(test)]
 mod tests;
-mod tls_client;
+pub(crate) mod tls_client;
 
 use crate::LogInput;
 use crate::clients::tls::{

@@ -12,7 +12,7 @@ use super::disaster_recovery::founders;
 use crate::leaderless_state::leaderless;
 use crate::metrics::readiness::tell_service_manager;
 use crate::runtime::buffer_sizes::BufferSizes;
-use crate::runtime::listeners::bind_standby;
+use crate::runtime::listeners::{StandbyPorts, bind_standby};
 use crate::{
     ClusterState, DataDirectory, LsmEngine, NodeConfig, Refounding, Restoration, Service,
     StandbyConfig, Unfinished, all_kinds, monotonic_now, random_bytes,
@@ -69,7 +69,9 @@ pub async fn follow_until_promoted(
     let engine: Arc<dyn Engine> =
         Arc::new(LsmEngine::open(&directory.state(), limits).map_err(plain)?);
     tell_service_manager();
-    let mut cluster = source.cluster.or(Standby::source(&*engine).map_err(plain)?);
+    let mut cluster = Standby::source(&*engine)
+        .map_err(plain)?
+        .map(|followed| source.cluster.unwrap_or(followed));
     while cluster.is_none() {
         cluster = retried(&status, only_cluster(&store, source).await).await;
     }
@@ -115,17 +117,18 @@ fn begin(config: &NodeConfig, source: &StandbyConfig) -> Result<(DataDirectory, 
         let path = config.data_dir.display();
         return Err(format!("{path} holds other data: a standby begins with an empty directory"));
     }
-    let (listeners, admin) = match bind_standby(config, &directory.fixtures()) {
-        Ok(bound) => bound,
-        Err(why) => {
-            directory.give_back();
-            return Err(why);
-        }
-    };
+    let StandbyPorts { listeners, admin, peer_tls } =
+        match bind_standby(config, &directory.fixtures()) {
+            Ok(bound) => bound,
+            Err(why) => {
+                directory.give_back();
+                return Err(why);
+            }
+        };
     if is_new {
         directory.begin(Unfinished::Standby)?;
     }
-    let status = Status::new(&config.name, &source.location);
+    let status = Status::new(config, &source.location, peer_tls);
     status.serve(listeners).map_err(|error| format!("cannot serve {admin}: {error}"))?;
     tracing::info!("{} is a standby of {}; its status is on {admin}", config.name, source.location);
     Ok((directory, status))
@@ -134,7 +137,8 @@ fn begin(config: &NodeConfig, source: &StandbyConfig) -> Result<(DataDirectory, 
 /// The one cluster that still archives to a location. A sealed archive is never chosen: its seal
 /// could name an earlier standby with the same settings, and promote this one with old data.
 async fn only_cluster(store: &Arc<dyn ObjectStore>, source: &StandbyConfig) -> Result<u64, Error> {
-    let (all, mut open) = (Archive::clusters(&**store).await?, Vec::new());
+    let (mut all, mut open) = (Archive::clusters(&**store).await?, Vec::new());
+    all.retain(|cluster| source.cluster.is_none_or(|chosen| chosen == *cluster));
     for &cluster in &all {
         let head = Archive::new(Arc::clone(store), source.keys.clone(), cluster).head().await?;
         open.extend(head.seal().is_none().then_some(cluster));
@@ -145,8 +149,11 @@ async fn only_cluster(store: &Arc<dyn ObjectStore>, source: &StandbyConfig) -> R
     };
     let found = match open[..] {
         [only] => return Ok(only),
+        [] if all.is_empty() && source.cluster.is_some() => {
+            "no archive of --standby-cluster".to_owned()
+        }
         [] if all.is_empty() => "no archive yet".to_owned(),
-        [] => format!("only archives that a promotion has sealed; {}", choice(&all)),
+        [] => "an archive that a promotion has sealed: follow that of the new primary".to_owned(),
         _ => format!("archives of several clusters; {}", choice(&open)),
     };
     Err(Error::NoSuchPoint(format!("{} has {found}", source.location)))

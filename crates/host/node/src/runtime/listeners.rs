@@ -79,16 +79,20 @@ impl Listeners {
     }
 }
 
+pub(crate) struct StandbyPorts {
+    /// Those of the admin port.
+    pub(crate) listeners: Vec<TcpListener>,
+    pub(crate) admin: SocketAddr,
+    pub(crate) peer_tls: Option<Arc<CertificateRotation>>,
+}
+
 /// Binds the admin port of a standby. It also tries the other ports and the certificates, so that a
 /// mistake shows before the promotion.
-pub(crate) fn bind_standby(
-    config: &NodeConfig,
-    fixtures: &Path,
-) -> Result<(Vec<TcpListener>, SocketAddr), String> {
+pub(crate) fn bind_standby(config: &NodeConfig, fixtures: &Path) -> Result<StandbyPorts, String> {
     let listeners = Listeners::bind(config, None)?;
     bind_faces(config)?;
-    TlsPorts::load(config, fixtures)?;
-    Ok((listeners.admin, listeners.addresses.admin))
+    let peer_tls = TlsPorts::load(config, fixtures)?.members;
+    Ok(StandbyPorts { listeners: listeners.admin, admin: listeners.addresses.admin, peer_tls })
 }
 
 /// The listeners of one client protocol.

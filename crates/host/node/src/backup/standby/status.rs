@@ -1,8 +1,10 @@
 //! The admin port of a standby: its report, its metrics and health checks. No request changes
 //! anything. It has a thread of its own, since replay blocks the other.
 
+use crate::clients::tls::CertificateRotation;
 use crate::metrics::admin::accept;
-use crate::{LabelledGauge, monotonic_now, wall_now};
+use crate::peers::tls_client;
+use crate::{LabelledGauge, NodeConfig, monotonic_now, wall_now};
 use archive::{CutName, Standby, Step};
 use archive_store::Location;
 use axum::Router;
@@ -19,6 +21,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StandbyReport {
     pub name: String,
+    /// The names of all nodes of the standby.
+    pub nodes: Vec<String>,
     pub state: StandbyState,
     /// The location of the followed archive, and the URL of its store if the settings give one.
     pub standby_of: String,
@@ -51,17 +55,28 @@ pub(super) struct Status(Arc<Mutex<Known>>);
 struct Known {
     report: StandbyReport,
     caught_up: Monotonic,
+    /// With the node's peer address. No peer tries the certificate before the promotion.
+    peer_tls: Option<(Arc<CertificateRotation>, String)>,
 }
 
 impl Status {
-    pub(super) fn new(name: &str, location: &Location) -> Status {
+    pub(super) fn new(
+        config: &NodeConfig,
+        location: &Location,
+        peer_tls: Option<Arc<CertificateRotation>>,
+    ) -> Status {
         let endpoint = match location {
             Location::Bucket { endpoint, .. } => endpoint.clone(),
             Location::Directory(_) => None,
         };
-        let (name, standby_of) = (name.to_owned(), location.to_string());
-        let report = StandbyReport { name, standby_of, endpoint, ..StandbyReport::default() };
-        Status(Arc::new(Mutex::new(Known { report, caught_up: monotonic_now() })))
+        let (name, standby_of) = (config.name.clone(), location.to_string());
+        let members = &config.cluster.members;
+        let own = members.iter().find(|member| member.name == name && members.len() > 1);
+        let peer_tls = peer_tls.zip(own.map(|own| own.address.clone()));
+        let nodes = members.iter().map(|member| member.name.clone()).collect();
+        let report =
+            StandbyReport { name, nodes, standby_of, endpoint, ..StandbyReport::default() };
+        Status(Arc::new(Mutex::new(Known { report, caught_up: monotonic_now(), peer_tls })))
     }
 
     /// Serves until the process ends.
@@ -126,7 +141,12 @@ impl Status {
 }
 
 async fn report(State(status): State<Status>) -> impl IntoResponse {
-    let json = serde_json::to_string_pretty(&status.report());
+    let mut report = status.report();
+    let peer_tls = status.known().peer_tls.clone();
+    if let Some((tls, address)) = peer_tls.filter(|_| report.problem.is_none()) {
+        report.problem = tls_client::check_own(&tls, &address).await.err();
+    }
+    let json = serde_json::to_string_pretty(&report);
     ([(header::CONTENT_TYPE, "application/json")], json.expect("numbers and strings are JSON"))
 }
 

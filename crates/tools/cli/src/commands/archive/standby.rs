@@ -72,6 +72,12 @@ fn disagreement(reports: &[StandbyReport]) -> Option<String> {
     ))
 }
 
+fn unasked(reports: &[StandbyReport]) -> Option<String> {
+    let mut names = reports.iter().flat_map(|report| &report.nodes);
+    let name = names.find(|name| reports.iter().all(|report| report.name != **name))?;
+    Some(format!("{name} may not be ready: name all nodes of the standby with --admin"))
+}
+
 /// Why a node is not ready to take over.
 fn objection(
     StandbyReport { name, state, lag_seconds, problem, .. }: &StandbyReport,
@@ -104,7 +110,7 @@ async fn promote_and_wait(options: &PromoteOptions) -> Result<(), Failure> {
     let cluster = tokio::time::timeout(timeout, serving).await.map_err(|_| {
         Failure::Failed(format!(
             "the standby is promoted at {cut}, but does not serve yet: it will once a majority of \
-             its nodes have reached that cut; see quorate standby status"
+             its nodes have reached that cut; see their logs"
         ))
     })?;
     match options.nodes.json {
@@ -117,10 +123,14 @@ async fn promote_and_wait(options: &PromoteOptions) -> Result<(), Failure> {
 /// The followed archive and the standby's id, if the nodes that answer are ready.
 async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
     let (reports, failures) = ask_all(&options.nodes).await;
+    if reports.is_empty() {
+        return Err(Failure::Failed(failures.join("; ")));
+    }
     let refused = |why: String| Failure::Failed(format!("nothing was promoted: {why}"));
     let objection = reports.iter().find_map(objection);
     // Only a disaster is a reason to go on without a node.
-    let absence = failures.first().filter(|_| options.planned).cloned();
+    let absence =
+        failures.first().cloned().or_else(|| unasked(&reports)).filter(|_| options.planned);
     let doubt = objection.clone().or(absence).filter(|_| !options.force);
     if let Some(why) = disagreement(&reports).or(doubt) {
         return Err(refused(why));
