@@ -1,4 +1,4 @@
-//! What pgbench's transactions cost in sessions, tasks and the state machine, against `table.txt`.
+//! What pgbench and scans cost in sessions, tasks and the state machine, against `table.txt`.
 //!
 //! `UPDATE_GOLDENFILES=1 cargo test -p sql_tasks --test costs` writes the table. Not counted: the
 //! wire protocol, and consensus.
@@ -32,6 +32,19 @@ const STATEMENTS: [(&str, &str); 7] = [
     ("end", "end"),
 ];
 
+/// The orders of a day are neighbours, and those of a customer are not.
+const ORDERS: &str = "
+    create table orders (id int primary key, day int, customer int, cents int, note text);
+    create index on orders (day);
+    create index on orders (customer);
+    insert into orders select g, g / 40, g % 25, g, 'note' from generate_series(0, 999) g";
+
+const SCANS: [(&str, &str, &str); 3] = [
+    ("aggregate-1000", "select day / 5, count(*), sum(cents) from orders group by 1", "SELECT 5"),
+    ("index-40-adjacent", "select sum(cents) from orders where day = 7", "SELECT 1"),
+    ("index-40-apart", "select sum(cents) from orders where customer = 7", "SELECT 1"),
+];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Script {
     SimpleUpdate,
@@ -59,12 +72,17 @@ fn transactions_cost_what_the_table_says() {
         connection.prepare(name, text);
     }
     let as_text = |account| format!("select abalance from accounts where aid = {account}");
-    let loads = [
+    let mut loads = vec![
         ("select-only", measure(|account| connection.execute("balance", &[account], "SELECT 1"))),
         ("select-as-text", measure(|account| connection.query(&as_text(account), "SELECT 1"))),
         ("simple-update", measure(|account| transfer(connection, account, Script::SimpleUpdate))),
         ("tpcb", measure(|account| transfer(connection, account, Script::Tpcb))),
     ];
     connection.query("select from accounts where abalance = 14", "SELECT 120");
+    connection.query(ORDERS, "INSERT 0 1000");
+    for (name, text, tag) in SCANS {
+        connection.prepare(name, text);
+        loads.push((name, measure(|_| connection.execute(name, &[], tag))));
+    }
     check_table(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/table.txt"), &loads);
 }
