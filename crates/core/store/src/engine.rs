@@ -4,9 +4,10 @@
 use crate::Shortage;
 use bytes::Bytes;
 use clocks::GroupId;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Longest key that every engine takes. Longer ones must not even be looked for.
@@ -14,6 +15,9 @@ pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
+
+/// Borrows each key and value of a scan, and says whether the scan continues.
+pub type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
 /// Changes that become visible together and durable together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +55,36 @@ pub trait EngineSnapshot: Send + Sync {
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
+
+    /// Lends the pairs between the bounds to `visitor`, so the engine need not copy them. `first`
+    /// is how a key compares to the keys after it: `Less` if ascending.
+    fn visit(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        first: Ordering,
+        visitor: Visitor<'_>,
+    ) -> Result<(), EngineError> {
+        visit_scanned(self, from, to, first, visitor)
+    }
+}
+
+/// [`EngineSnapshot::visit`] through the snapshot's iterators.
+pub(crate) fn visit_scanned(
+    snapshot: &(impl EngineSnapshot + ?Sized),
+    from: Bound<&[u8]>,
+    to: Bound<&[u8]>,
+    first: Ordering,
+    visitor: Visitor<'_>,
+) -> Result<(), EngineError> {
+    let pairs = if first.is_gt() { snapshot.scan_back(from, to) } else { snapshot.scan(from, to) };
+    for pair in pairs {
+        let (key, value) = pair?;
+        if visitor(&key, &value).is_break() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// The memory that an engine uses, in bytes.

@@ -14,9 +14,10 @@ mod known;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::{EngineError, EngineSnapshot, Pair, WriteBatch};
+use crate::engine::{EngineError, EngineSnapshot, Pair, Visitor, WriteBatch, visit_scanned};
 use hopping_scan::{Direction, HoppingScan};
 use known::{Known, Range, Version};
+use std::cmp::Ordering;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -89,5 +90,18 @@ impl<S: EngineSnapshot> EngineSnapshot for GapSnapshot<S> {
 
     fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Pairs<'a> {
         self.pairs(from, to, Direction::Descending)
+    }
+
+    fn visit(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        first: Ordering,
+        visitor: Visitor<'_>,
+    ) -> Result<(), EngineError> {
+        if self.gaps.known().has_any(from, to) {
+            return visit_scanned(self, from, to, first, visitor);
+        }
+        self.inner.visit(from, to, first, visitor)
     }
 }

@@ -7,10 +7,11 @@
 
 use crate::{
     Checkpoint, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot, Flushed, Pair,
-    Shortage, WriteBatch,
+    Shortage, Visitor, WriteBatch,
 };
 use bytes::Bytes;
 use clocks::GroupId;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -154,6 +155,16 @@ impl EngineSnapshot for RoutedSnapshot {
         to: Bound<&[u8]>,
     ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a> {
         self.of_range(from).scan_back(from, to)
+    }
+
+    fn visit(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        first: Ordering,
+        visitor: Visitor<'_>,
+    ) -> Result<(), EngineError> {
+        self.of_range(from).visit(from, to, first, visitor)
     }
 }
 

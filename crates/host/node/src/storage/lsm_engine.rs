@@ -14,6 +14,7 @@
 
 mod backpressure;
 mod checks;
+mod lending_scan;
 mod manifest;
 mod memtable;
 mod merges;
@@ -545,23 +546,30 @@ struct LsmSnapshot {
 }
 
 impl LsmSnapshot {
+    /// What the tables have between the bounds, without the engine's own records.
+    fn table_range(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+    ) -> lsm_tree::BoxedIterator<'static> {
+        let to = match to {
+            Bound::Included(last) | Bound::Excluded(last) if last < &value_files::RECORDS[..] => to,
+            _ => Bound::Excluded(&value_files::RECORDS[..]),
+        };
+        match is_empty(from, to) {
+            true => Box::new(std::iter::empty()),
+            false => self.tables.range((from, to), self.mark),
+        }
+    }
+
     fn tables<'a>(
         &'a self,
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> impl DoubleEndedIterator<Item = Result<Pair, EngineError>> + use<'a> {
-        let to = match to {
-            Bound::Included(last) | Bound::Excluded(last) if last < &value_files::RECORDS[..] => to,
-            _ => Bound::Excluded(&value_files::RECORDS[..]),
-        };
-        let near = match from {
-            Bound::Included(first) | Bound::Excluded(first) => Some(first),
-            Bound::Unbounded => None,
-        };
-        let near = checks::Near::new(near.unwrap_or_default());
-        let tables = (!is_empty(from, to)).then(|| self.tables.range((from, to), self.mark));
+        let near = checks::Near::new(key_near(from));
         let mut failure = None;
-        tables.into_iter().flatten().map(move |found| {
+        self.table_range(from, to).map(move |found| {
             // Behind an error, the tree would go on without a table, and show what that replaced.
             failure.clone().map_or(Ok(()), Err)?;
             let found = found.map_err(|error| {
@@ -607,6 +615,16 @@ impl EngineSnapshot for LsmSnapshot {
         let changes = self.memtable.between(from, to, KeyOrder::Greater);
         Box::new(store::overlaid(self.tables(from, to).rev(), changes, KeyOrder::Greater))
     }
+
+    fn visit(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        first: KeyOrder,
+        visitor: store::Visitor<'_>,
+    ) -> Result<(), EngineError> {
+        self.lend(from, to, first, visitor)
+    }
 }
 
 impl Drop for LsmSnapshot {
@@ -626,6 +644,14 @@ const BLOCK_BYTES: usize = 4096;
 /// Copies a value that is a small part of a larger buffer, which it would otherwise keep in memory.
 fn detached(value: Bytes, whole_bytes: usize) -> Bytes {
     if value.len() < whole_bytes / 4 { Bytes::copy_from_slice(&value) } else { value }
+}
+
+/// Where to look for damage if a scan from this bound fails.
+fn key_near(from: Bound<&[u8]>) -> &[u8] {
+    match from {
+        Bound::Included(first) | Bound::Excluded(first) => first,
+        Bound::Unbounded => &[],
+    }
 }
 
 /// Whether no key can lie between the bounds. The tree panics when asked for such a range.

@@ -144,9 +144,24 @@ impl Memtable {
         to: Bound<&[u8]>,
         first: Ordering,
     ) -> impl Iterator<Item = Change> + '_ {
-        let runs = self.runs.iter().rev();
-        let spans = runs.map(|run| (&**run, run.places_between(from, to))).collect();
-        Changes { spans, first }
+        let places = self.places_between(from, to, first);
+        places.map(|(run, place)| (Bytes::copy_from_slice(run.key(place)), run.value(place)))
+    }
+
+    /// The same without copies.
+    pub(super) fn lend_between<'a>(
+        &'a self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        first: Ordering,
+    ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+        let places = self.places_between(from, to, first);
+        places.map(|(run, place)| (run.key(place), run.value_of(&run.entries[place])))
+    }
+
+    fn places_between(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, first: Ordering) -> Changes<'_> {
+        let spans = self.runs.iter().rev().map(|run| (&**run, run.places_between(from, to)));
+        Changes { spans: spans.filter(|(_, places)| !places.is_empty()).collect(), first }
     }
 }
 
@@ -168,10 +183,11 @@ impl Changes<'_> {
     }
 }
 
-impl Iterator for Changes<'_> {
-    type Item = Change;
+impl<'a> Iterator for Changes<'a> {
+    /// A run, and the index of the change in it.
+    type Item = (&'a Run, usize);
 
-    fn next(&mut self) -> Option<Change> {
+    fn next(&mut self) -> Option<Self::Item> {
         let mut next: Option<(&Run, usize)> = None;
         for (run, places) in &self.spans {
             if let Some(place) = self.head(places)
@@ -192,7 +208,7 @@ impl Iterator for Changes<'_> {
                 };
             }
         }
-        Some((Bytes::copy_from_slice(key), run.value(place)))
+        Some((run, place))
     }
 }
 

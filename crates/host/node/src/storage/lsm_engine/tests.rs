@@ -3,6 +3,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use std::ops::ControlFlow;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -110,6 +111,17 @@ fn both_ways(snapshot: &dyn EngineSnapshot, from: Bound<u8>, to: Bound<u8>) -> (
     let to = to.as_ref().map(|key| &key[..]);
     let forth = snapshot.scan(from, to).collect::<Result<_, _>>();
     let back = snapshot.scan_back(from, to).collect::<Result<_, _>>();
+    for (first, scanned) in [(KeyOrder::Less, &forth), (KeyOrder::Greater, &back)] {
+        let scanned: &Vec<Pair> = scanned.as_ref().expect("the scan succeeds");
+        for limit in [1 + scanned.len() / 2, usize::MAX] {
+            let mut lent = Vec::new();
+            let visited = snapshot.visit(from, to, first, &mut |key, value| {
+                lent.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+                if lent.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+            assert_eq!((visited, &lent[..]), (Ok(()), &scanned[..limit.min(scanned.len())]));
+        }
+    }
     (forth.expect("forth"), back.expect("back"))
 }
 
