@@ -13,7 +13,8 @@ mod hopping_scan;
 
 use crate::commit::Timestamp;
 use crate::limits::{RUN_BYTES, RUN_MARKS};
-use crate::reader::{Direction, ReadError, Reader, Row};
+use crate::packed_rows::PackedRows;
+use crate::reader::{Direction, ReadError, Reader};
 use crate::span::Span;
 use bytes::Bytes;
 use clocks::GroupId;
@@ -65,10 +66,11 @@ impl DeletedRuns {
         direction: Direction,
         limit: usize,
         at: Timestamp,
-    ) -> Result<Vec<Row>, ReadError> {
-        reader.checked_scan(span, direction, limit, at, |span| {
-            HoppingScan::new(self, reader, span, direction, limit, at).rows()
-        })
+    ) -> Result<PackedRows, ReadError> {
+        let scan = |span: &Span| HoppingScan::new(self, reader, span, direction, limit, at).rows();
+        let key_at =
+            |rows: &PackedRows, position| Some(Bytes::copy_from_slice(rows.get(position)?.0));
+        reader.checked_scan(span, direction, limit, at, scan, key_at)
     }
 
     /// The first run in a span that had begun at `at`.

@@ -39,6 +39,7 @@ mod horizon_clock;
 mod key_layout;
 pub mod limits;
 mod main_record;
+mod packed_rows;
 mod participant;
 mod reader;
 mod refounding;
@@ -61,6 +62,7 @@ pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_share
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};
+pub use packed_rows::PackedRows;
 pub use reader::{Committed, Direction, ReadError, Reader, Row};
 pub use refounding::{LostTail, Refounding, agree, lost_tails, refounding};
 pub use reservations::Reservation;

@@ -15,7 +15,8 @@ use crate::version::Version;
 use bytes::{Buf, Bytes};
 use clocks::GroupId;
 use mutants::{Bug, planted};
-use std::ops::Bound;
+use std::cmp::Ordering;
+use std::ops::{Bound, ControlFlow};
 use std::sync::{Arc, OnceLock};
 use store::{DecodeError, Engine, PREFIX_LENGTH, StateView, StoreFailure, as_slices};
 
@@ -363,9 +364,9 @@ impl Reader {
         limit: usize,
         at: Timestamp,
     ) -> Result<Vec<Row>, ReadError> {
-        self.checked_scan(span, direction, limit, at, |span| {
-            self.first_rows(self.newest_versions(span, direction), limit, at)
-        })
+        let scan = |span: &Span| self.first_rows(self.newest_versions(span, direction), limit, at);
+        let key_at = |rows: &Vec<Row>, position: usize| Some(rows.get(position)?.0.clone());
+        self.checked_scan(span, direction, limit, at, scan, key_at)
     }
 
     fn first_rows(
@@ -383,26 +384,28 @@ impl Reader {
 
     /// The rows of a span, if they can be read at the timestamp. `scan` finds them, unless some lie
     /// in a stage.
-    pub(crate) fn checked_scan(
+    pub(crate) fn checked_scan<Rows: From<Vec<Row>>>(
         &self,
         span: &Span,
         direction: Direction,
         limit: usize,
         at: Timestamp,
-        scan: impl FnOnce(&Span) -> Result<Vec<Row>, StoreFailure>,
-    ) -> Result<Vec<Row>, ReadError> {
+        scan: impl FnOnce(&Span) -> Result<Rows, StoreFailure>,
+        key_at: impl FnOnce(&Rows, usize) -> Option<Bytes>,
+    ) -> Result<Rows, ReadError> {
         self.check(at)?;
         let span = span.with_short_bounds();
         if span.is_empty() || limit == 0 {
-            return Ok(Vec::new());
+            return Ok(Vec::new().into());
         }
         let rows = match self.is_layered(&span, at)? {
-            true => self.first_rows(self.layered_versions(&span, direction, at)?, limit, at)?,
+            true => {
+                self.first_rows(self.layered_versions(&span, direction, at)?, limit, at)?.into()
+            }
             false => scan(&span)?,
         };
         if self.main.held > 0 {
-            let last = rows.last().filter(|_| rows.len() == limit).map(|(key, _)| key.clone());
-            self.check_held(&read_until(span, last, direction), at)?;
+            self.check_held(&read_until(span, key_at(&rows, limit - 1), direction), at)?;
         }
         Ok(rows)
     }
@@ -427,6 +430,35 @@ impl Reader {
             key.advance(PREFIX_LENGTH);
             Ok((key, self.version(record)?))
         })
+    }
+
+    /// Lends what [`Reader::newest_versions`] returns, as long as `wants_more` says so.
+    pub(crate) fn visit_newest(
+        &self,
+        span: &Span,
+        direction: Direction,
+        mut wants_more: impl FnMut(&[u8], Version<&[u8]>) -> Result<bool, StoreFailure>,
+    ) -> Result<(), StoreFailure> {
+        if span.is_empty() {
+            return Ok(());
+        }
+        let [start, end] =
+            [&span.start, &span.end].map(|key| key_layout::now(self.view.layout(), key));
+        let (from, to) = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
+        let first = match direction {
+            Direction::Ascending => Ordering::Less,
+            Direction::Descending => Ordering::Greater,
+        };
+        let mut result = Ok(());
+        self.view.snapshot().visit(from, to, first, &mut |key, record| {
+            let version = Version::borrowed(record).map_err(|_| self.view.corrupt("a row"));
+            match version.and_then(|version| wants_more(&key[PREFIX_LENGTH..], version)) {
+                Ok(true) => return ControlFlow::Continue(()),
+                ended => result = ended.map(drop),
+            }
+            ControlFlow::Break(())
+        })?;
+        result
     }
 
     /// Number and size of a storage's rows, as of the last commit.
@@ -472,9 +504,16 @@ impl Reader {
         newest: Version,
         at: Timestamp,
     ) -> Result<Option<Bytes>, StoreFailure> {
-        if newest.at <= at {
-            return Ok(newest.value);
-        }
+        if newest.at <= at { Ok(newest.value) } else { self.seen_before(key, &newest, at) }
+    }
+
+    /// The same, if that version is later than `at`.
+    pub(crate) fn seen_before<Value>(
+        &self,
+        key: &[u8],
+        newest: &Version<Value>,
+        at: Timestamp,
+    ) -> Result<Option<Bytes>, StoreFailure> {
         if !newest.replaced_another {
             return Ok(None);
         }

@@ -3,16 +3,17 @@
 use crate::Timestamp;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use store::DecodeError;
-use store::codec::{get_flags, get_u64};
 
 const DELETED: u8 = 1;
 const REPLACED_ANOTHER: u8 = 2;
+/// The timestamp and the flags, which come before the value.
+const HEAD_BYTES: usize = 9;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Version {
+pub(crate) struct Version<Value = Bytes> {
     pub(crate) at: Timestamp,
     /// `None`: the row was deleted.
-    pub(crate) value: Option<Bytes>,
+    pub(crate) value: Option<Value>,
     /// Whether there was a version before. The horizon may have passed that one.
     pub(crate) replaced_another: bool,
 }
@@ -24,7 +25,8 @@ impl Version {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(9 + self.value.as_ref().map_or(0, Bytes::len));
+        let mut out =
+            BytesMut::with_capacity(HEAD_BYTES + self.value.as_ref().map_or(0, Bytes::len));
         out.put_u64(self.at.0);
         let deleted = if self.value.is_none() { DELETED } else { 0 };
         let replaced = if self.replaced_another { REPLACED_ANOTHER } else { 0 };
@@ -34,13 +36,27 @@ impl Version {
     }
 
     pub(crate) fn decode(mut record: Bytes) -> Result<Version, DecodeError> {
-        let at = Timestamp(get_u64(&mut record)?);
-        let flags = get_flags(&mut record, DELETED | REPLACED_ANOTHER)?;
+        let Version { at, value, replaced_another } = Version::borrowed(&record)?;
+        let has_value = value.is_some();
+        record.advance(HEAD_BYTES);
+        Ok(Version { at, value: has_value.then_some(record), replaced_another })
+    }
+}
+
+impl<'a> Version<&'a [u8]> {
+    pub(crate) fn borrowed(record: &'a [u8]) -> Result<Self, DecodeError> {
+        let (&[at @ .., flags], value) = record
+            .split_first_chunk::<HEAD_BYTES>()
+            .ok_or(DecodeError("a version is too short"))?;
+        if flags & !(DELETED | REPLACED_ANOTHER) != 0 {
+            return Err(DecodeError("a version has an unknown flag"));
+        }
         let is_deleted = flags & DELETED != 0;
-        if is_deleted && record.has_remaining() {
+        if is_deleted && !value.is_empty() {
             return Err(DecodeError("a deleted row has a value"));
         }
-        let replaced_another = flags & REPLACED_ANOTHER != 0;
-        Ok(Version { at, value: (!is_deleted).then_some(record), replaced_another })
+        let (at, replaced_another) =
+            (Timestamp(u64::from_be_bytes(at)), flags & REPLACED_ANOTHER != 0);
+        Ok(Version { at, value: (!is_deleted).then_some(value), replaced_another })
     }
 }

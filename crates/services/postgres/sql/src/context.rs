@@ -33,8 +33,8 @@ mod waiting;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::Span;
 use rows::limits::LEVEL_4_STORAGE;
+use rows::{PackedRows, Span};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
 use sql_types::value::datum::Datum;
@@ -402,7 +402,17 @@ impl Context {
         limit: usize,
         check: Check,
     ) -> Result<Vec<transactions::Row>> {
-        let rows = self.transaction_for_scan()?.scan(span, direction, limit, check)?;
+        self.scan_packed(span, direction, limit, check).map(PackedRows::into_rows)
+    }
+
+    pub(crate) fn scan_packed(
+        &mut self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+        check: Check,
+    ) -> Result<PackedRows> {
+        let rows = self.transaction_for_scan()?.scan_packed(span, direction, limit, check)?;
         self.burn(1 + rows.len())?;
         Ok(rows)
     }
@@ -435,7 +445,7 @@ impl Context {
         direction: Direction,
         limit: usize,
         check: Check,
-    ) -> Result<Vec<transactions::Row>> {
+    ) -> Result<PackedRows> {
         let rows = self.transaction_for_scan()?.scan_earlier(span, direction, limit, check)?;
         self.burn(1 + rows.len())?;
         Ok(rows)

@@ -40,7 +40,7 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 use sqlparser::ast::Statement;
 
-use self::evaluate::{evaluate, evaluate_all, is_true};
+use self::evaluate::{evaluate, evaluate_all, evaluate_into, is_true};
 use crate::context::Context;
 use crate::copy::{CopyIn, CopyOut};
 use crate::outcome::{Result, refuse};
@@ -59,6 +59,18 @@ pub(crate) use scan::{row_key, stored_row, visit_rows};
 
 pub(crate) trait Cursor: Send {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>>;
+
+    /// As `next`, for a caller that keeps no rows: a cursor may reuse the memory of `row`. Returns
+    /// whether there was a row.
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        Ok(self.next(context)?.map(|next| *row = next).is_some())
+    }
+}
+
+/// [`Cursor::next`] of a cursor that has its own [`Cursor::next_into`].
+fn next_owned(cursor: &mut impl Cursor, context: &mut Context) -> Result<Option<Row>> {
+    let mut row = Row::new();
+    Ok(cursor.next_into(&mut row, context)?.then_some(row))
 }
 
 /// How many rows of a cursor will be read.
@@ -222,7 +234,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
                 true => Box::new(spooled(input, context)?.into_rows()),
                 false => open_for(input, demand, context)?,
             };
-            Box::new(Project { input, node: node.clone() })
+            Box::new(Project { input, node: node.clone(), source: Row::new() })
         }
         Node::ProjectSet { input, calls } => {
             function_scan::open_set(open_for(input, loose, context)?, calls.clone())
@@ -312,29 +324,42 @@ struct Filter {
 
 impl Cursor for Filter {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        let Node::Filter { condition, .. } = &*self.node else { return Ok(None) };
-        while let Some(row) = self.input.next(context)? {
-            if is_true(condition, &row, context)? {
-                return Ok(Some(row));
+        next_owned(self, context)
+    }
+
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        let Node::Filter { condition, .. } = &*self.node else { return Ok(false) };
+        while self.input.next_into(row, context)? {
+            if is_true(condition, row, context)? {
+                return Ok(true);
             }
             context.statement.run.meter.note_removed();
+            row.clear();
         }
-        Ok(None)
+        Ok(false)
     }
 }
 
 struct Project {
     input: Box<dyn Cursor>,
     node: Arc<Node>,
+    /// Room for a row of the input.
+    source: Row,
 }
 
 impl Cursor for Project {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        let Node::Project { values, .. } = &*self.node else { return Ok(None) };
-        match self.input.next(context)? {
-            Some(row) => evaluate_all(values, &row, context).map(Some),
-            None => Ok(None),
+        next_owned(self, context)
+    }
+
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        let Node::Project { values, .. } = &*self.node else { return Ok(false) };
+        let is_found = self.input.next_into(&mut self.source, context)?;
+        if is_found {
+            evaluate_into(values, &self.source, row, context)?;
         }
+        self.source.clear();
+        Ok(is_found)
     }
 }
 

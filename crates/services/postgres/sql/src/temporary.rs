@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::{Commit, RowCount, Span, Timestamp, Write};
+use rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
 use transactions::{Direction, Row, RowView, Unready};
 
 use crate::catalog::{Catalog, OnCommit, Relation, Sequence, next_temporary_root, storage_prefix};
@@ -221,6 +221,18 @@ impl RowView for SessionView {
             Direction::Ascending => rows.take(limit).map(row).collect(),
             Direction::Descending => rows.rev().take(limit).map(row).collect(),
         })
+    }
+
+    fn scan_packed(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<PackedRows, Unready> {
+        match is_key(&span.start) {
+            true => self.scan(span, direction, limit).map(PackedRows::from),
+            false => self.shared.scan_packed(span, direction, limit),
+        }
     }
 
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {

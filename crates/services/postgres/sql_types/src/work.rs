@@ -167,6 +167,7 @@ impl Work {
         self.burned + self.filled.saturating_sub(self.fuel)
     }
 
+    #[inline]
     pub fn burn(&mut self, units: usize) -> Result<()> {
         match self.fuel.checked_sub(units) {
             Some(left) => {
@@ -283,6 +284,7 @@ fn json_footprint(json: &Json) -> usize {
 }
 
 /// What it costs to look at all of a value.
+#[inline]
 pub fn units(value: &Datum) -> usize {
     match value {
         Datum::Text(text) => text.len() / BYTES_PER_UNIT,

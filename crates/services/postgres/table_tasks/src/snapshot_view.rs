@@ -11,10 +11,10 @@
 use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
 use crate::settlement::{MetObstacle, Obstacle};
 use crate::{Snapshots, Tables, lock};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
-use rows::{ReadError, Reader, RowCount, Span, Timestamp, is_shared};
+use rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -258,13 +258,13 @@ impl SnapshotView {
         span: &Span,
         direction: Direction,
         limit: usize,
-    ) -> Result<Vec<Row>, Unready> {
+    ) -> Result<PackedRows, Unready> {
         let snapshots = self.snapshots()?;
         let mut pieces = snapshots.routes.cut(span);
         if direction == Direction::Descending {
             pieces.reverse();
         }
-        let mut rows = Vec::new();
+        let mut rows = PackedRows::default();
         for (piece, route) in pieces {
             let left = limit - rows.len();
             if left == 0 {
@@ -274,26 +274,10 @@ impl SnapshotView {
                 let at = self.moment_of(&piece.start, reader);
                 self.tables.deleted.scan(reader, &piece, direction, left, at)
             };
-            let found = self.read(&snapshots, route, scan)?;
-            if rows.is_empty() {
-                rows = found;
-            } else {
-                rows.extend(found);
-            }
+            rows.append(self.read(&snapshots, route, scan)?);
         }
         Ok(rows)
     }
-}
-
-/// The same rows in a buffer of their own.
-fn copy(rows: &[Row]) -> Vec<Row> {
-    let bytes = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
-    let mut buffer = BytesMut::with_capacity(bytes);
-    let mut own = |bytes: &Bytes| {
-        buffer.extend_from_slice(bytes);
-        buffer.split().freeze()
-    };
-    rows.iter().map(|(key, value)| (own(key), own(value))).collect()
 }
 
 impl RowView for SnapshotView {
@@ -314,7 +298,16 @@ impl RowView for SnapshotView {
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
-        self.own(|| self.find_all(span, direction, limit), |rows| 1 + rows.len(), |rows| copy(rows))
+        self.scan_packed(span, direction, limit).map(PackedRows::into_rows)
+    }
+
+    fn scan_packed(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<PackedRows, Unready> {
+        self.own(|| self.find_all(span, direction, limit), |rows| 1 + rows.len(), PackedRows::clone)
     }
 
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {

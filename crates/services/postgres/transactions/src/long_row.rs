@@ -36,6 +36,7 @@ pub struct Pieces {
 
 impl Pieces {
     /// The pieces of a row that lies at `key`, if `stored` is not the row itself.
+    #[inline]
     #[must_use]
     pub fn of(key: &[u8], stored: &[u8]) -> Option<Pieces> {
         let (&MARK, rest) = stored.split_first()? else { return None };

@@ -1,7 +1,7 @@
 //! `RowView`: the committed rows at one moment.
 
 use bytes::Bytes;
-use rows::{RowCount, Span, Timestamp};
+use rows::{PackedRows, RowCount, Span, Timestamp};
 
 pub use rows::{Direction, Row};
 
@@ -38,6 +38,16 @@ pub trait RowView: Send + Sync {
 
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready>;
+
+    /// The same in one buffer. A view of the engine overrides this, and allocates nothing per row.
+    fn scan_packed(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<PackedRows, Unready> {
+        self.scan(span, direction, limit).map(PackedRows::from)
+    }
 
     /// Cuts a span where its rows change groups, with the number of each group.
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready>;

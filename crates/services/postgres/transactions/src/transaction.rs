@@ -26,7 +26,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use rows::limits::STAGES_LEVEL;
-use rows::{Commit, Read, RowCount, Span, Timestamp};
+use rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp};
 
 use self::block::Record;
 use self::gaps::Gaps;
@@ -176,14 +176,14 @@ impl Transaction {
         self.get_below(self.earlier(), key, check)
     }
 
-    /// As [`Transaction::scan`], without what was written since [`Transaction::keep_earlier`].
+    /// As [`Transaction::scan_packed`], without what was written since [`Transaction::keep_earlier`].
     pub fn scan_earlier(
         &mut self,
         span: &Span,
         direction: Direction,
         limit: usize,
         check: Check,
-    ) -> Result<Vec<Row>, Unready> {
+    ) -> Result<PackedRows, Unready> {
         self.scan_below(self.earlier(), span, direction, limit, check)
     }
 
@@ -287,6 +287,17 @@ impl Transaction {
         limit: usize,
         check: Check,
     ) -> Result<Vec<Row>, Unready> {
+        self.scan_packed(span, direction, limit, check).map(PackedRows::into_rows)
+    }
+
+    /// As [`Transaction::scan`], for a reader that only borrows the rows.
+    pub fn scan_packed(
+        &mut self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+        check: Check,
+    ) -> Result<PackedRows, Unready> {
         self.scan_below(u64::MAX, span, direction, limit, check)
     }
 
@@ -297,18 +308,18 @@ impl Transaction {
         direction: Direction,
         limit: usize,
         check: Check,
-    ) -> Result<Vec<Row>, Unready> {
+    ) -> Result<PackedRows, Unready> {
         let span = without_pieces(span);
         if span.is_empty() || limit == 0 {
-            return Ok(Vec::new());
+            return Ok(PackedRows::default());
         }
-        let (mut rows, mut rest, mut wanted) = (Vec::new(), span.clone(), limit);
+        let (mut rows, mut rest, mut wanted) = (PackedRows::default(), span.clone(), limit);
         loop {
-            let committed = self.view.scan(&rest, direction, wanted)?;
+            let committed = self.view.scan_packed(&rest, direction, wanted)?;
             // There may be more behind the last of them.
-            let last = committed.last().filter(|_| committed.len() >= wanted);
-            let (read, behind) = match last {
-                Some((last, _)) => cut(&rest, last, direction),
+            let last = (committed.len() >= wanted).then(|| committed.last_key()).flatten();
+            let (read, behind) = match &last {
+                Some(last) => cut(&rest, last, direction),
                 None => (rest, None),
             };
             let own = self.writes.scan(&read, direction, self.visible(below));
@@ -321,20 +332,22 @@ impl Transaction {
             let doubled = wanted.saturating_mul(2).clamp(ROWS_READ_AGAIN, ROWS_READ_AGAIN_MAX);
             wanted = (limit - rows.len()).max(doubled);
         }
-        self.note(check, || match rows.last().filter(|_| rows.len() == limit) {
-            Some((last, _)) if planted(Bug::LastRowUnchecked) => match direction {
+        self.note(check, || match &rows.last_key().filter(|_| rows.len() == limit) {
+            Some(last) if planted(Bug::LastRowUnchecked) => match direction {
                 Direction::Ascending => Span { end: last.clone(), ..span },
                 Direction::Descending => Span { start: Span::key(last).end, ..span },
             },
-            Some((last, _)) => cut(&span, last, direction).0,
+            Some(last) => cut(&span, last, direction).0,
             None => span,
         });
         Ok(rows)
     }
 
     /// The whole row of which `stored` was read. Ask [`Pieces::of`] first how large it is.
-    pub fn whole(&self, key: &[u8], stored: &Bytes) -> Result<Bytes, Unready> {
-        let Some(pieces) = Pieces::of(key, stored) else { return Ok(stored.clone()) };
+    pub fn whole(&self, key: &[u8], stored: &[u8]) -> Result<Bytes, Unready> {
+        let Some(pieces) = Pieces::of(key, stored) else {
+            return Ok(Bytes::copy_from_slice(stored));
+        };
         let mut row = Vec::with_capacity(pieces.bytes());
         for key in pieces.keys() {
             row.extend_from_slice(&self.piece(&key)?);
@@ -544,30 +557,37 @@ fn cut(span: &Span, last: &Bytes, direction: Direction) -> (Span, Option<Span>) 
 
 /// Adds the rows that a transaction sees, which has written some of them, until there are `limit`.
 fn merge(
-    committed: Vec<Row>,
-    mut own: impl Iterator<Item = Result<Record, SpillError>>,
+    committed: PackedRows,
+    own: impl Iterator<Item = Result<Record, SpillError>>,
     direction: Direction,
     limit: usize,
-    rows: &mut Vec<Row>,
+    rows: &mut PackedRows,
 ) -> Result<(), SpillError> {
-    let order = |theirs: &Bytes, ours: &Bytes| match direction {
+    let mut own = own.peekable();
+    if own.peek().is_none() && rows.len() + committed.len() <= limit {
+        rows.append(committed);
+        return Ok(());
+    }
+    let order = |theirs: &[u8], ours: &[u8]| match direction {
         Direction::Ascending => theirs.cmp(ours),
         Direction::Descending => ours.cmp(theirs),
     };
-    let mut committed = committed.into_iter().peekable();
+    let mut committed = committed.iter().peekable();
     while rows.len() < limit {
         let Some(Record { key, value, .. }) = own.next().transpose()? else { break };
         while rows.len() < limit
-            && let Some(row) =
+            && let Some((theirs, value)) =
                 committed.next_if(|(theirs, _)| order(theirs, &key) == Ordering::Less)
         {
-            rows.push(row);
+            rows.push(theirs, value);
         }
         committed.next_if(|(theirs, _)| *theirs == key);
-        rows.extend(value.filter(|_| rows.len() < limit).map(|value| (key, value)));
+        if let Some(value) = value.filter(|_| rows.len() < limit) {
+            rows.push(&key, &value);
+        }
     }
     let left = limit - rows.len();
-    rows.extend(committed.take(left));
+    committed.take(left).for_each(|(key, value)| rows.push(key, value));
     Ok(())
 }
 

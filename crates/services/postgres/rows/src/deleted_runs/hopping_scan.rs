@@ -8,7 +8,8 @@ use crate::collection::read_changes;
 use crate::commit::Timestamp;
 use crate::key_layout;
 use crate::limits::{RUN_MERGE_AGE, RUN_ROWS_MIN};
-use crate::reader::{Direction, Reader, Row};
+use crate::packed_rows::PackedRows;
+use crate::reader::{Direction, Reader};
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::Threshold;
@@ -24,7 +25,7 @@ pub(super) struct HoppingScan<'a> {
     direction: Direction,
     limit: usize,
     at: Timestamp,
-    rows: Vec<Row>,
+    rows: PackedRows,
     /// What is left of the span behind the last streak.
     rest: Span,
     streak: Option<Streak>,
@@ -59,11 +60,11 @@ impl<'a> HoppingScan<'a> {
         limit: usize,
         at: Timestamp,
     ) -> HoppingScan<'a> {
-        let (rows, rest, streak, changes) = (Vec::new(), span.clone(), None, None);
+        let (rows, rest, streak, changes) = (PackedRows::default(), span.clone(), None, None);
         HoppingScan { known, reader, direction, limit, at, rows, rest, streak, changes }
     }
 
-    pub(super) fn rows(mut self) -> Result<Vec<Row>, StoreFailure> {
+    pub(super) fn rows(mut self) -> Result<PackedRows, StoreFailure> {
         // Where no run was looked for yet, and what has been neither read nor hopped over.
         let (mut unknown, mut unread) = (self.rest.clone(), self.rest.clone());
         while let Some(run) = self.known.first(self.reader, &unknown, self.direction, self.at) {
@@ -92,29 +93,39 @@ impl<'a> HoppingScan<'a> {
     /// Reads a leg. Returns whether there are enough rows now.
     fn read(&mut self, leg: &Span) -> Result<bool, StoreFailure> {
         let reader = self.reader;
-        for pair in reader.newest_versions(leg, self.direction) {
-            let (key, newest) = pair?;
-            let since = newest.at.min(self.at);
-            let Some(value) = reader.seen(&key, newest, self.at)? else {
-                self.pass(&key, since)?;
-                continue;
+        reader.visit_newest(leg, self.direction, |key, newest| {
+            let older;
+            let value = if newest.at <= self.at {
+                newest.value
+            } else {
+                older = reader.seen_before(key, &newest, self.at)?;
+                older.as_deref()
             };
-            if self.streak.is_some() {
-                self.end_streak(Some(&Span::key(&key)))?;
+            match value {
+                Some(value) => self.take(key, value)?,
+                None => self.pass(key, newest.at.min(self.at))?,
             }
-            self.rows.push((key, value));
-            if self.rows.len() == self.limit {
-                return Ok(true);
-            }
+            Ok(self.rows.len() < self.limit)
+        })?;
+        Ok(self.rows.len() == self.limit)
+    }
+
+    fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreFailure> {
+        if self.streak.is_some() {
+            self.end_streak(Some(&Span::key(&Bytes::copy_from_slice(key))))?;
         }
-        Ok(false)
+        if self.rows.is_empty() {
+            self.rows.reserve(self.limit, key.len() + value.len());
+        }
+        self.rows.push(key, value);
+        Ok(())
     }
 
     /// A row has been missing since this timestamp.
-    fn pass(&mut self, key: &Bytes, since: Timestamp) -> Result<(), StoreFailure> {
+    fn pass(&mut self, key: &[u8], since: Timestamp) -> Result<(), StoreFailure> {
         if self.streak.as_ref().is_some_and(|one| !one.runs.is_empty() && !self.merges(one, since))
         {
-            self.end_streak(Some(&Span::key(key)))?;
+            self.end_streak(Some(&Span::key(&Bytes::copy_from_slice(key))))?;
         }
         let (streak, rows) = (self.streak_with(since), Threshold::DeletedRunRows.of(RUN_ROWS_MIN));
         match streak.marks.last_mut() {
@@ -142,8 +153,8 @@ impl<'a> HoppingScan<'a> {
     /// The streak that rows join which have been missing since this timestamp.
     fn streak_with(&mut self, since: Timestamp) -> &mut Streak {
         let streak = self.streak.take().unwrap_or_else(|| Streak {
-            onward: match self.rows.last() {
-                Some((last, _)) => self.behind(&self.rest, &Span::key(last)),
+            onward: match self.rows.last_key() {
+                Some(last) => self.behind(&self.rest, &Span::key(&last)),
                 None => self.rest.clone(),
             },
             // An older snapshot of the engine may have rows whose records this one lacks.

@@ -5,7 +5,10 @@ use bytes::Bytes;
 use clocks::GroupId;
 use proptest::prelude::*;
 use rows::limits::{RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN};
-use rows::{Command, Commit, DeletedRuns, Direction, Reader, ShardCommand, Span, Timestamp, Write};
+use rows::{
+    Command, Commit, DeletedRuns, Direction, PackedRows, Reader, ShardCommand, Span, Timestamp,
+    Write,
+};
 use std::ops::Range;
 
 const DIRECTIONS: [Direction; 2] = [Direction::Ascending, Direction::Descending];
@@ -32,7 +35,10 @@ impl Queue {
     /// The first jobs that a reader sees, and how many records it has passed for them.
     fn head(&self, reader: &Reader, jobs: usize) -> (Vec<Bytes>, usize) {
         let (all, before) = (Span::prefix(b"t001"), self.group.engine.passed());
-        let rows = self.runs.scan(reader, &all, self.direction, jobs, reader.clock());
+        let rows = self
+            .runs
+            .scan(reader, &all, self.direction, jobs, reader.clock())
+            .map(PackedRows::into_rows);
         let keys = rows.expect("they can be read").into_iter().map(|(key, _)| key).collect();
         (keys, self.group.engine.passed() - before)
     }
@@ -156,7 +162,10 @@ fn runs_are_forgotten_beyond_their_memory() {
     let reader = queue.group.reader();
     let earlier = Timestamp(reader.clock().0 - 2);
     for span in spans {
-        assert_eq!(queue.runs.scan(&reader, &span, queue.direction, 1, reader.clock()), Ok(vec![]));
+        assert_eq!(
+            queue.runs.scan(&reader, &span, queue.direction, 1, reader.clock()),
+            Ok(PackedRows::default())
+        );
     }
     let (all, before) = (Span::prefix(b"t001"), queue.group.engine.passed());
     queue.runs.scan(&reader, &all, queue.direction, 1, earlier).expect("it can be read");
@@ -248,7 +257,8 @@ proptest! {
                     let at = Timestamp(reader.clock().0.saturating_sub(age));
                     let span = Span { start: job(rows.start), end: job(rows.end) };
                     let plain = reader.scan(&span, direction, limit, at);
-                    prop_assert_eq!(runs.scan(reader, &span, direction, limit, at), plain);
+                    let hopping = runs.scan(reader, &span, direction, limit, at);
+                    prop_assert_eq!(hopping.map(PackedRows::into_rows), plain);
                 }
             }
         }

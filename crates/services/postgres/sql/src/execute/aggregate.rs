@@ -14,8 +14,9 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
 use super::aggregate_state::{State, can_grow, is_sorted};
+use super::evaluate::with_values;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
-use super::{Cursor, Demand, RowQueue, RowSpool, evaluate_all, open_for};
+use super::{Cursor, Demand, RowQueue, RowSpool, open_for};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Node};
@@ -35,6 +36,17 @@ fn left_out(arguments: &[Expr], groups: &[Expr], set: &[usize]) -> Result<Datum>
         bits = bits << 1 | i64::from(!set.contains(&place));
     }
     Ok(Datum::Int(bits))
+}
+
+/// The values of the groups, with NULL for those that the grouping set leaves out.
+fn key_in_set<'a>(values: &'a [Datum], set: &[usize], room: &'a mut Row) -> &'a [Datum] {
+    if set.iter().copied().eq(0..values.len()) {
+        return values;
+    }
+    room.clear();
+    room.resize(values.len(), Datum::Null);
+    set.iter().for_each(|position| room[*position] = values[*position].clone());
+    room
 }
 
 struct Grouping {
@@ -66,24 +78,25 @@ impl Grouping {
             unreachable!("it aggregates")
         };
         let mut found = Groups::new(groups, sets, calls);
-        while let Some(row) = &self.ahead {
+        let mut key = Row::new();
+        while let Some(row) = &mut self.ahead {
             context.burn(1)?;
-            let mut values = evaluate_all(groups, row, context)?;
-            let differs = |first: &Row| presorted.iter().any(|at| first[*at] != values[*at]);
-            if !presorted.is_empty() && found.maps[0].keys().next().is_some_and(differs) {
+            let is_added = with_values(groups, row, context, |values, context| {
+                let differs = |first: &Row| presorted.iter().any(|at| first[*at] != values[*at]);
+                if !presorted.is_empty() && found.maps[0].keys().next().is_some_and(differs) {
+                    return Ok(false);
+                }
+                for (number, set) in sets.iter().enumerate() {
+                    found.add(number, key_in_set(values, set, &mut key), row, context)?;
+                }
+                Ok(true)
+            })?;
+            if !is_added {
                 break;
             }
-            for (number, set) in sets.iter().enumerate() {
-                let mut key =
-                    if sets.len() == 1 { std::mem::take(&mut values) } else { values.clone() };
-                for (position, value) in key.iter_mut().enumerate() {
-                    if !set.contains(&position) {
-                        *value = Datum::Null;
-                    }
-                }
-                found.add(number, key, row, context)?;
+            if !self.input.next_into(row, context)? {
+                self.ahead = None;
             }
-            self.ahead = self.input.next(context)?;
         }
         self.ready = found.finish(context)?.into_rows();
         Ok(())
@@ -113,6 +126,8 @@ struct Groups<'a> {
     bytes: usize,
     /// Rows that the full maps have not taken, each behind the number of its set and its key.
     later: Option<Sorter>,
+    /// The last row began a group. The next one probably does too, and is searched only once.
+    was_new: bool,
 }
 
 impl<'a> Groups<'a> {
@@ -125,23 +140,34 @@ impl<'a> Groups<'a> {
             BTreeMap::from_iter(set.is_empty().then(only))
         };
         let maps = sets.iter().map(map).collect();
-        Self { groups, sets, calls, sorts, grows, maps, bytes: 0, later: None }
+        Self { groups, sets, calls, sorts, grows, maps, bytes: 0, later: None, was_new: false }
     }
 
-    fn add(&mut self, set: usize, key: Row, row: &[Datum], context: &mut Context) -> Result<()> {
+    fn add(
+        &mut self,
+        set: usize,
+        key: &[Datum],
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
         let (map, calls) = (&mut self.maps[set], self.calls);
         if let Some(later) = &mut self.later {
             // The states of an only group spill by themselves.
             let takes_rows = !self.grows || map.len() == 1;
-            return match map.get_mut(&key).filter(|_| takes_rows) {
+            return match map.get_mut(key).filter(|_| takes_rows) {
                 Some(states) => add(states, calls, row, context),
-                None => later.push([&[Datum::Int(set as i64)], &key[..], row].concat(), context),
+                None => later.push([&[Datum::Int(set as i64)], key, row].concat(), context),
             };
         }
-        let states = map.entry(key).or_insert_with_key(|key| {
-            self.bytes += footprint(key) + calls.len() * size_of::<State>() + GROUP_BYTES;
-            start(calls, self.sorts)
-        });
+        let known = if std::mem::take(&mut self.was_new) { None } else { map.get_mut(key) };
+        let states = match known {
+            Some(states) => states,
+            None => map.entry(key.to_vec()).or_insert_with(|| {
+                self.bytes += footprint(key) + calls.len() * size_of::<State>() + GROUP_BYTES;
+                self.was_new = true;
+                start(calls, self.sorts)
+            }),
+        };
         let memory = |states: &[State]| match self.grows {
             true => states.iter().map(State::memory).sum(),
             false => 0,

@@ -6,9 +6,10 @@ use sql_types::value::data_type::category;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::{footprint, units};
 
+use super::evaluate::with_values;
 use super::paged_rows::PagedRows;
 use super::sorter::{Keep, RowOrder, SortColumn, Sorted, Sorter};
-use super::{Cursor, evaluate, evaluate_all, is_true};
+use super::{Cursor, evaluate, is_true};
 use crate::context::Context;
 use crate::functions::Accumulator;
 use crate::outcome::Result;
@@ -19,9 +20,19 @@ pub(super) struct State {
     /// The values of ORDER BY, then the arguments.
     waiting: Option<Box<Sorter>>,
     /// So many sorts share `work_mem` with this one, itself included.
-    sorts: usize,
+    sorts: u32,
+    keeps: Keeps,
     /// What the accumulator keeps of the arguments.
     collected: usize,
+}
+
+/// Which arguments of its rows a state keeps.
+#[derive(Clone, Copy)]
+enum Keeps {
+    Nothing,
+    One,
+    All,
+    Sorted,
 }
 
 /// Whether the arguments of a call wait until all are there.
@@ -47,7 +58,13 @@ impl State {
     /// For an operator with so many calls that [sort](is_sorted).
     pub(super) fn among(call: &AggregateCall, sorts: usize) -> Self {
         let accumulator = call.aggregate.start(&call.types, call.result);
-        Self { accumulator, waiting: None, sorts, collected: 0 }
+        let keeps = match call.aggregate.extreme() {
+            _ if is_sorted(call) => Keeps::Sorted,
+            _ if call.aggregate.collects() => Keeps::All,
+            Some(_) => Keeps::One,
+            None => Keeps::Nothing,
+        };
+        Self { accumulator, waiting: None, sorts: sorts as u32, keeps, collected: 0 }
     }
 
     /// What it keeps of its rows, in bytes.
@@ -67,22 +84,31 @@ impl State {
         {
             return Ok(());
         }
-        let arguments = evaluate_all(&call.arguments, row, context)?;
-        context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
-        if !is_sorted(call) {
-            if call.aggregate.collects() {
-                self.collected += footprint(&arguments);
-            } else if call.aggregate.extreme().is_some() {
-                self.collected = self.collected.max(footprint(&arguments));
+        with_values(&call.arguments, row, context, |arguments, context| {
+            context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+            match self.keeps {
+                Keeps::Sorted => return self.add_to_sort(call, arguments, row, context),
+                Keeps::All => self.collected += footprint(arguments),
+                Keeps::One => self.collected = self.collected.max(footprint(arguments)),
+                Keeps::Nothing => {}
             }
-            return Ok(self.accumulator.add(&arguments, &mut context.for_call())?);
-        }
+            Ok(self.accumulator.add(arguments, &mut context.for_call())?)
+        })
+    }
+
+    fn add_to_sort(
+        &mut self,
+        call: &AggregateCall,
+        arguments: &[Datum],
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
         let mut keyed = Row::with_capacity(call.order.len() + arguments.len());
         for key in &call.order {
             keyed.push(evaluate(&key.value, row, context)?);
         }
-        keyed.extend(arguments);
-        let budget = context.work_memory() / self.sorts;
+        keyed.extend_from_slice(arguments);
+        let budget = context.work_memory() / self.sorts as usize;
         self.waiting.get_or_insert_with(|| Box::new(sorter(call, budget))).push(keyed, context)
     }
 

@@ -35,12 +35,7 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
         },
         Expr::IsNull(value) => Datum::Bool(evaluate(value, row, context)?.is_null()),
         Expr::Compare { comparison, left, right } => {
-            let left = operand(left, row, context)?;
-            if left.is_null() {
-                return Ok(Datum::Null);
-            }
-            let right = operand(right, row, context)?;
-            compare(*comparison, &left, &right)
+            holds(*comparison, left, right, row, context)?.map_or(Datum::Null, Datum::Bool)
         }
         Expr::IsDistinct(left, right) => {
             Datum::Bool(evaluate(left, row, context)? != evaluate(right, row, context)?)
@@ -55,18 +50,19 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
             }
             cast(value, *from, *to, *how, &context.forms())?
         }
+        Expr::Call(call) if call.signature.spreads => {
+            return spread(call, evaluate_all(&call.arguments, row, context)?, context);
+        }
         Expr::Call(call) => {
-            let arguments = evaluate_all(&call.arguments, row, context)?;
-            if call.signature.spreads {
-                return spread(call, arguments, context);
-            }
-            if call.function.is_strict() && arguments.iter().any(Datum::is_null) {
-                return Ok(Datum::Null);
-            }
-            context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
-            let value = call.function.body.call(context, &arguments, &call.signature)?;
-            context.burn(units(&value))?;
-            return Ok(value);
+            return with_values(&call.arguments, row, context, |arguments, context| {
+                if call.function.is_strict() && arguments.iter().any(Datum::is_null) {
+                    return Ok(Datum::Null);
+                }
+                context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+                let value = call.function.body.call(context, arguments, &call.signature)?;
+                context.burn(units(&value))?;
+                Ok(value)
+            });
         }
         Expr::Program(call) => {
             let arguments = evaluate_all(&call.arguments, row, context)?;
@@ -76,7 +72,52 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
     })
 }
 
+/// `None` is NULL.
+fn holds(
+    comparison: Comparison,
+    left: &Expr,
+    right: &Expr,
+    row: &[Datum],
+    context: &mut Context,
+) -> Result<Option<bool>> {
+    let left = operand(left, row, context)?;
+    if left.is_null() {
+        return Ok(None);
+    }
+    let right = operand(right, row, context)?;
+    Ok((!right.is_null()).then(|| comparison.holds(left.cmp(&right))))
+}
+
+/// Lends the values of expressions. Up to two need no allocation, and a lone column no copy.
+#[inline]
+pub(super) fn with_values<T>(
+    values: &[Expr],
+    row: &[Datum],
+    context: &mut Context,
+    inside: impl FnOnce(&[Datum], &mut Context) -> Result<T>,
+) -> Result<T> {
+    let (one, two, many);
+    let values: &[Datum] = match values {
+        [] => &[],
+        [Expr::Column(column)] => std::slice::from_ref(&row[*column]),
+        [only] => {
+            one = [evaluate(only, row, context)?];
+            &one
+        }
+        [first, second] => {
+            two = [evaluate(first, row, context)?, evaluate(second, row, context)?];
+            &two
+        }
+        _ => {
+            many = evaluate_all(values, row, context)?;
+            &many
+        }
+    };
+    inside(values, context)
+}
+
 /// The value of an expression, without a copy if the row or the plan has it.
+#[inline]
 fn operand<'a>(expr: &'a Expr, row: &'a [Datum], context: &mut Context) -> Result<Cow<'a, Datum>> {
     Ok(match expr {
         Expr::Constant(value) => Cow::Borrowed(value),
@@ -150,16 +191,33 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
 
 pub(crate) fn evaluate_all(values: &[Expr], row: &[Datum], context: &mut Context) -> Result<Row> {
     let mut results = Row::with_capacity(values.len());
+    evaluate_into(values, row, &mut results, context)?;
+    Ok(results)
+}
+
+/// Replaces the values of `results`.
+pub(super) fn evaluate_into(
+    values: &[Expr],
+    row: &[Datum],
+    results: &mut Row,
+    context: &mut Context,
+) -> Result<()> {
+    results.clear();
+    results.reserve_exact(values.len());
     for value in values {
         results.push(evaluate(value, row, context)?);
     }
-    Ok(results)
+    Ok(())
 }
 
 /// NULL ends an AND here, as false does: the operands behind it may fail for this row.
 pub(crate) fn is_true(condition: &Expr, row: &[Datum], context: &mut Context) -> Result<bool> {
-    let Expr::And(conditions) = condition else {
-        return Ok(evaluate(condition, row, context)?.is_true());
+    let conditions = match condition {
+        Expr::And(conditions) => conditions,
+        Expr::Compare { comparison, left, right } => {
+            return Ok(holds(*comparison, left, right, row, context)? == Some(true));
+        }
+        _ => return Ok(evaluate(condition, row, context)?.is_true()),
     };
     for condition in conditions {
         if !is_true(condition, row, context)? {

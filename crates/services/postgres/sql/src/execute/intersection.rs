@@ -142,7 +142,7 @@ fn elements_of(
         while !rest.is_empty() {
             let element = match is_element(span) {
                 true => span.clone(),
-                false => match reader.scan(&rest, Direction::Ascending, 1, context)?.first() {
+                false => match reader.scan(&rest, Direction::Ascending, 1, context)?.get(0) {
                     Some((key, _)) => Span::prefix(&key[..ENTRY_PREFIX_BYTES.min(key.len())]),
                     None => break,
                 },
@@ -221,7 +221,8 @@ impl Postings {
         let rest = Span { start: [&prefix[..], from].concat().into(), end: self.span.end.clone() };
         let found = reader.scan(&rest, Direction::Ascending, chunk, context)?;
         (self.has_more, self.hits) = (found.len() == chunk, 1);
-        self.places = found.into_iter().map(|(key, _)| key.slice(prefix.len()..)).collect();
+        self.places =
+            found.into_rows().into_iter().map(|(key, _)| key.slice(prefix.len()..)).collect();
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::Span;
+use rows::{PackedRows, Span};
 use sql_types::error::{Error, state};
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
@@ -19,7 +19,7 @@ use transactions::{Check, Direction, Pieces};
 use super::intersection::{self, Intersection, Method, is_element};
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
-use super::{Cursor, Demand, Ready, evaluate, is_true, sort};
+use super::{Cursor, Demand, Ready, evaluate, is_true, next_owned, sort};
 use crate::bind::{bind_indexes, partition_rows};
 use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
@@ -46,12 +46,33 @@ struct TableScan {
     /// They name the rows that follow those of the spans.
     intersections: Vec<Intersection>,
     /// Rows, or index entries whose values name rows.
-    ready: VecDeque<(Bytes, Bytes)>,
+    ready: Fetched,
+    /// How many of them were used.
+    position: usize,
     chunk: usize,
     /// Rows that several spans may name, and that were found already.
     seen: Option<RowSet>,
     /// The table or index in whose statistics the rows count.
     searched: Option<u32>,
+}
+
+/// The result of a get or of a scan.
+enum Fetched {
+    One { key: Bytes, value: Bytes },
+    Chunk(PackedRows),
+}
+
+impl Fetched {
+    fn none() -> Self {
+        Self::Chunk(PackedRows::default())
+    }
+
+    fn get(&self, position: usize) -> Option<(&[u8], &[u8])> {
+        match self {
+            Self::One { key, value } => (position == 0).then_some((key, value)),
+            Self::Chunk(rows) => rows.get(position),
+        }
+    }
 }
 
 /// How a scan reads.
@@ -69,10 +90,10 @@ impl Reader {
         direction: Direction,
         limit: usize,
         context: &mut Context,
-    ) -> Result<Vec<(Bytes, Bytes)>> {
+    ) -> Result<PackedRows> {
         let found = match self.sees_earlier {
             true => context.scan_earlier(span, direction, limit, self.check)?,
-            false => context.scan(span, direction, limit, self.check)?,
+            false => context.scan_packed(span, direction, limit, self.check)?,
         };
         context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
         Ok(found)
@@ -185,7 +206,8 @@ fn table_scan(
         reader,
         spans: spans.into(),
         intersections,
-        ready: VecDeque::new(),
+        ready: Fetched::none(),
+        position: 0,
         chunk: match demand {
             Demand::All => FIRST_CHUNK,
             Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
@@ -222,23 +244,28 @@ impl TableScan {
     /// Reads some more rows or entries; false if there are none.
     fn fill(&mut self, context: &mut Context) -> Result<bool> {
         let direction = scan_of(&self.node).direction;
+        (self.ready, self.position) = (Fetched::none(), 0);
         while let Some(span) = self.next_span(context)? {
             if span.is_key() {
                 let Some(value) = self.reader.get(&span.start, context)? else { continue };
-                self.ready.push_back((span.start, value));
+                self.ready = Fetched::One { key: span.start, value };
                 return Ok(true);
             }
             let chunk = Threshold::ScanChunk.of(self.chunk);
             let found = self.reader.scan(&span, direction, chunk, context)?;
-            let Some((last, _)) = found.last() else { continue };
-            if Threshold::ScanChunk.crossed_if(found.len() == chunk) {
+            if found.is_empty() {
+                continue;
+            }
+            if Threshold::ScanChunk.crossed_if(found.len() == chunk)
+                && let Some(last) = found.last_key()
+            {
                 self.spans.push_front(match direction {
-                    Direction::Ascending => Span { start: Span::key(last).end, ..span },
-                    Direction::Descending => Span { end: last.clone(), ..span },
+                    Direction::Ascending => Span { start: Span::key(&last).end, ..span },
+                    Direction::Descending => Span { end: last, ..span },
                 });
                 self.chunk = next_chunk(self.chunk, &found);
             }
-            self.ready = found.into();
+            self.ready = Fetched::Chunk(found);
             return Ok(true);
         }
         Ok(false)
@@ -257,38 +284,48 @@ impl TableScan {
         Ok(None)
     }
 
-    /// The next row that the access finds, with its key if that is wanted.
-    fn next_found(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        while !self.ready.is_empty() || self.fill(context)? {
-            let Some((key, value)) = self.ready.pop_front() else { continue };
-            let Scan { table, columns, covering, with_key, .. } = scan_of(&self.node);
-            let keyed = |mut row: Row, key: &[u8]| {
-                row.extend(with_key.then(|| Datum::Bytes(key.into())));
-                Some(row)
+    /// Reads the next row that the access finds, with its key if that is wanted.
+    fn next_found(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        loop {
+            let Some((key, value)) = self.ready.get(self.position) else {
+                match self.fill(context)? {
+                    true => continue,
+                    false => return Ok(false),
+                }
             };
+            self.position += 1;
+            let Scan { table, columns, covering, with_key, .. } = scan_of(&self.node);
             let covering = covering.as_ref().filter(|_| self.seen.is_none());
             if let Some(searched) = self.searched {
                 let counts = context.tally.of(searched);
                 counts.read += 1;
                 counts.fetched += u64::from(searched != table.oid && covering.is_none());
             }
-            if let Some(row) = covering.and_then(|one| one.row(&key, &value, table.columns.len())) {
-                return Ok(if *with_key { keyed(row, &row_key(table, &value)) } else { Some(row) });
+            if let Some(covered) = covering.and_then(|one| one.row(key, value, table.columns.len()))
+            {
+                *row = covered;
+                row.extend(with_key.then(|| Datum::Bytes(row_key(table, value)[..].into())));
+                return Ok(true);
             }
-            let is_row = key.starts_with(&table.storage.to_be_bytes());
-            let key = if is_row { key } else { row_key(table, &value) };
+            let is_row = key.first_chunk() == Some(&table.storage.to_be_bytes());
+            let named = (!is_row).then(|| row_key(table, value));
+            let key = named.as_deref().unwrap_or(key);
             if let Some(seen) = &mut self.seen
-                && !seen.insert(vec![Datum::Bytes(key[..].into())], context)?
+                && !seen.insert(vec![Datum::Bytes(key.into())], context)?
             {
                 continue;
             }
-            let stored = if is_row { Some(value) } else { self.reader.get(&key, context)? };
-            if let Some(stored) = stored {
-                let row = stored_columns(table, &key, &stored, columns.as_deref(), context)?;
-                return Ok(keyed(row, &key));
+            if let Some(key) = &named {
+                let Some(stored) = self.reader.get(key, context)? else { continue };
+                stored_columns(table, key, &stored, columns.as_deref(), row, context)?;
+            } else {
+                stored_columns(table, key, value, columns.as_deref(), row, context)?;
             }
+            if *with_key {
+                row.push(Datum::Bytes(key.into()));
+            }
+            return Ok(true);
         }
-        Ok(None)
     }
 }
 
@@ -304,14 +341,14 @@ pub(super) fn has_more_entries(
         let mut rest = span.clone();
         loop {
             let limit = Threshold::ScanChunk.of(chunk).min(entries_max - entries + 1);
-            let found = context.scan(&rest, Direction::Ascending, limit, Check::Never)?;
+            let found = context.scan_packed(&rest, Direction::Ascending, limit, Check::Never)?;
             context.statement.run.meter.note_read(found.len(), SEEK_COST + found.len() as u64);
             entries += found.len();
             if entries > entries_max {
                 return Ok(true);
             }
-            let Some((last, _)) = found.get(limit - 1) else { break };
-            rest.start = Span::key(last).end;
+            let Some(last) = found.last_key().filter(|_| found.len() == limit) else { break };
+            rest.start = Span::key(&last).end;
             chunk = next_chunk(chunk, &found);
         }
     }
@@ -319,9 +356,8 @@ pub(super) fn has_more_entries(
 }
 
 /// How many rows to read after these: fewer if they are large.
-fn next_chunk(chunk: usize, found: &[(Bytes, Bytes)]) -> usize {
-    let bytes = found.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-    let each = 1 + bytes / found.len().max(1);
+fn next_chunk(chunk: usize, found: &PackedRows) -> usize {
+    let each = 1 + found.bytes() / found.len().max(1);
     (chunk * 4).min(LARGEST_CHUNK).min((CHUNK_BYTES / each).max(1))
 }
 
@@ -334,15 +370,19 @@ pub(crate) fn row_key(table: &Relation, place: &[u8]) -> Bytes {
 
 impl Cursor for TableScan {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        while let Some(row) = self.next_found(context)? {
+        next_owned(self, context)
+    }
+
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        while self.next_found(row, context)? {
             match &scan_of(&self.node).condition {
-                Some(condition) if !is_true(condition, &row, context)? => {
+                Some(condition) if !is_true(condition, row, context)? => {
                     context.statement.run.meter.note_removed();
                 }
-                _ => return Ok(Some(row)),
+                _ => return Ok(true),
             }
         }
-        Ok(None)
+        Ok(false)
     }
 }
 
@@ -354,35 +394,40 @@ pub(crate) fn stored_row(
     stored: &Bytes,
     context: &mut Context,
 ) -> Result<Row> {
-    stored_columns(table, key, stored, None, context)
+    let mut row = Row::new();
+    stored_columns(table, key, stored, None, &mut row, context)?;
+    Ok(row)
 }
 
 /// As [`stored_row`], for some columns: see [`Scan::columns`].
 fn stored_columns(
     table: &Relation,
     key: &[u8],
-    stored: &Bytes,
+    stored: &[u8],
     columns: Option<&[bool]>,
+    row: &mut Row,
     context: &mut Context,
-) -> Result<Row> {
+) -> Result<()> {
     let is_used = |column: usize| columns.is_none_or(|used| used.get(column) == Some(&true));
+    row.clear();
     // The key may follow the columns.
-    let width = table.columns.len() + 1;
-    let mut row = match Pieces::of(key, stored) {
+    row.reserve_exact(table.columns.len() + 1);
+    match Pieces::of(key, stored) {
         Some(pieces) => {
             context.work.reserve(2 * pieces.bytes())?;
             context.burn(1 + pieces.bytes() / 1024)?;
-            decode_columns(&context.transaction()?.whole(key, stored)?, width, is_used)?
+            decode_columns(&context.transaction()?.whole(key, stored)?, columns, row)?;
         }
         None => {
             context.burn(1 + stored.len() / 1024)?;
-            decode_columns(stored, width, is_used)?
+            decode_columns(stored, columns, row)?;
         }
-    };
+    }
     for column in &table.columns[row.len().min(table.columns.len())..] {
-        let missing = column.missing.as_deref().filter(|_| is_used(row.len()));
-        let missing = missing.map(decode_row).transpose()?;
-        row.push(missing.and_then(|mut values| values.pop()).unwrap_or_default());
+        match column.missing.as_deref().filter(|_| is_used(row.len())) {
+            Some(missing) => row.push(decode_row(missing)?.pop().unwrap_or_default()),
+            None => row.push(Datum::Null),
+        }
     }
     for (value, column) in row.iter_mut().zip(&table.columns) {
         if matches!(value, Datum::Record(_) | Datum::Array(_)) {
@@ -390,7 +435,7 @@ fn stored_columns(
             name_fields(value, column.data_type.oid, &*context.known_catalog);
         }
     }
-    Ok(row)
+    Ok(())
 }
 
 /// Visits the rows of a table in which columns have these values, with their keys as last

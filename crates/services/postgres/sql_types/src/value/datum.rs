@@ -160,9 +160,19 @@ fn compare_floats(left: f64, right: f64) -> Ordering {
 
 /// The order of PostgreSQL's btree for values of one type; NULL comes last and equals itself.
 impl Ord for Datum {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Int(left), Self::Int(right)) => left.cmp(right),
+            _ => self.compare_others(other),
+        }
+    }
+}
+
+impl Datum {
+    /// For all but two integers, which callers compare in line.
+    fn compare_others(&self, other: &Self) -> Ordering {
+        match (self, other) {
             // Rows often share a long text.
             (Self::Text(left), Self::Text(right)) if Arc::ptr_eq(left, right) => Ordering::Equal,
             (Self::Text(left), Self::Text(right)) => left.as_bytes().cmp(right.as_bytes()),

@@ -145,22 +145,26 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
-    decode_columns(bytes, 8, |_| true)
+    let mut row = Row::with_capacity(8);
+    decode_columns(bytes, None, &mut row)?;
+    Ok(row)
 }
 
-/// Decodes the wanted columns, and leaves NULL in the others. The row has room for `width` values.
-pub fn decode_columns(
-    bytes: &[u8],
-    width: usize,
-    is_wanted: impl Fn(usize) -> bool,
-) -> Result<Row, Error> {
+/// Replaces the values of `row` by the wanted columns; `None` wants all. Other columns are NULL, and
+/// the row ends with the last wanted one.
+pub fn decode_columns(bytes: &[u8], wanted: Option<&[bool]>, row: &mut Row) -> Result<(), Error> {
+    let last = |wanted: &[bool]| wanted.iter().rposition(|is_wanted| *is_wanted);
+    let width = wanted.map_or(usize::MAX, |wanted| last(wanted).map_or(0, |last| last + 1));
     let mut reader = Reader { rest: bytes, failure: None };
-    let mut row = Row::with_capacity(width);
-    while !reader.rest.is_empty() {
-        let value = if is_wanted(row.len()) { reader.value(0) } else { reader.skip() };
-        row.push(value.ok_or_else(|| reader.failure.take().unwrap_or_else(damaged))?);
+    row.clear();
+    while !reader.rest.is_empty() && row.len() < width {
+        let read = match wanted.is_none_or(|wanted| wanted[row.len()]) {
+            true => reader.push_value(row),
+            false => reader.skip().map(|()| row.push(Datum::Null)),
+        };
+        read.ok_or_else(|| reader.failure.take().unwrap_or_else(damaged))?;
     }
-    Ok(row)
+    Ok(())
 }
 
 fn damaged() -> Error {
@@ -222,9 +226,24 @@ impl<'a> Reader<'a> {
         (0..count).map(element).collect()
     }
 
-    /// Passes a value, and returns NULL in its place.
-    fn skip(&mut self) -> Option<Datum> {
+    /// Integers are the most frequent values, and need no call of [`Self::value`].
+    fn push_value(&mut self, row: &mut Row) -> Option<()> {
+        if let [INT, rest @ ..] = self.rest {
+            self.rest = rest;
+            row.push(Datum::Int(self.signed()?));
+        } else {
+            row.push(self.value(0)?);
+        }
+        Some(())
+    }
+
+    /// Passes a value.
+    fn skip(&mut self) -> Option<()> {
         match *self.rest.first()? {
+            INT => {
+                self.take(1)?;
+                self.number()?;
+            }
             TEXT | FOLDED | BYTES | JSON | WIDE_NUMERIC => {
                 self.take(1)?;
                 self.bytes()?;
@@ -236,7 +255,7 @@ impl<'a> Reader<'a> {
             }
             _ => drop(self.value(0)?),
         }
-        Some(Datum::Null)
+        Some(())
     }
 
     fn value(&mut self, depth: usize) -> Option<Datum> {
@@ -312,10 +331,13 @@ mod tests {
         assert_eq!(decode_row(&bytes).unwrap(), row);
         assert!(decode_row(&bytes[..bytes.len() - 1]).is_err());
         assert!(decode_row(&[200]).is_err());
+        let mut reused = row.clone();
         for wanted in 0..row.len() {
-            let mut expected = vec![Datum::Null; row.len()];
+            let mut expected = vec![Datum::Null; wanted + 1];
             expected[wanted] = row[wanted].clone();
-            assert_eq!(decode_columns(&bytes, 0, |column| column == wanted).unwrap(), expected);
+            let columns: Vec<bool> = (0..row.len()).map(|column| column == wanted).collect();
+            decode_columns(&bytes, Some(&columns), &mut reused).unwrap();
+            assert_eq!(reused, expected);
         }
     }
 }

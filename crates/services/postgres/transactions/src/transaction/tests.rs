@@ -99,7 +99,7 @@ fn reads_can_look_behind_later_writes() {
     transaction.put(bytes("e"), bytes("new"));
     let all = Span { start: bytes("a"), end: bytes("z") };
     let way = Direction::Ascending;
-    let earlier = transaction.scan_earlier(&all, way, 9, Check::Never).unwrap();
+    let earlier = transaction.scan_earlier(&all, way, 9, Check::Never).unwrap().into_rows();
     assert_eq!(earlier[3], (bytes("d"), bytes("own")));
     assert_eq!(keys(earlier), ["a", "b", "c", "d"]);
     let got =

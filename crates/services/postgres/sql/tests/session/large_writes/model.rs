@@ -188,7 +188,8 @@ impl Pair {
         let (transaction, wanted) = (&mut self.transaction, |own| Ok(seen(own, &span, way, limit)));
         same("scan", transaction.scan(&span, way, limit, Check::Never), wanted(&self.writes))?;
         let earlier = wanted(self.earlier.as_ref().unwrap_or(&self.writes));
-        same("earlier scan", transaction.scan_earlier(&span, way, limit, Check::Never), earlier)?;
+        let found = transaction.scan_earlier(&span, way, limit, Check::Never);
+        same("earlier scan", found.map(rows::PackedRows::into_rows), earlier)?;
         let Some((snapshot, writes)) = &mut self.snapshot else { return Ok(()) };
         transaction.swap_snapshot(snapshot);
         let got = transaction.scan(&span, way, limit, Check::Never);
