@@ -19,6 +19,7 @@ mod lookup;
 mod members;
 mod merge;
 mod meter;
+mod neighbours;
 mod paged_rows;
 mod recursion;
 mod restart;

@@ -43,6 +43,7 @@ pub use size_balance::{
     GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,
 };
 pub use transaction::{
-    Check, KeySet, OUTBOX_STORAGES, ReadMark, RowSorter, Savepoint, Snapshot, Transaction,
+    Check, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint, Snapshot,
+    Transaction,
 };
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};

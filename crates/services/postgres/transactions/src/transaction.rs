@@ -11,6 +11,7 @@ mod key_reads;
 mod key_set;
 mod merge;
 mod numbering;
+mod read_ahead;
 mod row_sorter;
 mod run;
 mod runs;
@@ -33,6 +34,7 @@ use self::gaps::Gaps;
 use self::key_reads::KeyReads;
 pub use self::key_set::KeySet;
 use self::numbering::Visible;
+pub use self::read_ahead::ReadAhead;
 pub use self::row_sorter::RowSorter;
 use self::runs::SPILLED_BYTES;
 pub use self::snapshot::Snapshot;
@@ -257,11 +259,10 @@ impl Transaction {
         }
         let value = match &self.last_found {
             Some((known, value)) if known == key => Some(value.clone()),
-            _ => self.gaps.get(&*self.view, key)?,
+            _ => self.gaps.get(&*self.view, key)?.inspect(|value| {
+                self.last_found = Some((key.clone(), value.clone()));
+            }),
         };
-        if let Some(value) = &value {
-            self.last_found = Some((key.clone(), value.clone()));
-        }
         if check == Check::AtCommit {
             self.rely_on_key(key, self.view.timestamp());
         }

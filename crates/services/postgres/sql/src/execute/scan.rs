@@ -17,6 +17,7 @@ use sql_types::value::row_encoding::{decode_columns, decode_row};
 use transactions::{Check, Direction, Pieces};
 
 use super::intersection::{self, Intersection, Method, is_element};
+use super::neighbours::Neighbours;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
 use super::{Cursor, Demand, Ready, evaluate, is_true, next_owned, sort};
@@ -50,6 +51,7 @@ struct TableScan {
     /// How many of them were used.
     position: usize,
     chunk: usize,
+    neighbours: Neighbours,
     /// Rows that several spans may name, and that were found already.
     seen: Option<RowSet>,
     /// The table or index in whose statistics the rows count.
@@ -212,6 +214,7 @@ fn table_scan(
             Demand::All => FIRST_CHUNK,
             Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
         },
+        neighbours: Neighbours::default(),
         seen: repeats.then(RowSet::default),
         searched,
     });
@@ -316,7 +319,10 @@ impl TableScan {
                 continue;
             }
             if let Some(key) = &named {
+                let places = (self.position - 1..).map_while(|next| Some(self.ready.get(next)?.1));
+                self.neighbours.prepare_get(table, key, places, context)?;
                 let Some(stored) = self.reader.get(key, context)? else { continue };
+                self.neighbours.note_row(stored.len());
                 stored_columns(table, key, &stored, columns.as_deref(), row, context)?;
             } else {
                 stored_columns(table, key, value, columns.as_deref(), row, context)?;

@@ -71,3 +71,43 @@ fn subqueries_in_the_expressions_of_a_function_use_indexes() {
         assert!(reads.rows < 10, "{statement}: {reads:?}");
     }
 }
+
+/// The rows of a `day` are neighbours, and those of a `shop` are not.
+fn sales(id_type: &str, id: &str) -> String {
+    format!(
+        "create table sales (id {id_type} primary key, day int, shop int, cents int);
+         insert into sales select {id}, g / 300, g % 10, g from generate_series(0, 2999) g;
+         create index on sales (day); create index on sales (shop)"
+    )
+}
+
+#[test]
+fn neighbouring_rows_of_an_index_are_scanned_and_distant_ones_are_not() {
+    for (id_type, id, gets_max) in [("int", "g", 5), ("text", "(10000 + g) || '-sale'", 90)] {
+        let mut client = MemoryHost::default().connect();
+        client.measure(&sales(id_type, id));
+        let (answer, reads) = client.measure("select sum(cents) from sales where day = 1");
+        assert_eq!(answer, format!("sum\n{}\n", (300..600).sum::<i32>()));
+        assert!(reads.gets < gets_max && reads.rows < 1000, "{id_type}: {reads:?}");
+        let (answer, reads) = client.measure("select sum(cents) from sales where shop = 0");
+        assert_eq!(answer, format!("sum\n{}\n", (0..3000).step_by(10).sum::<i32>()));
+        assert!(reads.gets > 280 && reads.rows < 1000, "{id_type}: {reads:?}");
+    }
+}
+
+#[test]
+fn a_scan_of_neighbours_shows_own_writes_and_relies_only_on_the_named_rows() {
+    let mut host = MemoryHost::default();
+    let (mut client, mut other) = (host.connect(), host.connect());
+    client.measure(&sales("int", "g"));
+    client.measure("update sales set day = -1, cents = 1 where id < 60 and id % 2 = 0");
+    for (changed, end) in [(21, "COMMIT"), (22, "40001")] {
+        client.measure("begin isolation level serializable");
+        client.measure("update sales set cents = 101 where id = 10");
+        let (answer, reads) = client.measure("select sum(cents) from sales where day = -1");
+        assert_eq!(answer, "sum\n130\n");
+        assert!(reads.gets < 5, "{reads:?}");
+        other.measure(&format!("update sales set cents = 7 where id = {changed}"));
+        assert!(client.query("commit", "").contains(end), "row {changed}");
+    }
+}

@@ -1,0 +1,114 @@
+//! Neighbours: one scan of a table for index entries whose rows lie close together.
+//!
+//! A get costs as much as eight scanned rows. Keys that end in an integer show whether rows are
+//! close. For other keys, a small trial scan finds out: the next one is larger if it succeeds, and
+//! comes later if it fails. Rows are still taken by gets, so results, their order, fuel and the
+//! reads that a commit checks are the same either way (`transactions::ReadAhead`).
+
+use mutants::Threshold;
+use rows::Span;
+use transactions::ReadAhead;
+
+use super::row_key;
+use crate::catalog::Relation;
+use crate::context::Context;
+use crate::outcome::Result;
+
+/// Entries that one scan serves, at least and at most.
+const ENTRIES_MIN: usize = 8;
+const ENTRIES_MAX: usize = 128;
+/// Most rows that it reads for each of them.
+const ROWS_PER_ENTRY: usize = 3;
+/// Larger rows cost more to copy than to look up.
+const ROW_BYTES_MAX: usize = 2 << 10;
+/// Gets before the first trial. A trial that fails costs about four.
+const FIRST_PATIENCE: usize = 64;
+
+/// Belongs to one scan of an index.
+#[derive(Default)]
+pub(super) struct Neighbours {
+    ahead: Option<ReadAhead>,
+    /// Entries that it has yet to serve.
+    left: usize,
+    /// Entries of the last scan, if that found all their rows.
+    served: usize,
+    /// Gets since the last scan, and how many more than [`FIRST_PATIENCE`] a trial waits for.
+    gets: usize,
+    patience: usize,
+    /// The largest row so far; `None` before the first one.
+    row_bytes: Option<usize>,
+}
+
+impl Neighbours {
+    /// Must come before the get of `key`. `places` are the values of its entry and of those that
+    /// follow.
+    pub(super) fn prepare_get<'a>(
+        &mut self,
+        table: &Relation,
+        key: &[u8],
+        places: impl Iterator<Item = &'a [u8]> + Clone,
+        context: &mut Context,
+    ) -> Result<()> {
+        if self.left == 0 {
+            self.ahead = None;
+            self.gets += 1;
+            if self.row_bytes.is_some_and(|bytes| bytes <= ROW_BYTES_MAX) {
+                self.read_ahead(table, places, context)?;
+            }
+        }
+        self.left = self.left.saturating_sub(1);
+        if let Some(ahead) = &self.ahead {
+            context.transaction()?.prepare_get(key, ahead);
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_row(&mut self, bytes: usize) {
+        self.row_bytes = self.row_bytes.max(Some(bytes));
+    }
+
+    fn read_ahead<'a>(
+        &mut self,
+        table: &Relation,
+        places: impl Iterator<Item = &'a [u8]> + Clone,
+        context: &mut Context,
+    ) -> Result<()> {
+        let least = Threshold::ScanChunk.of(ENTRIES_MIN);
+        let wanted = match count_close(places.clone().take(ENTRIES_MAX)) {
+            close if close >= least => close,
+            _ if self.served > 0 => (2 * self.served).min(ENTRIES_MAX),
+            _ if self.gets > FIRST_PATIENCE + self.patience => least,
+            _ => return Ok(()),
+        };
+        let places = places.take(wanted);
+        let entries = places.clone().count();
+        let bounds = places.clone().min().zip(places.max());
+        let Some((first, last)) = bounds.filter(|_| entries >= least) else { return Ok(()) };
+        let span = Span { start: row_key(table, first), end: Span::key(&row_key(table, last)).end };
+        let limit = ROWS_PER_ENTRY * entries + 1;
+        self.ahead = context.transaction()?.read_ahead(&span, limit);
+        (self.left, self.gets) = (entries, 0);
+        (self.served, self.patience) = match &self.ahead {
+            Some(ahead) if ahead.rows() < limit => (entries, 0),
+            _ => (0, 2 * self.patience + FIRST_PATIENCE),
+        };
+        Ok(())
+    }
+}
+
+/// How many of the first keys differ so little that few others of their length fit between them.
+fn count_close<'a>(places: impl Iterator<Item = &'a [u8]>) -> usize {
+    let (mut shared, mut least, mut greatest, mut count) = (None, u16::MAX, 0, 0);
+    for (beginning, end) in places.map_while(<[u8]>::split_last_chunk) {
+        let number = u16::from_be_bytes(*end);
+        (least, greatest) = (least.min(number), greatest.max(number));
+        let rows_max = ROWS_PER_ENTRY * ENTRIES_MIN.max(count + 1);
+        if *shared.get_or_insert(beginning) != beginning
+            || usize::from(greatest - least) >= rows_max
+        {
+            break;
+        }
+        count += 1;
+    }
+    count
+}
