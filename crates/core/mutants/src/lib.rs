@@ -102,6 +102,8 @@ pub enum Bug {
     HorizonIgnored,
     /// A transaction over rows relies on its last snapshot alone, also for what it read before.
     ReadsRenewed,
+    /// A prepared statement begins with a view from before its request arrived.
+    ViewBeforeRequest,
     /// A group that learns of a commit keeps its clock, and may commit before it.
     ResolvedWithoutClock,
     /// An abort that a member was told is not recorded, so that the transaction can still commit.

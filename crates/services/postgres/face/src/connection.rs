@@ -4,6 +4,7 @@
 //! Answers reach the client when it waits for them: after a query, Sync, Flush or an error.
 
 mod answer;
+mod batch;
 mod login;
 mod patience;
 mod rare_event;
@@ -19,7 +20,7 @@ use crate::limits::{
 };
 use crate::message_reader::{MessageReader, ReadError, Received};
 use crate::notifications::Inbox;
-use crate::wire::backend::{self, Plain, Severity};
+use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
 use answer::Answer;
@@ -161,17 +162,21 @@ impl Connection {
         mut session: Box<Session>,
     ) -> Result<(), Ended> {
         let (mut skips_to_sync, mut alarms) = (false, self.alarms());
+        let mut has_synced = false;
         loop {
             let Some(received) =
                 self.next_message(runner, Patience::of(&session), &mut alarms).await?
             else {
                 return Ok(());
             };
+            let is_synced = std::mem::take(&mut has_synced);
             match received.message {
                 FrontendMessage::Terminate => return Ok(()),
                 FrontendMessage::Sync => {
                     skips_to_sync = false;
-                    session = self.answer(runner, session, Request::Sync).await?.0;
+                    if !is_synced {
+                        session = self.answer(runner, session, Request::Sync).await?.0;
+                    }
                     self.ready(runner, session.transaction_status()).await?;
                 }
                 _ if skips_to_sync => {}
@@ -179,14 +184,14 @@ impl Connection {
                     session = self.answer(runner, session, Request::Query { text }).await?.0;
                     self.ready(runner, session.transaction_status()).await?;
                 }
-                FrontendMessage::Extended(request) => {
-                    let complete = completion(&request);
-                    let (after, is_done) = self.answer(runner, session, request).await?;
-                    session = after;
-                    match complete {
-                        Some(message) if is_done => backend::put_plain(&mut self.out, message),
-                        _ => {}
+                FrontendMessage::Extended(mut request) => {
+                    // A large message gives its memory back before its statement runs.
+                    if received.memory.is_none() {
+                        request = batch::gather(request, &mut self.reader, &session);
                     }
+                    let syncs = matches!(request.parts().last(), Some(Request::Sync));
+                    let (after, is_done) = self.answer(runner, session, request).await?;
+                    (session, has_synced) = (after, syncs && is_done);
                     if !is_done {
                         skips_to_sync = true;
                         self.flush().await?;
@@ -346,16 +351,6 @@ async fn give_up_sending(
         () = terminated => {}
         () = stopped => {}
         () = sleep(patience.unwrap_or_default()), if patience.is_some() => {}
-    }
-}
-
-/// What says that a request of the extended protocol has succeeded, if its answer does not.
-fn completion(request: &Request) -> Option<Plain> {
-    match request {
-        Request::Parse { .. } => Some(Plain::ParseComplete),
-        Request::Bind { .. } => Some(Plain::BindComplete),
-        Request::CloseStatement { .. } | Request::ClosePortal { .. } => Some(Plain::CloseComplete),
-        _ => None,
     }
 }
 

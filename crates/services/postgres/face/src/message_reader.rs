@@ -9,6 +9,7 @@ use crate::limits::{
 use crate::message_budget::MessageBudget;
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use bytes::{Buf, Bytes, BytesMut};
+use sql::Request;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ pub(crate) struct MessageReader {
 /// A message with its share of the memory.
 pub(crate) struct Received {
     pub(crate) message: FrontendMessage,
-    pub(crate) _memory: Option<OwnedSemaphorePermit>,
+    pub(crate) memory: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug)]
@@ -63,6 +64,34 @@ impl MessageReader {
         length_of(&self.received, usize::MAX).is_ok_and(|length| self.received.len() > length)
     }
 
+    /// The type and the content of the next short messages that have arrived whole.
+    pub(crate) fn arrived(&self) -> impl Iterator<Item = (u8, &[u8])> {
+        let mut rest = &self.received[..];
+        std::iter::from_fn(move || {
+            let message = rest.split_off(..=length_of(rest, AHEAD_BYTES).ok()?)?;
+            Some((message[0], &message[HEAD..]))
+        })
+    }
+
+    /// Takes so many [arrived](MessageReader::arrived) messages of the extended protocol. If one is
+    /// malformed, it returns false, and all stay for [`MessageReader::next`].
+    pub(crate) fn take_requests(&mut self, count: usize, requests: &mut Vec<Request>) -> bool {
+        let bytes = self.arrived().take(count).map(|(_, body)| HEAD + body.len()).sum();
+        let (taken, mut start) = (self.received.split_to(bytes).freeze(), 0);
+        while let Ok(length) = length_of(&taken[start..], AHEAD_BYTES) {
+            let body = taken.slice(start + HEAD..=start + length);
+            let Ok(FrontendMessage::Extended(request)) =
+                FrontendMessage::decode(taken[start], body)
+            else {
+                self.received = BytesMut::from(&[&taken[..], &self.received[..]].concat()[..]);
+                return false;
+            };
+            requests.push(request);
+            start += 1 + length;
+        }
+        true
+    }
+
     /// The next message; `None` once the client is gone. What was read of it is kept if the future
     /// is dropped.
     pub(crate) async fn next(
@@ -78,10 +107,10 @@ impl MessageReader {
         }
         let length = length_of(&self.received, most)?;
         if self.received.len() > length {
-            return Ok(Some(Received { message: self.take(length)?, _memory: None }));
+            return Ok(Some(Received { message: self.take(length)?, memory: None }));
         }
         let Some(memory) = Box::pin(self.rest(stream, length)).await? else { return Ok(None) };
-        Ok(Some(Received { message: self.take(length)?, _memory: memory }))
+        Ok(Some(Received { message: self.take(length)?, memory }))
     }
 
     /// Reads on until the message is whole. `None` if the client leaves before.

@@ -456,6 +456,11 @@ impl Context {
         self.transaction.rows.is_some()
     }
 
+    /// Whether the next read has to ask for a view.
+    pub(crate) fn lacks_view(&self) -> bool {
+        !self.transaction.view_is_current
+    }
+
     /// Ends the transaction, and returns it for its commit.
     pub(crate) fn take_transaction(&mut self) -> Option<Transaction> {
         self.transaction.view_is_current = false;

@@ -69,7 +69,11 @@ enum Task {
         statements: VecDeque<Arc<Prepared>>,
         portal: Option<Box<Portal>>,
     },
-    Extended(Request),
+    Extended {
+        request: Request,
+        /// How many of its [parts](Request::parts) are answered.
+        done: usize,
+    },
 }
 
 /// What a COPY gets from the client.
@@ -115,6 +119,8 @@ pub struct Session {
     imported: Option<Box<ImportedView>>,
     /// The timestamp of the first view that the open transaction still needs.
     first_view: Option<Timestamp>,
+    /// See [`Session::offer_view`].
+    offered_view: Option<Arc<dyn RowView>>,
 }
 
 impl Session {
@@ -152,6 +158,7 @@ impl Session {
             index_build: None,
             imported: None,
             first_view: None,
+            offered_view: None,
         })
     }
 
@@ -207,6 +214,7 @@ impl Session {
     /// The session leaves the thread. Without a transaction, it keeps little.
     pub fn end_turn(&mut self) {
         self.context.work.end_turn();
+        self.offered_view = None;
         if self.task.is_none() && self.block.is_none() {
             let named = self.context.statements.memory();
             let programs = self.context.programs.memory();
@@ -235,6 +243,10 @@ impl Session {
                 let end = text.floor_char_boundary(limits::SHOWN_TEXT_BYTES);
                 Some(Arc::from(&text[..end]))
             }
+            Request::Batch(parts) => match parts.first()? {
+                Request::Parse { text, .. } => Some(Arc::from(&text[..])),
+                _ => self.bound_by_batch(request).map(|statement| statement.text.clone()),
+            },
             Request::Execute { portal, .. } => {
                 self.portals.get(portal).map(|portal| portal.statement.text.clone())
             }
@@ -270,6 +282,11 @@ impl Session {
             Some(block) if block.explicit => TransactionStatus::Open,
             _ => TransactionStatus::Idle,
         }
+    }
+
+    /// Whether earlier messages have opened a transaction that the next Sync commits.
+    pub fn awaits_sync(&self) -> bool {
+        self.block.as_ref().is_some_and(|block| !block.explicit)
     }
 
     pub fn interrupter(&self) -> Interrupter {
@@ -335,7 +352,7 @@ impl Session {
                 let command = parser::Command::Utility(parser::Utility::ResetWitnesses(table));
                 self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
             }
-            request => Task::Extended(request),
+            request => Task::Extended { request, done: 0 },
         });
     }
 
@@ -464,6 +481,7 @@ impl Session {
                 }
                 Err(Fail::Error(error)) => {
                     self.end_task(task);
+                    self.count_failed_batch();
                     self.fail(*error);
                 }
             }
@@ -477,7 +495,7 @@ impl Session {
         {
             self.first_view = None;
         }
-        if let Task::Extended(request) = task {
+        if let Task::Extended { request, .. } = task {
             self.answered = Some(request);
         }
     }
@@ -488,10 +506,15 @@ impl Session {
         let is_committed = match task {
             Task::Query { portal: Some(portal), .. } => portal.committed,
             Task::Query { statements, portal: None } => statements.is_empty(),
-            Task::Extended(Request::Execute { portal, .. }) => {
-                self.portals.get(portal).is_some_and(|portal| portal.committed)
-            }
-            Task::Extended(_) | Task::Text(_) => false,
+            Task::Extended { request, done } => match request.parts().get(*done) {
+                Some(Request::Execute { portal, .. }) => {
+                    self.portals.get(portal).is_some_and(|portal| portal.committed)
+                }
+                // The statement before it is answered, and may have committed.
+                Some(Request::Sync) => *done > 0,
+                _ => false,
+            },
+            Task::Text(_) => false,
         };
         !self.committing && !is_committed
     }
@@ -499,7 +522,17 @@ impl Session {
     /// Returns whether the request has ended.
     fn advance(&mut self, task: &mut Task) -> Result<bool> {
         match task {
-            Task::Extended(request) => self.advance_extended(request),
+            Task::Extended { request, done } => {
+                let parts = request.parts();
+                if let Some(part) = parts.get(*done)
+                    && self.advance_extended(part)?
+                {
+                    *done += 1;
+                    // Long planning says nothing about the run.
+                    self.context.work.is_long = false;
+                }
+                Ok(*done == parts.len())
+            }
             Task::Text(text) => {
                 let parsed = self.parse_text(text)?;
                 *task = self.parsed_query(parsed, std::mem::take(text).into());

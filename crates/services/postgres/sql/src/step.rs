@@ -86,6 +86,19 @@ pub enum Request {
     },
     /// Ends a transaction that no BEGIN has opened.
     Sync,
+    /// The messages of one statement that arrived together, such as Bind, Describe, Execute and
+    /// Sync. They run in order with one timeout, and the first error ends the request.
+    Batch(Vec<Request>),
+}
+
+impl Request {
+    /// The messages of a batch, or the request itself.
+    pub fn parts(&self) -> &[Request] {
+        match self {
+            Request::Batch(parts) => parts,
+            single => std::slice::from_ref(single),
+        }
+    }
 }
 
 /// One column of a result.
@@ -204,6 +217,10 @@ pub enum Step {
     Need(Need),
 
     // For the client.
+    /// Answer Parse, Bind, and both kinds of Close.
+    Parsed,
+    Bound,
+    Closed,
     /// Types of the parameters: answer to the description of a statement.
     Parameters(Vec<u32>),
     Columns(Vec<ColumnDescription>),

@@ -69,14 +69,14 @@ fn has_effect(request: &Request) -> bool {
 /// Approximate size of a request in memory, in bytes.
 pub(crate) fn weight(request: &Request) -> usize {
     const FIXED: usize = 128;
-    FIXED
-        + match request {
-            Request::Query { text } | Request::Parse { text, .. } => text.len(),
-            Request::Bind { parameters, .. } => {
-                parameters.iter().map(|value| 32 + value.as_ref().map_or(0, Bytes::len)).sum()
-            }
-            _ => 0,
+    let content = |part: &Request| match part {
+        Request::Query { text } | Request::Parse { text, .. } => text.len(),
+        Request::Bind { parameters, .. } => {
+            parameters.iter().map(|value| 32 + value.as_ref().map_or(0, Bytes::len)).sum()
         }
+        _ => 0,
+    };
+    request.parts().iter().map(|part| FIXED + content(part)).sum()
 }
 
 #[cfg(test)]

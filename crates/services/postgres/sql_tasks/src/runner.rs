@@ -17,6 +17,7 @@ use crate::shared_locks::{SessionLocks, SharedLocks};
 use crate::table_answers::{self, NoView};
 use clocks::Monotonic;
 use commits::Commits;
+use mutants::{Bug, planted};
 use rows::Timestamp;
 use sql::limits::SHORT_TURN;
 use sql::{
@@ -27,6 +28,7 @@ use table_tasks::limits::SNAPSHOT_LIFE;
 use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables};
 use tasks::SharedHost;
 use tasks::join::first_of;
+use transactions::RowView;
 pub use waits::passed;
 
 /// The session after a request. The client has its answer but for the error.
@@ -137,6 +139,7 @@ impl SessionRunner {
             self.history.spoil();
         }
         let is_query = matches!(request, Request::Query { .. });
+        let ends_implicit = is_query || matches!(request.parts().last(), Some(Request::Sync));
         let copy = (is_query && self.history.whole().is_some()).then(|| request.clone());
         let Answered { mut session, mut result } = self.run(client, session, request, now).await?;
         let again = copy.or(session.take_answered());
@@ -173,6 +176,10 @@ impl SessionRunner {
             }
         };
         match again {
+            // No later request belongs to its transaction, so its answer needs no hash.
+            _ if ends_implicit && session.transaction_status() == TransactionStatus::Idle => {
+                self.history.clear();
+            }
             Some(request) if is_repeatable => {
                 let error = result.as_ref().err().map(Box::as_ref);
                 self.history.note(request, now, || client.hash_answer(error));
@@ -252,10 +259,21 @@ impl SessionRunner {
     ) -> Result<Answered, C::Ended> {
         client.begin_answer(session.transaction_status()).await?;
         self.start(client, &mut session, request);
+        let mut replaced = None;
+        if self.running.denied.is_none() && session.expects_view() {
+            replaced.clone_from(&self.view);
+            let view = match &replaced {
+                Some(old) if planted(Bug::ViewBeforeRequest) => old.clone(),
+                _ => self.new_view(client, &mut session).await,
+            };
+            session.offer_view(view);
+        }
         loop {
             self.check_time(&session);
             let (after, turn) = self.turn(client, session, now).await?;
             session = after;
+            // Not within the turn, where the session's account would gain the engine's buffers.
+            drop(replaced.take());
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             self.snapshot_use.set_frees_space(session.frees_space());
             self.release_tables(&mut session).await;
@@ -282,7 +300,8 @@ impl SessionRunner {
     fn start(&mut self, client: &impl Client, session: &mut Session, request: Request) {
         let ends_at = session.timeout(Timeout::Statement).map(|limit| self.host.now().after(limit));
         // The rows of a held cursor need nothing from the host.
-        let is_statement = matches!(request, Request::Query { .. } | Request::Execute { .. });
+        let runs = |part| matches!(part, &Request::Query { .. } | &Request::Execute { .. });
+        let is_statement = request.parts().iter().any(runs);
         session.start(request);
         let denied = is_statement.then(|| client.check_right(Right::Read).err()).flatten();
         if denied.is_some() {
@@ -333,7 +352,11 @@ impl SessionRunner {
     ) -> Result<(), C::Ended> {
         match need {
             Need::Thread => self.running.is_apart = true,
-            Need::View => self.provide_view(client, session).await,
+            Need::View => {
+                let view = self.new_view(client, session).await;
+                session.provide_view(view);
+                self.snapshot_use.set(&*self.host, session.oldest_snapshot());
+            }
             Need::Snapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
@@ -395,7 +418,11 @@ impl SessionRunner {
     }
 
     /// The session gets no rows if its user has lost the right to read.
-    async fn provide_view(&mut self, client: &mut impl Client, session: &mut Session) {
+    async fn new_view(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+    ) -> Arc<dyn RowView> {
         let attempts = self.commits.attempts_of(session);
         self.tables.reserve(&self.host, &attempts).await;
         let rows = self.tables.read(&self.host, &self.obstacle).await;
@@ -405,14 +432,10 @@ impl SessionRunner {
                 let earlier = self.view.replace(Arc::clone(&view));
                 self.earlier_views.retain(|earlier| earlier.strong_count() > 0);
                 self.earlier_views.extend(earlier.as_ref().map(Arc::downgrade));
-                session.provide_view(view);
-                self.snapshot_use.set(&*self.host, session.oldest_snapshot());
+                view
             }
-            (Ok(()), Err(why)) => session.provide_view(Arc::new(NoView(why))),
-            (Err(error), _) => {
-                session.provide_view(Arc::new(NoView(error.message.clone())));
-                self.running.denied = Some(error);
-            }
+            (Ok(()), Err(why)) => Arc::new(NoView(why)),
+            (Err(error), _) => Arc::new(NoView(self.running.denied.insert(error).message.clone())),
         }
     }
 

@@ -42,11 +42,15 @@ impl Connection {
             let (session, failure) = self.answer_request(runner, session, request, now).await?;
             return Ok((session, failure.is_none()));
         };
+        let is_batch = matches!(request, Request::Batch(_));
         let begun = self.begin_statement(text, &session, now);
         let trace = self.node.begin_trace(|| self.trace_parent.take());
         let (mut session, failure) =
             trace.follow(pin!(self.answer_request(runner, session, request, now))).await?;
-        self.end_statement(begun, trace, &mut session, failure);
+        // A Parse that fails is no call of the statement.
+        if !is_batch || session.has_run_statement() {
+            self.end_statement(begun, trace, &mut session, failure);
+        }
         Ok((session, failure.is_none()))
     }
 

@@ -49,7 +49,7 @@ impl Connection {
 
     /// A statement may name its caller's trace in a comment. That holds for its first execution.
     pub(super) fn note_trace_parent(&mut self, request: &Request) {
-        if let Request::Query { text } | Request::Parse { text, .. } = request
+        if let [Request::Query { text } | Request::Parse { text, .. }, ..] = request.parts()
             && self.node.exports_traces()
         {
             self.trace_parent = TraceParent::of_statement(text);

@@ -1,6 +1,7 @@
 //! Tests of the face from outside: a node that serves it, and a client that speaks its messages.
 
 mod backups;
+mod batches;
 mod client;
 mod logins;
 mod long_sessions;

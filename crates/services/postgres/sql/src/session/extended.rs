@@ -7,21 +7,49 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
+use transactions::RowView;
 
 use super::formats::Formats;
 use super::portal::Portal;
-use super::{Session, missing};
+use super::{Session, Task, missing};
+use crate::context::Isolation;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::parser;
 use crate::plan::Plan;
 use crate::prepared::{NamedStatement, Prepared, check_columns};
-use crate::step::{Format, Request, Step};
+use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {
-    /// Returns whether the request has ended.
+    /// Whether the request that was just started will ask for a view before it reads anything. The
+    /// host saves a turn if it calls [`Session::offer_view`] first.
+    pub fn expects_view(&self) -> bool {
+        let Some(Task::Extended { request, done: 0 }) = &self.task else { return false };
+        let Some(statement) = self.bound_by_batch(request) else { return false };
+        let keeps_view = self.context.has_view()
+            && self.context.transaction.isolation != Isolation::ReadCommitted;
+        !keeps_view
+            && self.transaction_status() != TransactionStatus::Failed
+            && !statement.is_long()
+            && self.plans.needs_view(statement)
+    }
+
+    /// The statement of a batch that begins with its Bind.
+    pub(super) fn bound_by_batch(&self, request: &Request) -> Option<&Arc<Prepared>> {
+        let [Request::Bind { statement, .. }, _, ..] = request.parts() else { return None };
+        Some(&self.context.statements.by_name().get(statement)?.prepared)
+    }
+
+    /// A view of at least what was committed when the request had arrived. Only a statement that
+    /// begins in the next turn uses it: after a wait, it may be too old.
+    pub fn offer_view(&mut self, view: Arc<dyn RowView>) {
+        self.offered_view = Some(view);
+    }
+
+    /// Returns whether the message is answered.
     pub(super) fn advance_extended(&mut self, request: &Request) -> Result<bool> {
         match request {
+            Request::Batch(_) => unreachable!("batches are not nested"),
             Request::Query { .. } | Request::CopyChangefeed(_) | Request::ResetWitnesses { .. } => {
                 Ok(true)
             }
@@ -65,10 +93,12 @@ impl Session {
             }
             Request::CloseStatement { statement } => {
                 self.context.statements.remove(statement);
+                self.steps.push_back(Step::Closed);
                 Ok(true)
             }
             Request::ClosePortal { portal } => {
                 self.portals.remove(portal);
+                self.steps.push_back(Step::Closed);
                 Ok(true)
             }
             Request::Sync => {
@@ -149,6 +179,7 @@ impl Session {
         // Finds errors and the types of the parameters, as PostgreSQL does now.
         let plan = self.described_plan(&prepared)?;
         self.keep_statement(name, prepared, plan.as_deref(), false)?;
+        self.steps.push_back(Step::Parsed);
         Ok(true)
     }
 
@@ -224,6 +255,7 @@ impl Session {
         let mut portal = Portal::new(statement, values, Formats::of(result_formats));
         portal.told = told;
         self.portals.insert(name.to_owned(), Box::new(portal));
+        self.steps.push_back(Step::Bound);
         Ok(true)
     }
 

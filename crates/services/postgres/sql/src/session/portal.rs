@@ -237,6 +237,9 @@ impl Session {
         if !portal.begun {
             self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
+            if let Some(view) = self.offered_view.take().filter(|_| self.context.lacks_view()) {
+                self.provide_view(view);
+            }
         }
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
             Some(run) => {

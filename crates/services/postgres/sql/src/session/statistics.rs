@@ -64,6 +64,11 @@ impl Session {
         self.context.note_gathered(request, others);
     }
 
+    /// Whether the last request came as far as a statement. A batch may fail in its Parse.
+    pub fn has_run_statement(&self) -> bool {
+        self.request_counts.statement.is_some()
+    }
+
     /// Counts the last query or Execute, once the client has its answer or its error.
     pub fn count_request(&mut self, took: Duration, failure: Option<SqlState>) {
         let RequestCounts { statement, continues, plan, rows, sent, has_rolled_back } =
@@ -94,6 +99,15 @@ impl Session {
         {
             let (database, text) = (context.database.clone(), crate::explain::outline(&plan.kind));
             costs.set_plan(&key, SampledPlan { database, text, at });
+        }
+    }
+
+    /// A batch that is stopped before its Execute, such as by a timeout, is a failed call too.
+    pub(super) fn count_failed_batch(&mut self) {
+        let bound = self.answered.as_ref().and_then(|request| self.bound_by_batch(request));
+        if let Some(statement) = bound.cloned() {
+            self.shown = statement.shown();
+            self.request_counts.statement.get_or_insert(statement);
         }
     }
 

@@ -105,7 +105,7 @@ fn a_portal_that_ends_its_transaction_is_closed_with_it() {
             parameter_formats,
             result_formats,
         });
-        assert!(matches!(bound[..], [Step::Done]), "{bound:?}");
+        assert!(matches!(bound[..], [Step::Bound, Step::Done]), "{bound:?}");
         client.request(Request::Execute { portal, row_limit: 0, sync_follows: true });
         client.request(Request::Sync);
     }
@@ -237,5 +237,29 @@ fn parameters_keep_the_types_that_the_client_was_told() {
             assert_eq!(stored, format!("a\n{wanted}\n"), "{old} to {new}");
             client.request(Request::CloseStatement { statement: "s".to_owned() });
         }
+    }
+}
+
+/// Trap: a client that is told of a cancel after the commit would insert the row again.
+#[test]
+fn an_interrupt_stops_a_batch_only_before_its_commit() {
+    for (steps_before, is_committed) in [(0, false), (1, false), (2, true)] {
+        let mut client = client();
+        parse(&mut client, "insert into t values (4)");
+        client.request(Request::Sync);
+        let (portal, parameters, parameter_formats, result_formats) = Default::default();
+        let statement = "s".to_owned();
+        client.session.start(Request::Batch(vec![
+            Request::Bind { portal, statement, parameters, parameter_formats, result_formats },
+            Request::Execute { portal: String::new(), row_limit: 0, sync_follows: true },
+            Request::Sync,
+        ]));
+        for _ in 0..steps_before {
+            assert!(matches!(client.next(), Some(Step::Bound | Step::Complete(_))));
+        }
+        client.session.interrupter().interrupt(sql::Interrupt::Cancelled);
+        assert_eq!(matches!(client.next(), Some(Step::Done)), is_committed);
+        assert!(client.session.has_run_statement());
+        assert_eq!(client.query("select id from t where id = 4", "") == "id\n4\n", is_committed);
     }
 }

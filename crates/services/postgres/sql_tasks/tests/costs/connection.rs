@@ -21,7 +21,10 @@ pub(crate) struct Connection {
 }
 
 #[derive(Default)]
-struct LastTag(String);
+struct LastTag {
+    tag: String,
+    turns: usize,
+}
 
 struct NoOtherSessions;
 
@@ -48,7 +51,7 @@ impl Connection {
     /// `tag` is that of the last statement.
     pub(crate) fn query(&mut self, text: &str, tag: &str) {
         self.send([Request::Query { text: text.to_owned() }]);
-        assert_eq!(self.last_tag.0, tag, "{text}");
+        assert_eq!(self.last_tag.tag, tag, "{text}");
     }
 
     pub(crate) fn prepare(&mut self, name: &str, text: &str) {
@@ -57,8 +60,17 @@ impl Connection {
     }
 
     pub(crate) fn execute(&mut self, name: &str, parameters: &[u32], tag: &str) {
+        assert_eq!(self.tag_of(name, parameters), tag, "{name}");
+    }
+
+    /// How many turns its session has taken since the last call.
+    pub(crate) fn take_turns(&mut self) -> usize {
+        std::mem::take(&mut self.last_tag.turns)
+    }
+
+    pub(crate) fn tag_of(&mut self, name: &str, parameters: &[u32]) -> &str {
         let as_text = |value: &u32| Some(Bytes::copy_from_slice(value.to_string().as_bytes()));
-        self.send([
+        self.send([Request::Batch(vec![
             Request::Bind {
                 portal: String::new(),
                 statement: name.to_owned(),
@@ -69,14 +81,14 @@ impl Connection {
             Request::DescribePortal { portal: String::new() },
             Request::Execute { portal: String::new(), row_limit: 0, sync_follows: true },
             Request::Sync,
-        ]);
-        assert_eq!(self.last_tag.0, tag, "{name}");
+        ])]);
+        &self.last_tag.tag
     }
 
     /// Sends requests, and waits for the client's next turn.
     fn send(&mut self, requests: impl IntoIterator<Item = Request>) {
         let mut session = self.session.take().expect("no request has failed");
-        self.last_tag.0.clear();
+        self.last_tag.tag.clear();
         for request in requests {
             let answering = self.runner.answer(&mut self.last_tag, session, request, NOW);
             let Ok(Answered { session: after, result }) = without_waiting(answering);
@@ -100,12 +112,13 @@ impl Client for LastTag {
     }
 
     fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
+        self.turns += 1;
         loop {
             match session.next(now) {
                 Step::Need(need) => return Turn::Need(need),
                 Step::Done => return Turn::Done,
                 Step::Failed(error) => return Turn::Failed(error),
-                Step::Complete(tag) => self.0 = tag,
+                Step::Complete(tag) => self.tag = tag,
                 _ => {}
             }
         }

@@ -3,12 +3,14 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p sql_tasks --test costs` writes the table. Not counted: the
 //! wire protocol, and consensus.
 
+mod batches;
 mod connection;
 mod lone_member;
 
 use connection::Connection;
 use costs::{MeteredAllocator, check_table, measure};
 use lone_member::LoneMember;
+use tasks::SharedHost;
 
 #[global_allocator]
 static ALLOCATOR: MeteredAllocator = MeteredAllocator;
@@ -64,13 +66,19 @@ fn transfer(connection: &mut Connection, account: u32, script: Script) {
     connection.execute("end", &[], "COMMIT");
 }
 
-#[test]
-fn transactions_cost_what_the_table_says() {
-    let connection = &mut Connection::open(LoneMember::found());
+/// A connection that has created pgbench's tables and prepared its statements.
+fn pgbench(host: SharedHost) -> Connection {
+    let mut connection = Connection::open(host);
     connection.query(TABLES, "INSERT 0 200");
     for (name, text) in STATEMENTS {
         connection.prepare(name, text);
     }
+    connection
+}
+
+#[test]
+fn transactions_cost_what_the_table_says() {
+    let connection = &mut pgbench(LoneMember::found());
     let as_text = |account| format!("select abalance from accounts where aid = {account}");
     let mut loads = vec![
         ("select-only", measure(|account| connection.execute("balance", &[account], "SELECT 1"))),
