@@ -38,6 +38,13 @@ pub trait Host: Send + Sync {
     /// copy of the group, that may take for ever.
     fn applied_beyond(&self, group: GroupId, index: LogIndex) -> Pending<()>;
 
+    /// Suspends a task that has no work until the group changes. It returns at the latest `slack`
+    /// after [`Host::applied_beyond`] would. Like a wait for a condition variable, it may return
+    /// early, even at once, so the caller's loop needs a pause too.
+    fn idle(&self, _group: GroupId, _index: LogIndex, _slack: Duration) -> Pending<()> {
+        Box::pin(std::future::ready(()))
+    }
+
     fn sleep(&self, until: Monotonic) -> Pending<()>;
 
     /// Runs a job where no client waits for its end.

@@ -12,6 +12,9 @@ use std::time::Duration;
 use store::Engine;
 use tasks::{Asked, DirectHost, Host, Job, Pending, SharedHost};
 
+/// An idle task runs at least this often, in case a failed read has hidden its work.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
 /// Answers a call of another member, through the host that it gets.
 pub(crate) type Answering = Box<dyn Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync>;
 
@@ -93,6 +96,16 @@ impl Host for NodeHandle {
     fn applied_beyond(&self, group: GroupId, index: LogIndex) -> Pending<()> {
         let node = self.clone();
         Box::pin(async move { node.applied_beyond(group, index).await })
+    }
+
+    fn idle(&self, group: GroupId, index: LogIndex, slack: Duration) -> Pending<()> {
+        let node = self.clone();
+        Box::pin(async move {
+            if !slack.is_zero() {
+                tokio::time::sleep(slack).await;
+            }
+            let _ = tokio::time::timeout(IDLE_MAX, node.applied_beyond(group, index)).await;
+        })
     }
 
     fn sleep(&self, until: Monotonic) -> Pending<()> {

@@ -96,6 +96,7 @@ pub struct Relay {
     topics: BTreeMap<u128, Topic>,
     /// The topics that were refreshed since the waiting effects were read.
     refreshed: BTreeSet<u128>,
+    is_drained: bool,
 }
 
 impl Relay {
@@ -116,6 +117,7 @@ impl Relay {
             ahead: Lookahead::default(),
             topics: BTreeMap::new(),
             refreshed: BTreeSet::new(),
+            is_drained: false,
         }
     }
 
@@ -125,6 +127,7 @@ impl Relay {
     /// # Errors
     /// If the engine fails. The relay is of no use then.
     pub fn next(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
+        self.is_drained = false;
         let Some(recorded) = RoundRecord::read(reader, self.lane)? else { return Ok(Errand::Rest) };
         if self.round != recorded {
             self.take_over(reader, recorded)?;
@@ -162,6 +165,19 @@ impl Relay {
     /// If the engine fails.
     pub fn has_effects(&self, reader: &Reader) -> Result<bool, StoreFailure> {
         Ok(reader.count(self.lane.storage())?.rows > 0)
+    }
+
+    /// Whether the last [`Errand::Rest`] has left no effect or backlog, so that no timer can bring
+    /// work.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.is_drained
+    }
+
+    /// Whether the lane has never had a round.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.round == RoundRecord::default()
     }
 
     /// Answers [`Errand::Describe`] and [`Errand::Refresh`].
@@ -349,6 +365,7 @@ impl Relay {
         let drains_first = may_drain && self.lane == Lane::Feeds;
         let count = if drains_first { 0 } else { self.next_effects(left_bytes) };
         if count == 0 && is_delivered && !may_drain {
+            self.is_drained = self.round.backlogs.is_empty() && !self.has_effects(reader)?;
             return Ok(Errand::Rest);
         }
         let effects = decoded(reader, self.waiting.iter().take(count).cloned())?;

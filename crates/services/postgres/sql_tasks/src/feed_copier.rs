@@ -42,6 +42,7 @@ impl FeedCopier {
         let mut postponed: BTreeMap<u32, Monotonic> = BTreeMap::new();
         let mut last_feed = 0;
         loop {
+            let change = self.tables.next_change(&*self.host);
             // A node whose engine fails stops by itself.
             let work = self.tables.copy_work(&*self.host).unwrap_or_default();
             let now = self.host.now();
@@ -49,7 +50,12 @@ impl FeedCopier {
             let due = work.copies.iter().filter(|copy| !postponed.contains_key(&copy.feed));
             let in_turn = due.min_by_key(|copy| (copy.feed <= last_feed, copy.feed));
             match in_turn {
-                None => self.host.pause(COPY_POLL).await,
+                None => {
+                    self.host.pause(COPY_POLL).await;
+                    if work.copies.is_empty() {
+                        change.await;
+                    }
+                }
                 Some(_) if work.waiting_records >= COPY_WAITING_RECORDS => {
                     self.host.pause(FULL_LANE_PAUSE).await;
                 }

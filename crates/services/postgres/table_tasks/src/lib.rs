@@ -10,6 +10,7 @@ mod balancer;
 mod changefeeds;
 mod commit;
 mod holds;
+mod idle;
 pub mod limits;
 mod lock_leader;
 mod lock_recalls;

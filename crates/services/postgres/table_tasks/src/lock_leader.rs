@@ -92,6 +92,7 @@ impl Leading {
 /// Keeps the locks whenever this member leads, until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     loop {
+        let change = tables.next_change(&*host);
         // A node whose engine fails stops by itself.
         let first = tables.find_first(&*host).ok().flatten();
         if let Some(first) = first
@@ -104,6 +105,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
             *lock(&tables.keeper.0) = None;
         }
         host.pause(LEAD_INTERVAL).await;
+        tables.idle_unless_leading(&*host, change).await;
     }
 }
 

@@ -13,6 +13,7 @@ use replica::RequestError;
 use rows::Reader;
 use std::future::{pending, ready};
 use std::sync::Arc;
+use std::time::Duration;
 use store::{Caller, Proposal, StoreFailure};
 use tasks::join::{UnderWay, first_of};
 use tasks::{Host, SharedHost};
@@ -37,6 +38,7 @@ impl From<RequestError> for Interrupted {
 /// Delivers the effects of one lane until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), lane: Lane) {
     loop {
+        let change = tables.next_change(&*host);
         // A node whose engine fails stops by itself.
         let outbox = tables.find_first(&*host).ok().flatten();
         if let Some(outbox) = outbox
@@ -46,6 +48,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), lane: Lane) {
             tracing::debug!("effects of transactions are delivered later: {why}");
         }
         host.pause(LEAD_INTERVAL).await;
+        tables.idle_unless_leading(&*host, change).await;
     }
 }
 
@@ -152,7 +155,7 @@ fn on_started(tables: &Tables, relay: &mut Relay, started: Started) {
 }
 
 /// Lets commits without effects pass, so that they cost the relay no job on another thread. Returns
-/// at `until` in any case.
+/// at `until` in any case, unless the lane is drained and the group applies nothing.
 async fn await_effects(
     host: &dyn Host,
     tables: &Tables,
@@ -161,8 +164,13 @@ async fn await_effects(
     mut seen: LogIndex,
     until: Monotonic,
 ) -> Result<(), StoreFailure> {
+    // Most clusters use few lanes. Only the first effect of another one waits longer.
+    let slack = if relay.is_unused() { 2 * RELAY_REST } else { Duration::ZERO };
     loop {
         host.pause(RELAY_REST).await;
+        if relay.is_drained() {
+            host.idle(outbox, seen, slack).await;
+        }
         if host.visible(outbox) == seen {
             news(host, outbox, seen).await;
         }

@@ -45,12 +45,13 @@ pub(crate) async fn follow(node: NodeHandle, shared: Arc<Shared>) {
 /// Waits until the cluster has the group.
 async fn founded(node: &NodeHandle, shared: &Shared) -> Option<GroupId> {
     while !node.is_stopping() {
+        let seen = node.applied(GroupId::CONSISTENT_CORE);
         if let Some(group) = shared.group.known(node) {
             return Some(group);
         }
         tokio::select! {
             () = shared.look_again.notified() => {}
-            () = sleep(LOOK_INTERVAL) => {}
+            () = node.applied_beyond(GroupId::CONSISTENT_CORE, seen) => {}
             () = node.stopping() => {}
         }
     }

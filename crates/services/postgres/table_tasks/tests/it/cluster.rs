@@ -103,6 +103,7 @@ struct State {
     written: Vec<(GroupId, Proposal)>,
     /// How many jobs tasks have begun.
     jobs: usize,
+    idle: Vec<Filler<()>>,
     random: u128,
     spawned: Vec<Pending<()>>,
 }
@@ -150,6 +151,11 @@ fn kind_of(code: u8) -> Kind {
 }
 
 impl State {
+    /// Stands for the first entry of a new leader, which these logs lack.
+    fn wake_idle(&mut self) {
+        self.idle.drain(..).for_each(|task| task.fill(()));
+    }
+
     fn at(&mut self, at: Monotonic, event: Event) {
         self.added += 1;
         self.events.insert((at.max(self.now), self.added), event);
@@ -295,6 +301,19 @@ impl Host for MemberHost {
         Box::pin(slot)
     }
 
+    /// As late as a host may, so that a task which misses its work fails a test.
+    fn idle(&self, group: GroupId, index: LogIndex, slack: Duration) -> Pending<()> {
+        let (rested, applied) =
+            (self.sleep(self.now().after(slack)), self.applied_beyond(group, index));
+        let (mut state, (filler, elected)) = (lock(&self.state), slot());
+        state.idle.retain(Filler::is_awaited);
+        state.idle.push(filler);
+        Box::pin(async {
+            rested.await;
+            tasks::join::first_of(applied, elected).await;
+        })
+    }
+
     fn sleep(&self, until: Monotonic) -> Pending<()> {
         let (filler, slot) = slot();
         lock(&self.state).at(until, Event::Time(filler));
@@ -425,6 +444,7 @@ impl Cluster {
             loses_orphans: false,
             written: Vec::new(),
             jobs: 0,
+            idle: Vec::new(),
             random: 0,
             spawned: Vec::new(),
         };
@@ -492,6 +512,7 @@ impl Cluster {
     /// beginning.
     pub(crate) fn lead(&mut self, member: usize) {
         self.state().members[member].leads = true;
+        self.state().wake_idle();
     }
 
     /// From now on, another member leads all groups.
@@ -500,6 +521,7 @@ impl Cluster {
         state.term = Term(state.term.0 + 1);
         let members = state.members.iter_mut().enumerate();
         members.for_each(|(member, copies)| copies.leads = member == to);
+        state.wake_idle();
     }
 
     /// The member works from now on, and others can call it.

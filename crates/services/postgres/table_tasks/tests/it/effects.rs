@@ -129,6 +129,22 @@ fn lead_for(cluster: &mut Cluster, events: usize) {
 }
 
 #[test]
+fn idle_relays_read_nothing_until_an_effect_commits() {
+    let mut cluster = with_topic();
+    let client = Client::of(&cluster, 2);
+    begin_leading(&mut cluster, 0);
+    for number in 0..2 {
+        cluster.pass(SECOND);
+        let jobs = cluster.jobs();
+        cluster.pass(4 * SECOND);
+        assert_eq!(cluster.jobs(), jobs);
+        cluster.run(commit(&client, number, false));
+        cluster.pass(SECOND / 40);
+        assert_eq!(records(&mut cluster).concat().len() as u64, number + 1);
+    }
+}
+
+#[test]
 fn relays_let_other_commits_pass_and_still_deliver_soon() {
     let mut cluster = with_topic();
     let client = Client::of(&cluster, 2);
