@@ -8,6 +8,7 @@ mod catalogs;
 mod cluster_activity;
 mod destructive;
 mod key_locks;
+mod lazy;
 mod numbers;
 mod other_changes;
 mod postponed_advisory_locks;
@@ -45,6 +46,7 @@ use transactions::spill::TempSpace;
 use transactions::{Check, Direction, RowView, Transaction};
 
 pub(crate) use self::assumed_locks::is_interruption;
+pub(crate) use self::lazy::{LazyMap, LazySet};
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
 pub(crate) use self::run::Run;

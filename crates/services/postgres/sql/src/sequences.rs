@@ -8,7 +8,7 @@
 
 mod number_list;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use transactions::Transaction;
 
 use self::number_list::NumberList;
 use crate::catalog::{SEQUENCE_STORAGE, Sequence, storage_prefix};
+use crate::context::{LazyMap, LazySet};
 use crate::limits::{RESTARTED_SEQUENCE_BLOCK, SEQUENCE_BLOCK};
 use crate::temporary;
 
@@ -40,7 +41,7 @@ pub(crate) struct Sequences {
     /// Numbers that the running statement has used, and that are free again if it has to wait.
     used: BTreeMap<u32, NumberList>,
     /// How many more it has used for rows that stay even then.
-    kept: BTreeMap<u32, usize>,
+    kept: LazyMap<u32, usize>,
     current: Arc<Current>,
     /// The same where the running statement, and the open transaction, would begin again.
     current_before_statement: Arc<Current>,
@@ -52,9 +53,9 @@ pub(crate) struct Sequences {
     /// Numbers that the open transaction, or the one that has just ended, has used before.
     spent: BTreeMap<u32, NumberList>,
     /// What sequences had reached when the running statement looked.
-    seen: BTreeMap<u32, SequenceState>,
+    seen: LazyMap<u32, SequenceState>,
     /// Created or restarted by the open transaction, which counts them itself.
-    own: BTreeSet<u32>,
+    own: LazySet<u32>,
 }
 
 /// What `currval` and `lastval` answer.
@@ -240,7 +241,7 @@ impl Sequences {
 
     pub(crate) fn end_statement(&mut self) {
         // It needs fewer the second time. Numbers from before a `setval` may come again.
-        for (oid, mut numbers) in std::mem::take(&mut self.again) {
+        while let Some((oid, mut numbers)) = self.again.pop_first() {
             if !self.set.iter().any(|(set, _)| *set == oid) {
                 let taken = self.taken.entry(oid).or_default();
                 *taken =

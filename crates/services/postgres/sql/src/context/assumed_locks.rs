@@ -8,14 +8,14 @@
 //! Invariant: a run that has assumed a lock is always undone. The next one draws the same random
 //! numbers, and so needs the same locks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use rows::Timestamp;
 use sql_types::error::{Error, state};
 use transactions::{LockMode, Patience, WantedLock};
 
-use super::Context;
+use super::{Context, LazyMap};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS, UNUSED_REQUESTS};
 use crate::outcome::{Fail, Pause, Result};
 use crate::step::Need;
@@ -27,7 +27,7 @@ pub(super) struct AssumedLocks {
     pub(super) are_allowed: bool,
     /// In the order in which the run came to them.
     wanted: Vec<WantedLock>,
-    places: BTreeMap<Bytes, usize>,
+    places: LazyMap<Bytes, usize>,
     /// The last request, and the view of its run.
     asked: (Vec<Bytes>, Timestamp),
     unused_requests: u32,

@@ -1,10 +1,10 @@
 //! Run: the state of one execution of a plan.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
+use super::LazyMap;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::plan::CommonTable;
 
@@ -15,13 +15,13 @@ pub(crate) struct Run {
     /// Rows of the queries around this one, the innermost last.
     pub(crate) outer: Vec<Row>,
     /// Rows of WITH queries, and of subqueries that give the same rows each time.
-    pub(crate) results: BTreeMap<usize, Arc<RowSpool>>,
+    pub(crate) results: LazyMap<usize, Arc<RowSpool>>,
     /// Recursive tables of WITH of which only the beginning is read, so none are kept.
-    pub(crate) endless: BTreeMap<usize, Arc<CommonTable>>,
+    pub(crate) endless: LazyMap<usize, Arc<CommonTable>>,
     /// The rows of such subqueries, where others are looked for among them.
-    pub(crate) members: BTreeMap<usize, Arc<Members>>,
+    pub(crate) members: LazyMap<usize, Arc<Members>>,
     /// What such subqueries give as `array(select …)`.
-    pub(crate) arrays: BTreeMap<usize, Datum>,
+    pub(crate) arrays: LazyMap<usize, Datum>,
     pub(crate) lists: Lists,
     pub(crate) lookups: Lookups,
     pub(crate) meter: Meter,

@@ -10,7 +10,7 @@ use rows::Timestamp;
 use sql_types::error::{Error, state};
 use transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 
-use super::Context;
+use super::{Context, LazySet};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Result};
@@ -29,7 +29,7 @@ pub(super) struct SharedLocks {
     may_renew: bool,
     /// Locks that it got, and rows that it has to do without.
     got: BTreeSet<Bytes>,
-    refused: BTreeSet<Bytes>,
+    refused: LazySet<Bytes>,
     /// Those of the refused ones that it did not ask for, since it had enough.
     unasked: Vec<Bytes>,
     /// How many of the rows that it got were held by writers of this node.

@@ -26,7 +26,7 @@ use sql_types::error::{Error, state};
 use transactions::{Check, LockMode, LockName, Patience, is_advisory};
 
 pub(crate) use self::changed_rows::ChangedRows;
-use super::{Claim, Context, Isolation};
+use super::{Claim, Context, Isolation, LazyMap, LazySet};
 use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
@@ -61,6 +61,7 @@ pub(crate) struct TableLock {
     pub(crate) mode: TableMode,
 }
 
+#[derive(Clone)]
 struct Grant {
     mode: TableMode,
     /// Where the rows lie that others could write. Views have none.
@@ -72,14 +73,14 @@ struct Grant {
 /// Of one transaction.
 #[derive(Default)]
 pub(super) struct TableLocks {
-    granted: BTreeMap<u32, Grant>,
+    granted: LazyMap<u32, Grant>,
     /// By table: the spans in which it changes many rows, and those that are to be reserved next.
-    reserved: BTreeMap<u32, Span>,
-    wanted: BTreeMap<u32, Span>,
+    reserved: LazyMap<u32, Span>,
+    wanted: LazyMap<u32, Span>,
     /// Tables whose locks it shares.
     used: BTreeSet<u32>,
     /// Relations that no other transaction sees.
-    pub(super) created: BTreeSet<u32>,
+    pub(super) created: LazySet<u32>,
     /// How often the running statement has begun anew for a reservation.
     restarts: u32,
     /// How often it has freed some tables to wait for another one.

@@ -8,7 +8,6 @@
 //! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
 //! begins again after a wait therefore gives its rows in the same order.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::error::state;
@@ -18,7 +17,7 @@ use transactions::Savepoint;
 use super::evaluate::with_outer;
 use super::row_map::{Alternative, RowMap};
 use super::{Cursor, Demand, evaluate_all, open_for};
-use crate::context::Context;
+use crate::context::{Context, LazyMap};
 use crate::outcome::{Fail, Result};
 use crate::plan::{Lookup, Node};
 
@@ -31,7 +30,7 @@ const DATA_ERRORS: &str = "22";
 /// The lookups of a run whose maps last as long as it does.
 #[derive(Clone, Default)]
 pub(crate) struct Lookups {
-    shared: BTreeMap<usize, Progress>,
+    shared: LazyMap<usize, Progress>,
     /// A map did not fit into the session's memory.
     was_refused: bool,
 }

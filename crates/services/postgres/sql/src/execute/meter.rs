@@ -1,12 +1,11 @@
 //! Meter: what a run has read, for its lookups, for the next plan and for EXPLAIN ANALYZE.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::value::datum::Row;
 
 use super::{Cursor, Demand, open_for};
-use crate::context::Context;
+use crate::context::{Context, LazyMap};
 use crate::outcome::Result;
 use crate::plan::Node;
 use crate::planner::ChosenPlan;
@@ -24,7 +23,7 @@ pub(crate) struct Meter {
     /// Bytes that sorts have written to files since then.
     spilled: u64,
     /// By the number of a [`Node::Measured`].
-    pub(crate) measures: BTreeMap<usize, Measure>,
+    pub(crate) measures: LazyMap<usize, Measure>,
 }
 
 /// Of one node, in all its loops.

@@ -3,7 +3,6 @@
 //! They belong to the transaction, so that one function can open what another one, or the client,
 //! reads.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sql_types::error::{Error, state};
@@ -13,13 +12,13 @@ use sql_types::value::datum::{Datum, Row};
 use super::code::{Destination, Source, Step};
 use super::embedded::Wanted;
 use super::frame::{Frame, convert};
-use crate::context::Context;
+use crate::context::{Context, LazyMap};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Result, refuse};
 use crate::parser::Motion;
 use crate::plan::OutputColumn;
 
-pub(crate) type Cursors = Arc<BTreeMap<String, OpenCursor>>;
+pub(crate) type Cursors = LazyMap<String, OpenCursor>;
 
 #[derive(Clone)]
 pub(crate) struct OpenCursor {
@@ -148,9 +147,9 @@ impl Context {
         if lacking > 0 && known.rest.is_some() {
             let mut cursor = known.clone();
             cursor.read_ahead(lacking, self)?;
-            Arc::make_mut(&mut self.transaction.cursors).insert(name.to_owned(), cursor);
+            self.transaction.cursors.insert(name.to_owned(), cursor);
         }
-        Ok(Arc::make_mut(&mut self.transaction.cursors).get_mut(name))
+        Ok(self.transaction.cursors.get_mut(name))
     }
 
     /// Reads the rest of the cursors of programs whose snapshots get old.
@@ -183,7 +182,7 @@ impl Frame {
         cursor.extend(answer.spooled);
         let rows = cursor.rows.clone();
         cursor.rest = answer.rest.map(|query| Arc::new(Mutex::new(Rest { query: *query, rows })));
-        Arc::make_mut(&mut context.transaction.cursors).insert(name.clone(), cursor);
+        context.transaction.cursors.insert(name.clone(), cursor);
         self.put(slot, Datum::text(name));
         Ok(())
     }
@@ -200,7 +199,7 @@ impl Frame {
 
     pub(super) fn close(&mut self, slot: usize, context: &mut Context) -> Result<()> {
         let name = self.cursor_name(slot)?;
-        match Arc::make_mut(&mut context.transaction.cursors).remove(&name) {
+        match context.transaction.cursors.remove(&name) {
             Some(_) => Ok(()),
             None => Err(unknown(&name).into()),
         }

@@ -3,14 +3,13 @@
 //! The statement waits for its host to ask the other nodes, and then runs again. It keeps each
 //! answer until it ends, so it makes each request once.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 
 use super::{Report, StatisticsRequest};
 use crate::access::Principal;
-use crate::context::Context;
+use crate::context::{Context, LazyMap};
 use crate::outcome::Result;
 use crate::session::UNIX_EPOCH_MICROS;
 use crate::step::Need;
@@ -25,7 +24,7 @@ pub struct OtherNodes {
 
 /// The sums that a statement has asked for, each with the nodes that it lacks.
 #[derive(Default)]
-pub(crate) struct Gathered(BTreeMap<StatisticsRequest, (Arc<Report>, Vec<String>)>);
+pub(crate) struct Gathered(LazyMap<StatisticsRequest, (Arc<Report>, Vec<String>)>);
 
 impl Context {
     /// Has all nodes answer a request. The client is warned of those that do not.

@@ -13,7 +13,7 @@ use super::after::TransitionTables;
 use super::event::{Event, Subject};
 use super::{Queue, end_statement};
 use crate::catalog::Relation;
-use crate::context::Context;
+use crate::context::{Context, LazyMap};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 
@@ -27,7 +27,7 @@ pub(crate) struct Deferred {
     checks: Queue<Event>,
     open: Option<Arc<OpenChecks>>,
     /// What SET CONSTRAINTS said, by constraint; 0 stands for all.
-    modes: Arc<BTreeMap<u32, bool>>,
+    modes: LazyMap<u32, bool>,
 }
 
 /// How far the checks of a transaction were.
@@ -35,7 +35,7 @@ pub(crate) struct Deferred {
 pub(crate) struct DeferredMark {
     checks: usize,
     open: Option<Arc<OpenChecks>>,
-    modes: Arc<BTreeMap<u32, bool>>,
+    modes: LazyMap<u32, bool>,
 }
 
 /// Runs what was left for COMMIT. After an error or a wait, the caller must roll back.
@@ -143,11 +143,12 @@ impl Deferred {
     }
 
     pub(crate) fn set_all(&mut self, deferred: bool) {
-        self.modes = Arc::new(BTreeMap::from([(0, deferred)]));
+        self.modes.clear();
+        self.modes.insert(0, deferred);
     }
 
     pub(crate) fn set(&mut self, constraint: u32, deferred: bool) {
-        Arc::make_mut(&mut self.modes).insert(constraint, deferred);
+        self.modes.insert(constraint, deferred);
     }
 
     pub(crate) fn mark(&self) -> DeferredMark {

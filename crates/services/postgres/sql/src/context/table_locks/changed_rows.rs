@@ -128,7 +128,7 @@ impl Context {
             self.hold_to_the_end(key);
         }
         let locks = &mut self.transaction.table_locks;
-        for (table, span) in std::mem::take(&mut locks.wanted) {
+        for (table, span) in std::mem::take(&mut *locks.wanted) {
             widen(locks.reserved.entry(table).or_insert_with(|| span.clone()), span);
         }
         locks.restarts += 1;
