@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod batch_buffer;
 mod batch_codec;
 mod disk;
 mod error;

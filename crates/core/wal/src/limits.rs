@@ -12,6 +12,10 @@ pub(crate) const BLOCK: u64 = DiskOp::BLOCK as u64;
 /// Bytes that recovery reads in one operation.
 pub(crate) const READ_AHEAD_BYTES: u64 = 256 << 10;
 
+/// Buffers of written batches that are kept for reuse, and their bytes together.
+pub(crate) const SPARE_BUFFERS: usize = 8;
+pub(crate) const SPARE_BYTES: usize = 6 << 20;
+
 /// The smallest segment: room for a header, a batch, and the reserve for moving the low-water mark.
 const MIN_SEGMENT_BYTES: u64 = 4 * BLOCK;
 

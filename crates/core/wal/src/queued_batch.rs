@@ -4,16 +4,17 @@
 //! This is group commit, as in PostgreSQL, InnoDB, etcd and Kafka. It needs no timer: the longer a
 //! sync takes, the larger the next batch is.
 
+use crate::batch_buffer::BatchBuffer;
 use crate::batch_codec::{BATCH_HEADER_BYTES, BatchHeader};
 use crate::low_water_mark::Touch;
 use crate::record_codec::{self, RecordHeader, RecordKind};
-use crate::{AppendToken, DiskOp, EntryRecord, GroupState, Record};
+use crate::{AppendToken, EntryRecord, GroupState, Record};
 use clocks::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Encoded records that will be written together.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct QueuedBatch {
     /// Sequence number of the batch.
     pub(crate) sequence: u64,
@@ -26,15 +27,18 @@ pub(crate) struct QueuedBatch {
     /// Whether the batch ends the damage mark.
     pub(crate) clears_damage: bool,
     /// Room for the header, then the records without their checksums.
-    buffer: Vec<u8>,
+    buffer: BatchBuffer,
     records: u32,
 }
 
 impl QueuedBatch {
     pub(crate) fn new(sequence: u64) -> QueuedBatch {
-        // With a capacity of whole blocks, the padding rarely needs a new allocation.
-        let mut buffer = Vec::with_capacity(DiskOp::BLOCK);
-        buffer.resize(BATCH_HEADER_BYTES, 0);
+        QueuedBatch::within(BatchBuffer::default(), sequence)
+    }
+
+    /// A batch in an empty buffer.
+    pub(crate) fn within(mut buffer: BatchBuffer, sequence: u64) -> QueuedBatch {
+        buffer.extend(&[0; BATCH_HEADER_BYTES]);
         QueuedBatch {
             sequence,
             through: None,
@@ -91,9 +95,11 @@ impl QueuedBatch {
         self.encode(&RecordHeader::mark(RecordKind::DamageCleared, GroupId(0), 0), &[]);
     }
 
-    /// Adds the records that `encode` writes. `encode` returns their number.
+    /// Adds the records without payloads that `encode` writes. It returns their number.
     pub(crate) fn extend(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> u32) {
-        self.records += encode(&mut self.buffer);
+        let mut records = Vec::new();
+        self.records += encode(&mut records);
+        self.buffer.extend(&records);
     }
 
     /// The lowest index of `group` that the batch appends or replaces.
@@ -103,7 +109,7 @@ impl QueuedBatch {
 
     /// The final bytes of the batch, without padding. `header` names the place that they are
     /// written to, which the checksums cover.
-    pub(crate) fn seal(mut self, header: BatchHeader) -> Vec<u8> {
+    pub(crate) fn seal(mut self, header: BatchHeader) -> BatchBuffer {
         let body_len = self.buffer.len() - BATCH_HEADER_BYTES;
         let body_len = u32::try_from(body_len).expect("batches are below 4 GiB");
         let header = BatchHeader { body_len, records: self.records, ..header };
@@ -117,9 +123,9 @@ impl QueuedBatch {
     }
 
     fn encode(&mut self, header: &RecordHeader, payload: &[u8]) -> Range<u32> {
-        let offset = |buffer: &Vec<u8>| u32::try_from(buffer.len()).expect("below 4 GiB");
+        let offset = |buffer: &[u8]| u32::try_from(buffer.len()).expect("below 4 GiB");
         let start = offset(&self.buffer);
-        record_codec::encode(&mut self.buffer, header, payload);
+        self.buffer.push_record(header, payload);
         self.records += 1;
         start..offset(&self.buffer)
     }

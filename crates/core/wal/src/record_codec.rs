@@ -155,12 +155,22 @@ impl Belonging {
 /// # Panics
 /// If the payload is larger than `MAX_PAYLOAD_BYTES`.
 pub(crate) fn encode(buffer: &mut Vec<u8>, header: &RecordHeader, payload: &[u8]) {
+    encode_from(0, buffer, header, payload);
+}
+
+/// As [`encode`], for a buffer whose first block begins at `origin`.
+pub(crate) fn encode_from(
+    origin: usize,
+    buffer: &mut Vec<u8>,
+    header: &RecordHeader,
+    payload: &[u8],
+) {
     assert!(payload.len() <= crate::MAX_PAYLOAD_BYTES, "a payload exceeds the documented limit");
     let len = u32::try_from(payload.len()).expect("payloads are below 4 GiB");
     buffer.extend_from_slice(&[0; 4]);
     buffer.extend_from_slice(&len.to_le_bytes());
     buffer.extend_from_slice(&header.group.0.to_le_bytes());
-    let mask = mask_for(buffer.len() + RECORD_HEADER_BYTES - 12, payload);
+    let mask = mask_for(buffer.len() - origin + RECORD_HEADER_BYTES - 12, payload);
     buffer.extend_from_slice(&[header.kind as u8, header.entry_kind, mask[0], mask[1]]);
     buffer.extend_from_slice(&header.position.term.0.to_le_bytes());
     buffer.extend_from_slice(&header.position.index.to_le_bytes());

@@ -12,6 +12,7 @@
 //! names that end. So a second crash finds the same end. Known limit: corruption within the last
 //! write looks like an interrupted write.
 
+use crate::batch_buffer::{BatchBuffer, SpareBuffers};
 use crate::batch_codec::{BATCH_HEADER_BYTES, BatchHeader};
 use crate::limits::{BLOCK, round_up_to_block};
 use crate::queued_batch::QueuedBatch;
@@ -477,6 +478,7 @@ impl Recovery<'_> {
             state_sequence: replay.state_sequence,
             queue: VecDeque::new(),
             in_flight: VecDeque::new(),
+            spare: SpareBuffers::default(),
             operations: BTreeMap::new(),
             next_operation: 0,
             next_append: 0,
@@ -488,7 +490,7 @@ impl Recovery<'_> {
 
 /// An empty first batch of a new segment. The next batch names it as synced, which proves that the
 /// segment's header was synced too.
-fn first_batch_of(header: &SegmentHeader, offset: u64, synced: u64) -> Vec<u8> {
+fn first_batch_of(header: &SegmentHeader, offset: u64, synced: u64) -> BatchBuffer {
     QueuedBatch::new(header.base_sequence).seal(BatchHeader {
         incarnation: header.incarnation,
         offset,
@@ -626,7 +628,7 @@ mod tests {
         let entry = EntryRecord { position, kind: 0, payload: Bytes::new() };
         batch.push(&Record::Entry { group: GroupId(1), entry });
         let offset = bytes.len() as u64;
-        bytes.extend(batch.seal(BatchHeader {
+        bytes.extend_from_slice(&batch.seal(BatchHeader {
             incarnation: 4,
             offset,
             base_sequence: 9,

@@ -317,7 +317,7 @@ mod tests {
             body_len: 0,
             records: 0,
         };
-        let bytes = Bytes::from(batch.seal(header));
+        let bytes = Bytes::copy_from_slice(&batch.seal(header));
         let header = BatchHeader::decode(&bytes, 4, 4096).expect("just written");
         assert_eq!(header.len(), BATCH_HEADER_BYTES as u64 + u64::from(header.body_len));
         let found = header.records(&bytes).expect("just written");

@@ -9,6 +9,7 @@
 //! writes nothing more. Not here: the files (`segmented_log`), when old files are released
 //! (`low_water_mark`), the start of the log (`recovery`).
 
+use crate::batch_buffer::{Blocks, SpareBuffers};
 use crate::batch_codec::{BATCH_HEADER_BYTES, BatchHeader};
 use crate::group_log::GroupLog;
 use crate::limits::{WalConfig, round_up_to_block};
@@ -48,6 +49,7 @@ pub struct Wal {
     pub(crate) queue: VecDeque<QueuedBatch>,
     /// Batches that are being written, oldest first.
     pub(crate) in_flight: VecDeque<WrittenBatch>,
+    pub(crate) spare: SpareBuffers,
     pub(crate) operations: BTreeMap<DiskToken, Operation>,
     pub(crate) next_operation: u64,
     pub(crate) next_append: u64,
@@ -59,6 +61,8 @@ pub struct Wal {
 pub(crate) struct WrittenBatch {
     pub(crate) sequence: u64,
     pub(crate) bytes: Bytes,
+    /// Reused once the write is complete.
+    memory: Bytes,
     through: Option<AppendToken>,
     oldest: u64,
     done: bool,
@@ -252,7 +256,7 @@ impl Wal {
     }
 
     fn open_batch(&mut self) {
-        self.queue.push_back(QueuedBatch::new(self.next_sequence));
+        self.queue.push_back(QueuedBatch::within(self.spare.take(), self.next_sequence));
         self.next_sequence += 1;
     }
 
@@ -350,7 +354,7 @@ impl Wal {
     }
 
     fn write_next_batch(&mut self, disk: &mut dyn Disk) {
-        let mut data = match self.place_next_batch() {
+        let opening = match self.place_next_batch() {
             Placement::Next => self.open_next_segment(),
             _ => Vec::new(),
         };
@@ -375,17 +379,14 @@ impl Wal {
         let bytes = batch.seal(header);
         self.segmented.push_batch(header.sequence, bytes.len() as u64);
 
-        let opening_len = data.len();
-        if opening_len == 0 {
-            data = bytes;
-        } else {
-            data.extend_from_slice(&bytes);
+        let (Blocks { mut data, memory }, opening_len) = (bytes.into_blocks(), opening.len());
+        if opening_len > 0 {
+            data = [&opening[..], &data].concat().into();
         }
-        data.resize(data.len().next_multiple_of(DiskOp::BLOCK), 0);
-        let data = Bytes::from(data);
         self.in_flight.push_back(WrittenBatch {
             sequence: header.sequence,
             bytes: data.slice(opening_len..),
+            memory,
             through,
             oldest: header.oldest,
             done: false,
@@ -486,6 +487,8 @@ impl Wal {
             self.synced = batch.sequence;
             through = batch.through.or(through);
             self.durable_oldest = batch.oldest;
+            drop(batch.bytes);
+            self.spare.give_back(batch.memory);
         }
         self.retire(disk);
         through.map(|through| WalEvent::Durable { through }).into_iter().collect()

@@ -189,7 +189,13 @@ impl SegmentWriter {
     }
 
     fn write_piece(&mut self, file: FileId, offset: u64, piece: &[u8]) -> Result<(), Error> {
-        self.buffer.copy_from(piece);
+        // The log aligns all batches but the first of a segment.
+        let aligned = if piece.as_ptr().addr().is_multiple_of(BLOCK) {
+            piece
+        } else {
+            self.buffer.copy_from(piece);
+            self.buffer.bytes()
+        };
         if !self.open.contains_key(&file) {
             let path = self.directory.file(file);
             let options = OpenOptions::new().write(true).to_owned();
@@ -199,7 +205,7 @@ impl SegmentWriter {
             }
         }
         let opened = self.open.get(&file).expect("the newest file stays open");
-        opened.write_all_at(self.buffer.bytes(), offset)
+        opened.write_all_at(aligned, offset)
     }
 }
 
