@@ -30,6 +30,9 @@ const SESSIONS_PER_PROCESS_BITS: u32 = 16;
 const RETRY_STEP_BYTES: usize = 256 << 10;
 const RETRY_STEPS_MAX: usize = 7;
 
+/// From this weight on, a write is not encoded to find out whether a batch has room for it.
+const WEIGHED_BYTES: usize = 128 << 10;
+
 /// The number of the start in which a member opened a session with this incarnation.
 pub(crate) fn start_of(session_incarnation: u64) -> u64 {
     session_incarnation >> SESSIONS_PER_PROCESS_BITS
@@ -350,6 +353,10 @@ impl RequestWaitingList {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while let Some(&sequence) = self.unsent.first() {
+            let weight = self.waiting[&sequence].bytes;
+            if weight >= WEIGHED_BYTES && bytes + weight > max_bytes && !batch.is_empty() {
+                break;
+            }
             let envelope = self.envelope(sequence, wall);
             bytes += envelope.len();
             if bytes > max_bytes && !batch.is_empty() {
