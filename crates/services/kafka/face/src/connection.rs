@@ -11,7 +11,7 @@ use crate::limits::{
     REQUEST_BYTES_MAX, SHUTDOWN_GRACE, SLOWEST_CLIENT, STALLED_CLIENT, STRANGER_REQUEST_BYTES_MAX,
 };
 use crate::slow_answer::{SlowAnswer, StoredBatch, write_quickly};
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use node::{NodeHandle, SecureStream};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -167,8 +167,7 @@ impl Connection {
         let receiving = budget.receive(stream, &mut self.received, 4 + length);
         let memory = timeout(patience, receiving).await;
         let memory = memory.map_err(|_| refused("a request took too long to arrive"))??;
-        self.received.advance(4);
-        Ok(Some((self.received.split_to(length).freeze(), memory)))
+        Ok(Some((budget.split(&mut self.received, 4 + length).slice(4..), memory)))
     }
 
     /// Largest request with records of a client that has logged in.

@@ -19,6 +19,8 @@ pub(crate) const REQUEST_BUDGET_BYTES: usize = 256 << 20;
 pub(crate) const SMALL_REQUEST_BYTES: usize = 1 << 20;
 /// … have memory of their own.
 pub(crate) const SMALL_BUDGET_BYTES: usize = 32 << 20;
+/// Of that memory, so many buffers of the largest such request are kept for reuse.
+pub(crate) const KEPT_BUFFERS: usize = 6;
 /// While other requests wait for memory, one that holds some must go on arriving. In this time …
 pub(crate) const ARRIVAL_CHECK: Duration = Duration::from_secs(3);
 /// … at least so much has to come.
@@ -72,7 +74,7 @@ const _: () = assert!(APPEND_BYTES < BATCH_BYTES_MAX);
 // A coordinator's record fits into a command.
 const _: () = assert!(coordinators::RECORD_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX <= REQUEST_BUDGET_BYTES);
-const _: () = assert!(SMALL_REQUEST_BYTES <= SMALL_BUDGET_BYTES);
+const _: () = assert!((KEPT_BUFFERS + 1) * SMALL_REQUEST_BYTES <= SMALL_BUDGET_BYTES);
 const _: () = assert!(FETCH_BYTES_MAX <= FETCH_BUDGET_BYTES);
 
 /// What the console lists: topics, the largest of them, moves, and the bytes of one list as JSON.
