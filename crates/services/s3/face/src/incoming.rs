@@ -5,7 +5,8 @@
 
 use crate::call::Call;
 use crate::limits::{
-    DRAIN_TIME, FRAMING_BYTES_MIN, HASHED_AT_ONCE, INLINE_BYTES, SILENCE, XML_BYTES_MAX, XML_GROWTH,
+    DRAIN_TIME, FRAMING_BYTES_MIN, FULL_FRAME_BYTES, HASHED_AT_ONCE, INLINE_BYTES, SILENCE,
+    XML_BYTES_MAX, XML_GROWTH,
 };
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::checksums;
@@ -224,23 +225,30 @@ impl Payload {
     /// The next bytes of the payload; `None` at the end of the body.
     async fn next(&mut self, body: &mut RequestBody) -> Result<Option<Vec<Bytes>>> {
         // Small frames are copied together, since each keeps the buffer that it was read into.
-        let mut input = Vec::with_capacity(
-            self.allowance.min(self.bytes + 1).min(HASHED_AT_ONCE as u64) as usize,
-        );
+        let expected = self.allowance.min(self.bytes + 1).min(HASHED_AT_ONCE as u64) as usize;
+        let (mut input, mut copied, mut gathered) = (Vec::new(), Vec::new(), 0);
         let mut last = None;
         let give_up = Instant::now() + SILENCE;
         while let Some(bytes) = body.next_by(give_up).await? {
             self.allowance = self.allowance.checked_sub(bytes.len() as u64).ok_or_else(long)?;
-            if input.len() + bytes.len() >= HASHED_AT_ONCE {
+            if gathered + bytes.len() >= HASHED_AT_ONCE {
                 last = Some(bytes);
                 break;
             }
-            input.extend_from_slice(&bytes);
+            let left = expected.saturating_sub(gathered);
+            gathered += bytes.len();
+            if bytes.len() >= FULL_FRAME_BYTES && copied.is_empty() {
+                input.push(bytes);
+            } else {
+                copied.reserve_exact(left);
+                copied.extend_from_slice(&bytes);
+            }
         }
-        if input.is_empty() && last.is_none() {
+        if gathered == 0 && last.is_none() {
             return Ok(None);
         }
-        let payload = self.digester.feed([input.into()].into_iter().chain(last).collect()).await?;
+        input.extend([copied.into()].into_iter().chain(last));
+        let payload = self.digester.feed(input).await?;
         self.received += payload.iter().map(|piece| piece.len() as u64).sum::<u64>();
         if self.received > self.bytes { Err(long()) } else { Ok(Some(payload)) }
     }

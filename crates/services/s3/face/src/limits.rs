@@ -56,6 +56,9 @@ pub(crate) const FRAMING_BYTES_MIN: u64 = 64 << 10;
 pub(crate) const HASHED_AT_ONCE: usize = 256 << 10;
 pub(crate) const INLINE_BYTES: usize = 16 << 10;
 
+/// A frame of a body with so many bytes fills most of the buffer that it keeps in memory.
+pub(crate) const FULL_FRAME_BYTES: usize = CONNECTION_BUFFER_BYTES / 4 * 3;
+
 /// Memory of a write, beside the window: what is being hashed, and the block that is being filled.
 pub(crate) const UPLOAD_BYTES: u64 = 768 << 10;
 
