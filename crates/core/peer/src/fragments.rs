@@ -3,8 +3,9 @@
 //! On a slow link, one entry of a megabyte would otherwise hold up heartbeats and all other groups.
 //! Invariant: each direction of a connection has at most one unfinished frame.
 
-use crate::frame::{Frame, FrameError, decode_frame, encode_frame};
+use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame, encode_frame};
 use crate::kind;
+use crate::limits::FRAME_BYTES_MAX;
 use bytes::BytesMut;
 
 /// From this feature level on, all members join fragments.
@@ -27,6 +28,11 @@ impl Fragments {
     pub fn join(&mut self, frame: Frame) -> Result<Option<Frame>, FrameError> {
         if frame.kind != kind::FRAGMENT {
             return Ok(Some(frame));
+        }
+        if let Some(length) = frame.payload.first_chunk().filter(|_| self.0.is_empty()) {
+            // Entries keep this buffer, so it must not be larger than its frame.
+            let length = (u32::from_be_bytes(*length) as usize).min(FRAME_BYTES_MAX);
+            self.0.reserve(FRAME_HEADER_BYTES + length);
         }
         self.0.extend_from_slice(&frame.payload);
         let whole = decode_frame(&mut self.0)?;

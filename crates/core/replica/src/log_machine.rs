@@ -620,6 +620,7 @@ impl LogMachine {
                 // A snapshot may have been installed during the read.
                 let wanted = log.applied + 1..=through;
                 entries.retain(|entry| wanted.contains(&entry.position.index));
+                entries.iter_mut().for_each(log_record_codec::detach_if_long);
                 self.apply(group, entries);
             }
             LogReader::Backup(request, wanted) => {

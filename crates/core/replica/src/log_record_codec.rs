@@ -65,6 +65,16 @@ pub(crate) fn encode_entry(entry: Entry) -> EntryRecord {
     EntryRecord { position: entry.position, kind, payload }
 }
 
+/// Copies a long command out of the buffer of a read, which holds entries of other groups too. The
+/// engine would keep all of it in memory.
+pub(crate) fn detach_if_long(entry: &mut Entry) {
+    if let Payload::Command(command) = &mut entry.payload
+        && command.len() >= store::SHARED_VALUE_BYTES
+    {
+        *command = Bytes::copy_from_slice(command);
+    }
+}
+
 pub(crate) fn decode_entry(record: EntryRecord) -> Result<Entry, Undecodable> {
     let payload = match record.kind {
         KIND_BARRIER => Payload::Barrier,

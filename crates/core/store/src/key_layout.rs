@@ -17,6 +17,10 @@ pub const PREFIX_LENGTH: usize = 9;
 /// values apart from their keys.
 pub const LONG_VALUES: u8 = 0x80;
 
+/// In those spaces, an engine may keep a value of this length or more without a copy. Such values
+/// must fill most of the buffers that they are slices of, as the entries of one message do.
+pub const SHARED_VALUE_BYTES: usize = 64 << 10;
+
 /// Whether an engine key lies in one of the spaces from [`LONG_VALUES`] on.
 #[must_use]
 pub fn has_long_value(key: &[u8]) -> bool {

@@ -47,7 +47,8 @@ pub use envelope::{Caller, Envelope, FrameCommand, SessionId};
 pub use failure::{Stop, StoreFailure};
 pub use gaps::Gaps;
 pub use key_layout::{
-    Bounds, LONG_VALUES, Layout, META, PREFIX_LENGTH, after_prefix, as_slices, has_long_value,
+    Bounds, LONG_VALUES, Layout, META, PREFIX_LENGTH, SHARED_VALUE_BYTES, after_prefix, as_slices,
+    has_long_value,
 };
 pub use limits::StoreLimits;
 pub use machine::{Batch, Kind, LeaderSide, Machine, MachineKind, SnapshotParts, SnapshotSink};

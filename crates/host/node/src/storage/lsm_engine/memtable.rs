@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
-use store::has_long_value;
+use store::{SHARED_VALUE_BYTES, has_long_value};
 
 /// A key and its new value; `None` deletes it.
 pub(super) type Change = (Bytes, Option<Bytes>);
@@ -218,7 +218,7 @@ struct Run {
     /// All keys, concatenated, so that a merge reads no other memory.
     keys: Vec<u8>,
     entries: Vec<Entry>,
-    /// One buffer of values for each batch.
+    /// One buffer of values for each batch, and one for each shared value.
     values: Vec<Bytes>,
     value_bytes: usize,
     /// Those of keys that may have long values.
@@ -242,15 +242,17 @@ struct Entry {
 const DELETED: u32 = u32::MAX;
 
 impl Run {
-    /// Copies the changes, which may be slices of larger buffers.
+    /// Copies the changes, which may be slices of larger buffers, but shares long values.
     fn of(changes: &[Change], hasher: &RandomState) -> Run {
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
         let key_bytes = changes.iter().map(|(key, _)| key.len()).sum();
-        let value_bytes = changes.iter().map(|(_, value)| length(value)).sum();
+        let value_bytes: usize = changes.iter().map(|(_, value)| length(value)).sum();
         let mut run = Run::with_capacity(changes.len(), key_bytes);
-        let mut values = Vec::with_capacity(value_bytes);
-        for (key, value) in changes {
-            let entry = Entry {
+        let shared_bytes: usize = changes.iter().filter_map(shared_value).map(Bytes::len).sum();
+        let mut values = Vec::with_capacity(value_bytes - shared_bytes);
+        run.values.push(Bytes::new());
+        for change @ (key, value) in changes {
+            let mut entry = Entry {
                 hash: hash(hasher, key),
                 key_from: 0,
                 key_length: small(key.len()),
@@ -258,14 +260,19 @@ impl Run {
                 value_from: small(values.len()),
                 value_length: value.as_ref().map_or(DELETED, |value| small(value.len())),
             };
+            if let Some(shared) = shared_value(change) {
+                (entry.batch, entry.value_from) = (small(run.values.len()), 0);
+                run.values.push(shared.clone());
+            } else {
+                values.extend_from_slice(value.as_deref().unwrap_or_default());
+            }
             run.push(key, entry);
             if has_long_value(key) {
                 run.long_bytes += length(value);
             }
-            values.extend_from_slice(value.as_deref().unwrap_or_default());
         }
         run.value_bytes = value_bytes;
-        run.values.push(Bytes::from(values));
+        run.values[0] = Bytes::from(values);
         run.index();
         run
     }
@@ -381,6 +388,11 @@ impl Run {
     }
 }
 
+/// The value of a change, if a run keeps it without a copy.
+fn shared_value((key, value): &Change) -> Option<&Bytes> {
+    value.as_ref().filter(|value| value.len() >= SHARED_VALUE_BYTES && has_long_value(key))
+}
+
 fn hash(hasher: &RandomState, key: &[u8]) -> u32 {
     // Half of the hash is good enough.
     hasher.hash_one(key) as u32
@@ -472,5 +484,23 @@ mod tests {
         assert_eq!(memtable.get(memtable.hashed(&key(6))), Some(None));
         assert_eq!(memtable.get(memtable.hashed(&key(7))), None);
         assert_eq!(memtable.sealed().bytes(), memtable.sealed_bytes());
+    }
+
+    #[test]
+    fn long_values_are_shared_and_counted_and_others_are_copied() {
+        let (long, mut memtable) = (Bytes::from(vec![1; SHARED_VALUE_BYTES]), Memtable::default());
+        let in_space = |space| Bytes::from(vec![space; store::PREFIX_LENGTH]);
+        let changes = [
+            (in_space(1), Some(long.clone())),
+            (in_space(store::LONG_VALUES), Some(long.clone())),
+            (in_space(store::LONG_VALUES + 1), Some(long.slice(..9))),
+        ];
+        memtable.write(&[(key(1), Some(key(1)))]);
+        memtable.write(&changes);
+        for ((key, value), is_shared) in changes.into_iter().zip([false, true, false]) {
+            let found = memtable.get(memtable.hashed(&key)).flatten().expect("it was written");
+            assert_eq!((found.as_ptr() == long.as_ptr(), Some(found)), (is_shared, value));
+        }
+        assert!(memtable.bytes() > 2 * long.len() as u64);
     }
 }

@@ -21,12 +21,12 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use lsm_tree::{AbstractTree, AnyTree, Guard, InternalValue, ValueType};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
-use std::io::{BufReader, BufWriter, Error, ErrorKind, Read, Write};
+use std::io::{BufReader, BufWriter, Error, ErrorKind, IoSlice, Read, Write};
 use std::ops::Bound;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use store::{EngineError, PREFIX_LENGTH, has_long_value};
+use store::{EngineError, PREFIX_LENGTH, SHARED_VALUE_BYTES, has_long_value};
 
 /// The directory of the files, beside the tables.
 const DIRECTORY: &str = "long-values";
@@ -381,13 +381,10 @@ impl<'a> ValueFlush<'a> {
             Some(file) => file,
             none => {
                 let file = create_file(&self.files.path(self.number))?;
-                none.insert((BufWriter::with_capacity(1 << 20, file), 0))
+                none.insert((BufWriter::with_capacity(SHARED_VALUE_BYTES, file), 0))
             }
         };
-        file.write_all(&key_length.to_be_bytes())?;
-        file.write_all(&length.to_be_bytes())?;
-        file.write_all(key)?;
-        file.write_all(value)?;
+        write_parts(file, [&key_length.to_be_bytes(), &length.to_be_bytes(), key, value])?;
         let offset = *end + HEADER_BYTES + key.len() as u64;
         let checksum = crc32c::crc32c(value);
         let place = Place { file: self.number, offset, length, checksum };
@@ -448,6 +445,20 @@ impl<'a> ValueFlush<'a> {
             }
         }
     }
+}
+
+/// Parts that are longer than the writer's buffer go to the file in one call, without a copy.
+fn write_parts(file: &mut BufWriter<File>, parts: [&[u8]; 4]) -> Result<(), Error> {
+    let mut left = &mut parts.map(IoSlice::new)[..];
+    while !left.is_empty() {
+        match file.write_vectored(left) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut left, written),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// Converts a change to the format of tables.
