@@ -140,8 +140,10 @@ struct Shared {
     deletions: AtomicU64,
     checkpoints: Checkpoints,
     unfinished: Mutex<Unfinished>,
-    /// Locked while the memtable is changed.
+    /// Locked while the memtable is changed. Runs are built and merged outside it.
     writer: Mutex<()>,
+    /// Locked by the writer that merges runs of the memtable.
+    run_merger: Mutex<()>,
     snapshots: Mutex<Snapshots>,
     replaced: Mutex<Vec<Replaced>>,
     chores: Mutex<Chores>,
@@ -228,6 +230,7 @@ impl LsmEngine {
             checkpoints: Checkpoints::default(),
             unfinished: Mutex::default(),
             writer: Mutex::default(),
+            run_merger: Mutex::default(),
             snapshots: Mutex::new(snapshots),
             replaced: Mutex::default(),
             chores: Mutex::default(),
@@ -271,8 +274,9 @@ impl Engine for LsmEngine {
             let changes = last_changes(batch.changes);
             let deletions = changes.iter().filter(|(_, value)| value.is_none()).count();
             shared.deletions.fetch_add(deletions as u64, Ordering::Relaxed);
+            let runs = shared.memtable().prepare(&changes);
             let is_full = shared.change_memtable(|memtable| {
-                memtable.write(&changes);
+                memtable.add(runs);
                 let is_full =
                     memtable.bytes() - memtable.sealed_bytes() >= shared.limits.buffer_bytes;
                 if is_full {
@@ -285,7 +289,9 @@ impl Engine for LsmEngine {
                 self.relief.iter().for_each(Relief::on_sealed);
             }
             Ok(())
-        })
+        })?;
+        shared.merge_runs();
+        Ok(())
     }
 
     fn snapshot(&self) -> Box<dyn EngineSnapshot> {
@@ -395,6 +401,18 @@ impl Shared {
         drop(writing);
         drop(replaced);
         result
+    }
+
+    /// Merges the newest runs of the memtable. While another writer does, a later one catches up.
+    fn merge_runs(&self) {
+        let _merging = match self.run_merger.try_lock() {
+            Ok(merging) => merging,
+            Err(_) if self.memtable().is_crowded() => lock(&self.run_merger),
+            Err(_) => return,
+        };
+        if let Some(merged) = self.memtable().merge_newest() {
+            self.change_memtable(|memtable| memtable.install(merged));
+        }
     }
 
     /// Writes the sealed changes as a table, and makes it and the list of tables durable.

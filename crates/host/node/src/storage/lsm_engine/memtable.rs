@@ -31,6 +31,8 @@ const RUN_LENGTH_MAX: usize = 32 << 10;
 /// A batch with more bytes of values is split into several runs, because a run keeps them in one
 /// piece.
 const RUN_VALUE_BYTES: usize = 64 << 20;
+/// Up to so many unsealed runs, a writer does not wait for the merge of another.
+const OPEN_RUNS_MAX: usize = 48;
 
 /// Clones share the runs.
 #[derive(Clone, Default)]
@@ -45,9 +47,19 @@ pub(super) struct Memtable {
     flushes: u64,
 }
 
+/// A batch that is ready to be added.
+pub(super) struct NewRuns(Vec<Arc<Run>>);
+
+/// Neighbouring runs, and the one that can replace them.
+pub(super) struct MergedRuns<'a> {
+    parts: &'a [Arc<Run>],
+    run: Arc<Run>,
+}
+
 impl Memtable {
-    /// Adds a batch. Its keys must be ascending and distinct.
-    pub(super) fn write(&mut self, mut changes: &[Change]) {
+    /// Makes the runs of a batch. Its keys must be ascending and distinct.
+    pub(super) fn prepare(&self, mut changes: &[Change]) -> NewRuns {
+        let mut runs = Vec::new();
         while !changes.is_empty() {
             let mut bytes = 0;
             let next = changes.iter().take(RUN_LENGTH_MAX).take_while(|(_, value)| {
@@ -56,19 +68,40 @@ impl Memtable {
                 has_room
             });
             let (run, rest) = changes.split_at(next.count());
-            self.write_run(run);
+            runs.push(Arc::new(Run::of(run, &self.hasher)));
             changes = rest;
+        }
+        NewRuns(runs)
+    }
+
+    pub(super) fn add(&mut self, runs: NewRuns) {
+        self.runs.extend(runs.0);
+    }
+
+    /// Merges the newest run with those before it, if that is due.
+    pub(super) fn merge_newest(&self) -> Option<MergedRuns<'_>> {
+        let open = &self.runs[self.sealed..];
+        let (mut run, mut first) = (Arc::clone(open.last()?), open.len() - 1);
+        while first > 0 && run.swallows(&open[first - 1]) {
+            first -= 1;
+            run = Arc::new(Run::merged(&run, &open[first]));
+        }
+        (first + 1 < open.len()).then(|| MergedRuns { parts: &open[first..], run })
+    }
+
+    /// Replaces runs by their merge, unless they were sealed meanwhile. No other merge may have
+    /// been installed since this one began.
+    pub(super) fn install(&mut self, MergedRuns { parts, run }: MergedRuns<'_>) {
+        let first = self.runs.iter().rposition(|known| Arc::ptr_eq(known, &parts[0]));
+        if let Some(first) = first.filter(|first| *first >= self.sealed) {
+            let replaced = self.runs.splice(first..first + parts.len(), [run]);
+            assert!(replaced.zip(parts).all(|(old, part)| Arc::ptr_eq(&old, part)));
         }
     }
 
-    fn write_run(&mut self, changes: &[Change]) {
-        let mut run = Run::of(changes, &self.hasher);
-        while self.runs.len() > self.sealed
-            && let Some(older) = self.runs.pop_if(|older| run.swallows(older))
-        {
-            run = Run::merged(&run, &older);
-        }
-        self.runs.push(Arc::new(run));
+    /// Whether writers must wait for merges, since reads search too many runs.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.runs.len() - self.sealed > OPEN_RUNS_MAX
     }
 
     /// Marks all present changes to become a table.
@@ -406,6 +439,15 @@ fn small(length: usize) -> u32 {
 mod tests {
     use super::*;
 
+    impl Memtable {
+        fn write(&mut self, changes: &[Change]) {
+            self.add(self.prepare(changes));
+            if let Some(merged) = self.clone().merge_newest() {
+                self.install(merged);
+            }
+        }
+    }
+
     fn key(number: usize) -> Bytes {
         Bytes::from(format!("{number:08}"))
     }
@@ -502,5 +544,21 @@ mod tests {
             assert_eq!((found.as_ptr() == long.as_ptr(), Some(found)), (is_shared, value));
         }
         assert!(memtable.bytes() > 2 * long.len() as u64);
+    }
+
+    #[test]
+    fn a_merge_stays_behind_later_writes_and_leaves_sealed_runs_alone() {
+        let mut before = filled(1, 2);
+        before.add(before.prepare(&[(key(0), None)]));
+        for (is_sealed, runs) in [(false, 2), (true, 3)] {
+            let mut memtable = before.clone();
+            if is_sealed {
+                memtable.seal();
+            }
+            memtable.add(memtable.prepare(&[(key(0), Some(key(9)))]));
+            memtable.install(before.merge_newest().expect("they are of one size"));
+            assert_eq!(memtable.runs.len(), runs);
+            assert_eq!(memtable.get(memtable.hashed(&key(0))), Some(Some(key(9))));
+        }
     }
 }

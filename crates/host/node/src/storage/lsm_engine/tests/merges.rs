@@ -80,3 +80,24 @@ fn reads_and_writes_go_on_while_the_tree_changes_its_list_of_tables() {
     assert!(snapshot.get(&numbered(1)).expect("get").is_some());
     assert_eq!(everything(&*snapshot).len(), RESTING as usize - 1);
 }
+
+#[test]
+fn concurrent_writers_lose_nothing_to_merges_of_runs_or_to_flushes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let limits = EngineLimits { buffer_bytes: 32 << 10, sealed_bytes: 1 << 20, ..TINY };
+    let engine = &LsmEngine::open(directory.path(), limits).expect("the engine opens");
+    let write = |writer: u8| {
+        let value = |round: u32| Bytes::from(round.to_string());
+        for round in 0..1000_u32 {
+            let key = Bytes::from(vec![writer, (round % 50) as u8]);
+            assert_eq!(engine.snapshot().get(&key), Ok(round.checked_sub(50).map(value)));
+            let changes = vec![(key, Some(value(round)))];
+            engine.write(WriteBatch { changes }).expect("it is written");
+        }
+    };
+    std::thread::scope(|scope| {
+        for writer in 0..4 {
+            scope.spawn(move || write(writer));
+        }
+    });
+}
