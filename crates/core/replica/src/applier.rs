@@ -165,6 +165,21 @@ impl Applier {
         Ok(applier)
     }
 
+    /// Deals the groups of a newly opened applier to at most `most` appliers, in turn.
+    #[must_use]
+    pub fn deal(self, config: &CoreConfig, most: usize) -> Vec<Applier> {
+        let count = most.min(self.groups.len());
+        let empty = |_| Applier {
+            is_fenced: self.is_fenced,
+            ..Applier::new(config, Arc::clone(&self.engine))
+        };
+        let mut appliers: Vec<Applier> = (0..count).map(empty).collect();
+        for (turn, (id, group)) in self.groups.into_iter().enumerate() {
+            appliers[turn % count].groups.insert(id, group);
+        }
+        appliers
+    }
+
     fn open_group(
         &mut self,
         id: GroupId,

@@ -169,6 +169,8 @@ pub struct Settings {
     pub clients_mib: Option<u64>,
     /// Threads that serve clients.
     pub front_ends: Option<usize>,
+    /// Most threads that apply the groups of one kind.
+    pub appliers: Option<usize>,
     /// Make the last surviving member the only one of a new cluster, at this start.
     pub force_new_cluster: Option<bool>,
     /// With `force_new_cluster`: go on without the groups that only lost members had.
@@ -321,6 +323,8 @@ pub struct NodeConfig {
     pub clients_bytes: usize,
     /// Threads that serve clients.
     pub front_ends: usize,
+    /// Most threads that apply the groups of one kind.
+    pub appliers: usize,
     /// Whether to make this member the only one of a new cluster, at this start.
     pub force_new_cluster: bool,
     /// Whether it may go on without the groups that this member has no copy of.
@@ -430,7 +434,7 @@ impl Settings {
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
             auth_token auth_token_ttl bcrypt_cost
-            heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends
+            heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends appliers
             log_level
             cert_file key_file trusted_ca_file client_cert_auth client_crl_file
             client_cert_allowed_hostname auto_tls
@@ -506,6 +510,7 @@ impl Settings {
                 bcrypt_cost: self.bcrypt_cost,
             },
             front_ends: self.front_ends.unwrap_or_else(default_front_ends),
+            appliers: self.appliers.unwrap_or_else(default_appliers),
             force_new_cluster: self.force_new_cluster.unwrap_or(false),
             drop_missing_groups: self.drop_missing_groups.unwrap_or(false),
             quota_bytes: self.quota_backend_bytes.unwrap_or(0).try_into().unwrap_or(0),
@@ -614,6 +619,7 @@ impl NodeConfig {
                 "lease-ms must be at most a quarter of election-ms",
             ),
             ((1..=256).contains(&self.front_ends), "front-ends must be between 1 and 256"),
+            ((1..=64).contains(&self.appliers), "appliers must be between 1 and 64"),
             (self.engine.cache_bytes >= 1 << 20, "cache-mib must be at least 1"),
             (self.clients_bytes >= 16 << 20, "clients-mib must be at least 16"),
             (!self.data_dir.as_os_str().is_empty(), "data-dir must not be empty"),
@@ -708,4 +714,9 @@ fn clients_bytes(mib: Option<u64>) -> Result<usize, String> {
 
 fn default_front_ends() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(16)
+}
+
+/// Each applier holds a batch or a decision in memory, so a small node has few.
+fn default_appliers() -> usize {
+    default_front_ends().min(memory::available_bytes() >> 30).clamp(1, 8)
 }

@@ -284,6 +284,8 @@ impl Node {
             threads: Threads::default(),
             flushes,
             groups: BTreeMap::new(),
+            pool_size: config.appliers,
+            dealt: BTreeMap::new(),
         };
         let mut node = Node {
             handle: NodeHandle::new(Arc::clone(&shared)),
@@ -296,10 +298,7 @@ impl Node {
             has_ended: false,
             directory: Arc::new(directory),
         };
-        for (kind, applier) in opened {
-            let groups: Vec<GroupId> = applier.groups().collect();
-            appliers.start(kind, applier, groups)?;
-        }
+        opened.into_iter().try_for_each(|(kind, applier)| appliers.start_pool(kind, applier))?;
         let contacts = known.iter().map(|member| member.id).collect();
         let log_task = LogTask::new(machine, disk, appliers, contacts, node.directory.log());
         node.start_state(flush_requests, config.progress_interval)?;

@@ -79,6 +79,7 @@ fn what_is_out_of_bounds_is_named() {
     refused(&["join", "--from", "127.0.0.1:2379", "--replace", ""], &[], &["--replace"]);
     refused(&["start", "--etcd", "localhost"], &[], &["etcd", "127.0.0.1:2379"]);
     refused(&["start", "--front-ends", "0"], &[], &["front-ends"]);
+    refused(&["start", "--appliers", "0"], &[], &["appliers"]);
     refused(&["start", "--heartbeat-ms", "soon"], &[], &["heartbeat-ms", "soon"]);
 }
 

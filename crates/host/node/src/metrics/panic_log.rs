@@ -37,11 +37,16 @@ struct Counted {
 }
 
 impl PanicLog {
-    /// Lists the applier of a kind, or replaces its entry.
+    /// Lists a kind with the place of its first panic, or adds groups to its entry.
     pub(crate) fn park(&self, kind: u8, applier: ParkedApplier) {
-        self.lock().parked.insert(kind, applier);
+        let groups = applier.groups.clone();
+        self.lock().parked.entry(kind).or_insert(applier).groups.extend(groups);
         self.has_parked.store(true, Ordering::Release);
         self.parking.notify_one();
+    }
+
+    pub(crate) fn parked_kind(&self, kind: u8) -> Option<ParkedApplier> {
+        self.has_parked.load(Ordering::Acquire).then(|| self.lock().parked.get(&kind).cloned())?
     }
 
     /// The applier of this group, if it is parked.

@@ -1,4 +1,4 @@
-//! The queues of the applier threads, one for each kind of group.
+//! The queues of the applier threads.
 
 use crate::runtime::update_queue::{QueueLimits, UpdateQueue};
 use replica::ApplierEvent;
@@ -13,25 +13,26 @@ pub(crate) type ApplierQueue = UpdateQueue<ApplierEvent>;
 /// All queues, by the code of the kind.
 #[derive(Debug, Default)]
 pub(crate) struct ApplierQueues {
-    queues: RwLock<BTreeMap<u8, ApplierQueue>>,
+    queues: RwLock<BTreeMap<u8, Vec<ApplierQueue>>>,
 }
 
 impl ApplierQueues {
-    /// Adds the queue of a new kind.
+    /// Adds the queue of a new thread.
     pub(crate) fn add(&self, kind: u8) -> ApplierQueue {
         let queue = UpdateQueue::new(LIMITS);
         let mut queues = self.queues.write().unwrap_or_else(PoisonError::into_inner);
-        let before = queues.insert(kind, queue.clone());
-        assert!(before.is_none(), "a kind has one applier");
+        queues.entry(kind).or_default().push(queue.clone());
         queue
     }
 
-    pub(crate) fn of_kind(&self, kind: u8) -> Option<ApplierQueue> {
-        self.queues.read().unwrap_or_else(PoisonError::into_inner).get(&kind).cloned()
+    pub(crate) fn of_kind(&self, kind: u8) -> Vec<ApplierQueue> {
+        let queues = self.queues.read().unwrap_or_else(PoisonError::into_inner);
+        queues.get(&kind).cloned().unwrap_or_default()
     }
 
     fn each(&self, visit: impl FnMut(&ApplierQueue)) {
-        self.queues.read().unwrap_or_else(PoisonError::into_inner).values().for_each(visit);
+        let queues = self.queues.read().unwrap_or_else(PoisonError::into_inner);
+        queues.values().flatten().for_each(visit);
     }
 
     pub(crate) fn push_to_all(&self, event: &ApplierEvent) {

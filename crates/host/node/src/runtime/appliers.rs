@@ -1,5 +1,8 @@
-//! The applier threads. Each kind of group has one, so that slow work in one kind delays no other.
-//! A thread starts with the first group of its kind. One flusher thread serves all appliers.
+//! The applier threads. Each kind of group has a pool of its own, so that slow work in one kind
+//! delays no other. The threads of a pool take its groups in turn, and each starts with its first
+//! group. One flusher thread serves all appliers.
+//!
+//! Invariant: a group stays on its thread while the node runs, so its events keep their order.
 
 use super::core_threads::{ApplierThread, Ending, Work};
 use super::spawn;
@@ -43,21 +46,28 @@ pub(super) struct Appliers {
     /// Requests for the flusher: each holds the queue to notify afterwards.
     pub(super) flushes: mpsc::Sender<ApplierQueue>,
     pub(super) groups: BTreeMap<GroupId, ApplierQueue>,
+    /// Most threads of one kind.
+    pub(super) pool_size: usize,
+    /// The number of groups of each kind.
+    pub(super) dealt: BTreeMap<u8, usize>,
 }
 
 impl Appliers {
-    /// Starts the applier thread of a kind, for these groups.
+    /// Starts the threads for the groups of a kind that the node has at its start.
     ///
     /// # Errors
     /// The system cannot start another thread.
-    pub(super) fn start(
-        &mut self,
-        kind: u8,
-        applier: Applier,
-        groups: impl IntoIterator<Item = GroupId>,
-    ) -> Result<(), String> {
+    pub(super) fn start_pool(&mut self, kind: u8, opened: Applier) -> Result<(), String> {
+        self.dealt.insert(kind, opened.groups().count());
+        for applier in opened.deal(&self.config, self.pool_size) {
+            self.start(kind, applier)?;
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, kind: u8, applier: Applier) -> Result<(), String> {
         let queue = self.shared.appliers.add(kind);
-        self.groups.extend(groups.into_iter().map(|group| (group, queue.clone())));
+        self.groups.extend(applier.groups().map(|group| (group, queue.clone())));
         let mut kinds = self.config.kinds.iter();
         let news_can_wait = kinds.any(|known| known.code() == kind && known.news_can_wait());
         let news = if news_can_wait { LeaderNews::CanWait } else { LeaderNews::Urgent };
@@ -95,16 +105,19 @@ impl Appliers {
     }
 
     fn open(&mut self, group: GroupId, kind: u8) -> Result<(), String> {
-        match self.shared.appliers.of_kind(kind) {
-            Some(queue) => {
-                self.groups.insert(group, queue);
-                Ok(())
-            }
-            None => {
-                let engine = Arc::clone(&self.shared.state);
-                self.start(kind, Applier::new(&self.config, engine), [group])
-            }
+        if self.groups.contains_key(&group) {
+            return Ok(());
         }
+        let turn = self.dealt.get(&kind).copied().unwrap_or(0);
+        self.dealt.insert(kind, turn + 1);
+        let started = match turn < self.pool_size {
+            true => self.start(kind, Applier::new(&self.config, Arc::clone(&self.shared.state))),
+            false => Ok(()),
+        };
+        // Also without a thread: the group has events until the node has stopped.
+        let queue = self.shared.appliers.of_kind(kind).swap_remove(turn % self.pool_size);
+        self.groups.insert(group, queue);
+        started
     }
 }
 

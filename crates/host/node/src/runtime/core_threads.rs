@@ -369,7 +369,7 @@ impl LogTask {
     }
 }
 
-/// An applier thread: runs the state machines of one kind.
+/// An applier thread: runs some state machines of one kind.
 pub(super) struct ApplierThread {
     pub(super) applier: Applier,
     pub(super) queue: ApplierQueue,
@@ -400,27 +400,35 @@ impl ApplierThread {
         let _guard = self.ending.guard("applier");
         let mut batch = VecDeque::new();
         // After a panic, nothing but the list of its groups is read from the applier.
-        if catch_unwind(AssertUnwindSafe(|| self.apply_events(&mut batch))).is_ok() {
-            return;
+        if catch_unwind(AssertUnwindSafe(|| self.apply_events(&mut batch))).is_err() {
+            let parked = self.as_parked();
+            tracing::error!(
+                "this member {parked}; its other services go on: please report this bug with the \
+                 message above"
+            );
+            self.shared.meters.panics.park(self.kind, parked);
+            // Wakes the other threads of the pool, which park too.
+            for queue in self.shared.appliers.of_kind(self.kind) {
+                queue.push(ApplierEvent::Idle);
+            }
         }
-        let parked = self.as_parked();
-        tracing::error!(
-            "this member {parked}; its other services go on: please report this bug with the \
-             message above"
-        );
+        let Some(mut parked) = self.shared.meters.panics.parked_kind(self.kind) else { return };
+        parked.groups.extend(self.applier.groups().map(|group| group.0));
         self.note_last_state();
         // Its snapshots would keep deleted data in the engine.
         drop(self.applier);
         park(&NodeHandle::new(self.shared), self.kind, parked, &self.queue, batch);
     }
 
-    /// Returns when the node stops.
+    /// Returns when the node stops, or another thread of the pool has panicked.
     fn apply_events(&mut self, batch: &mut VecDeque<ApplierEvent>) {
         let mut effects = Vec::new();
         let mut wants_idle = self.drain(&mut effects);
         loop {
             let patience = wants_idle.then_some(Duration::ZERO);
-            if !self.queue.take(batch, patience) {
+            if !self.queue.take(batch, patience)
+                || self.shared.meters.panics.parked_kind(self.kind).is_some()
+            {
                 return;
             }
             if batch.is_empty() {

@@ -1,4 +1,4 @@
-//! Parking: after a panic, an applier applies no more entries, and the rest of the node goes on.
+//! Parking: after a panic, the appliers of that kind stop, and the rest of the node goes on.
 //!
 //! An entry that causes a panic does so at every member and after every start. If that ended the
 //! node, a bug in one service would take all others along. The state stays sound, since a batch

@@ -1,5 +1,6 @@
 //! Real nodes in one process: real files, sockets and threads.
 
+mod applier_pool;
 mod damage;
 mod plain_face;
 mod secure;
@@ -252,7 +253,7 @@ fn writes_that_expire_without_a_leader_leave_nothing_behind() {
     }
     let until = Instant::now() + PATIENCE;
     let appliers = &node.handle().shared.appliers;
-    let queue = appliers.of_kind(keyspace::kind().code()).expect("every node has one");
+    let queue = appliers.of_kind(keyspace::kind().code()).pop().expect("every node has one");
     while queue.len() > 0 {
         assert!(Instant::now() < until, "{} words to the applier wait", queue.len());
         std::thread::sleep(Duration::from_millis(5));

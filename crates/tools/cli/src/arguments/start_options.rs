@@ -148,6 +148,9 @@ pub struct StartOptions {
     /// Threads that serve clients [default: one per core].
     #[arg(long)]
     pub front_ends: Option<usize>,
+    /// Threads that apply the Raft groups of one service [default: one per core and GiB, up to 8].
+    #[arg(long)]
+    pub appliers: Option<usize>,
     /// Create a new cluster of this node alone, with its data. Only if the other nodes are
     /// permanently lost.
     #[arg(long)]

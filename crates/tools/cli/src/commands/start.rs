@@ -219,6 +219,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         reserve_mib: options.reserve_mib,
         clients_mib: options.clients_mib,
         front_ends: options.front_ends,
+        appliers: options.appliers,
         force_new_cluster: options.force_new_cluster,
         drop_missing_groups: options.drop_missing_groups,
         quota_backend_bytes: options.quota_backend_bytes,
