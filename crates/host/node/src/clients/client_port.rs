@@ -3,7 +3,7 @@
 //!
 //! Invariants: the clients of all ports together stay within the [`ConnectionLimit`]; a TLS
 //! handshake delays no other client; a panic ends only its own connection. Each runtime has its own
-//! port, and connections never move between runtimes.
+//! port, which counts a connection until it ends, also if its face serves it on another runtime.
 //!
 //! Not here: the TLS handshake (`tls`), and what clients say (the faces).
 

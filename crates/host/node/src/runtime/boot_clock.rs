@@ -6,7 +6,7 @@
 use crate::runtime::injected_faults::injected;
 use clocks::{Monotonic, WallTime};
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Monotonic time since the machine booted.
 #[must_use]
@@ -24,6 +24,13 @@ pub(crate) fn real_monotonic_now() -> Monotonic {
 #[must_use]
 pub fn processor_time() -> Monotonic {
     read(ClockId::ThreadCPUTime)
+}
+
+/// How long the calling thread has waited for a core. `None` if the kernel does not tell.
+#[must_use]
+pub fn run_queue_time() -> Option<Duration> {
+    let fields = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    fields.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
 }
 
 fn read(clock: ClockId) -> Monotonic {
@@ -44,7 +51,6 @@ pub fn wall_now() -> WallTime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn monotonic_time_passes() {

@@ -9,6 +9,7 @@ use crate::call_spans;
 use crate::client_commands::Replies;
 use crate::clients::Entry;
 use crate::front_end::Shared;
+use crate::front_end::pool::{FrontEnd, Stay};
 use crate::limits::{
     LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_BYTES, PIPELINED_KEPT, PIPELINED_MAX,
     READ_AHEAD_DELAY, SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT,
@@ -165,27 +166,30 @@ impl Connection {
         connection
     }
 
-    /// Serves the client until it leaves.
-    pub(crate) async fn serve(&mut self) -> Result<(), Ended> {
+    /// Serves the client until it leaves, or moves to the front end that is returned.
+    pub(crate) async fn serve(&mut self, stay: &mut Stay) -> Result<Option<Arc<FrontEnd>>, Ended> {
         let (node, client) = (self.node.clone(), Arc::clone(&self.entry.client));
         let ended = WhenWoken::new(async {
             tokio::select! {
-                () = grace(&node) => Ok(()),
+                () = grace(&node) => Ok(None),
                 () = client.killed.notified() => Err(Ended("another client ended it".to_owned())),
             }
         });
         tokio::select! {
             biased;
             ended = ended => ended,
-            served = self.requests() => served,
+            served = self.requests(stay) => served,
         }
     }
 
-    async fn requests(&mut self) -> Result<(), Ended> {
+    async fn requests(&mut self, stay: &mut Stay) -> Result<Option<Arc<FrontEnd>>, Ended> {
         let node = self.node.clone();
         let mut stopping = WhenWoken::new(node.stopping());
         let (mut requests, mut run) = (Vec::new(), Run::default());
         while !self.session.is_leaving {
+            if let Some(next) = self.shared.front_ends.next_for(stay) {
+                return Ok(Some(next));
+            }
             self.reader.is_stranger = self.session.login.is_stranger(&self.node);
             // No timer is made unless it is needed.
             let login_by = self.login_by;
@@ -199,13 +203,13 @@ impl Connection {
                     self.flush().await?;
                     continue;
                 }
-                () = &mut stopping => return Ok(()),
+                () = &mut stopping => return Ok(None),
                 () = login_ends, if self.reader.is_stranger => {
                     return Err(Ended("the client did not log in".to_owned()));
                 }
             };
             let wrong = match first {
-                Ok(None) => return Ok(()),
+                Ok(None) => return Ok(None),
                 Ok(Some(first)) => self.add_pipelined(first, &mut requests),
                 Err(error) => Some(error),
             };
@@ -224,7 +228,7 @@ impl Connection {
                 }
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Adds the requests that have arrived behind the first one, up to a malformed one. What comes

@@ -1,6 +1,9 @@
 //! Serves the connections of Redis' clients. Not here: accepting connections (`node::ClientPort`),
 //! and what clients send (`connection`).
 
+mod load;
+pub(crate) mod pool;
+
 use crate::administration::upkeep::keep_up;
 use crate::available::{Available, gossip};
 use crate::call_statistics::CallStatistics;
@@ -19,6 +22,7 @@ use crate::thread_share::ThreadShare;
 use crate::waiting_line::WaitingLine;
 use crate::wire::request_reader::RequestBudget;
 use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting, Serving};
+use pool::FrontEndPool;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -36,6 +40,7 @@ pub(crate) struct RedisFace {
 /// What the connections of a node have in common.
 pub(crate) struct Shared {
     pub(crate) group: StructureGroup,
+    pub(crate) front_ends: FrontEndPool,
     pub(crate) available: Arc<Available>,
     pub(crate) budget: RequestBudget,
     /// Memory in units for open transactions, which may stay so for long.
@@ -102,6 +107,7 @@ impl Shared {
         };
         Shared {
             group: StructureGroup::default(),
+            front_ends: FrontEndPool::default(),
             available,
             budget,
             transactions: Arc::new(Semaphore::new(budget_units() / 2)),
@@ -168,14 +174,21 @@ pub(crate) async fn serve_port(
     let delivering = tokio::spawn(delivering);
     let (handle, thread) = (node.clone(), Arc::<ThreadShare>::default());
     let _tasks = thread.start(&node, &shared);
+    let front_end = shared.front_ends.join(node.clone(), Arc::clone(&thread));
+    let home = Arc::clone(&front_end);
     let served = port.serve(&node, async move |client: ClientConnection| {
         let ClientConnection { stream, from, user } = client;
-        let served = Connection::new(handle, shared, thread, stream, user).serve().await;
+        let connection =
+            Box::new(Connection::new(handle, Arc::clone(&shared), thread, stream, user));
+        let served = shared.front_ends.serve(home, connection).await;
         if let Err(Ended(why)) = served {
             tracing::debug!(%from, "a client's connection ended: {why}");
         }
     });
     let served = served.await;
+    if served.is_ok() {
+        front_end.drained().await;
+    }
     delivering.abort();
     served
 }

@@ -26,6 +26,15 @@ pub(crate) const SHARED_CALLS_BYTES: usize = 16 << 10;
 pub(crate) const SHARED_PROGRAM_BYTES: usize = 48 << 10;
 /// How long such a program, or a shared read barrier, waits for the one before it.
 pub(crate) const GATHERING_TIME: Duration = Duration::from_millis(4);
+/// A front end measures its load over this time. Loads are percentages of it.
+pub(crate) const LOAD_WINDOW: Duration = Duration::from_millis(100);
+/// Below this load, a front end takes new connections and those of a busy one.
+pub(crate) const OPEN_LOAD: u32 = 50;
+/// From this load on, it passes connections on.
+pub(crate) const BUSY_LOAD: u32 = 85;
+/// Two front ends become one while their loads together stay below this.
+pub(crate) const JOINED_LOAD: u32 = 70;
+const _: () = assert!(OPEN_LOAD < JOINED_LOAD && JOINED_LOAD < BUSY_LOAD);
 /// How long a front end keeps a reader that no entry has ended.
 pub(crate) const READER_KEPT: Duration = Duration::from_millis(50);
 /// Most requests and bytes between MULTI and EXEC.

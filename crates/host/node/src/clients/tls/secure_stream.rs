@@ -30,6 +30,19 @@ impl SecureStream {
         }
     }
 
+    /// Registers the socket with the current runtime, in place of the one that had it.
+    ///
+    /// # Errors
+    /// File descriptors are short. The stream still works, and wakes both runtimes.
+    pub fn move_here(&mut self) -> io::Result<()> {
+        let moved = TcpStream::from_std(socket2::SockRef::from(self.tcp()).try_clone()?.into())?;
+        match self {
+            SecureStream::Plain(stream) => *stream = moved,
+            SecureStream::Tls(stream) => *stream.get_mut().0 = moved,
+        }
+        Ok(())
+    }
+
     /// Has the kernel take no more from writers while so many bytes wait to be sent. Otherwise it
     /// keeps megabytes for each slow reader. Bytes in flight do not count, so speed stays the same.
     pub fn limit_unsent(&self, bytes: u32) {

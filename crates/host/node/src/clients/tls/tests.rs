@@ -41,6 +41,7 @@ async fn meet(
         let accepted = Acceptor::Tls(Arc::clone(acceptor)).accept(stream).await;
         let mut stream = accepted.map_err(|reason| reason.to_string())?;
         let name = stream.certificate().and_then(|shown| common_name(shown));
+        stream.move_here().expect("the session goes on over the new descriptor");
         stream.write_all(b"hello").await.map_err(|error| error.to_string())?;
         stream.shutdown().await.map_err(|error| error.to_string())?;
         Ok(name)
