@@ -12,5 +12,6 @@ pub(crate) mod mailbox;
 pub(crate) mod pending_replies;
 pub(crate) mod scram;
 pub(crate) mod seal;
+mod submission;
 pub(crate) mod tls;
 pub(crate) mod watch_streams;

@@ -25,7 +25,7 @@ use crate::metrics::stage_marks::StageMarks;
 use crate::peers::distant_reads::DistantCopies;
 use crate::peers::member_list::MemberList;
 use crate::runtime::applier_queues::ApplierQueues;
-use crate::runtime::update_queue::{Refused, UpdateQueue};
+use crate::runtime::update_queue::UpdateQueue;
 use crate::service::Service;
 use crate::storage::state_quota::StateQuota;
 use crate::storage::temporary_files::TemporaryFiles;
@@ -36,7 +36,7 @@ use cluster::MemberTable;
 use keyspace::range::Revision;
 use keyspace::{Accounts, EventKind, News, RevisionEvents};
 use memory::Pool;
-use replica::{Ask, GroupRevival, LogEvent, NodeStatus, Reply, Request, RequestError, RequestId};
+use replica::{Ask, GroupRevival, NodeStatus, Reply, Request, RequestError, RequestId};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -375,15 +375,12 @@ impl NodeHandle {
         let mut pending = shared.replies.register(self.mailbox.as_ref());
         let (id, deadline) = (pending.request(), received.after(timeout));
         let request = Request { id, flow: current_flow(), group, deadline, caller, ask };
-        let Answer { result, passage } = match shared
-            .log
-            .offer(LogEvent::Request(request).into(), weight)
+        let Answer { result, passage } = match shared.submit(request, weight, self.mailbox.as_ref())
         {
             Ok(()) => tokio::time::timeout(timeout.saturating_add(ANSWER_GRACE), pending.answer())
                 .await
                 .unwrap_or_else(|_| Err(RequestError::TimedOut).into()),
-            Err(Refused::Full(_)) => Err(RequestError::Overloaded).into(),
-            Err(Refused::Closed(_)) => Err(RequestError::Stopping).into(),
+            Err(error) => Err(error).into(),
         };
         if matches!(result, Err(RequestError::Overloaded)) {
             shared.meters.overloaded.increment();

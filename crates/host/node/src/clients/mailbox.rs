@@ -11,7 +11,9 @@
 //! The mailbox needs no bound of its own: each caller has one reply, and the watch hub limits what
 //! a stream has not consumed.
 
+use crate::LogInput;
 use crate::clients::pending_replies::Answer;
+use crate::runtime::update_queue::UpdateQueue;
 use keyspace::WatchResponse;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -26,6 +28,8 @@ pub(crate) enum Letter {
     Answer(oneshot::Sender<Answer>, Answer),
     /// A response for a watch stream to send.
     Watch(mpsc::UnboundedSender<WatchResponse>, WatchResponse),
+    /// Wakes the log machine, after the tasks that are ready have added their requests.
+    WakeLog(UpdateQueue<LogInput>),
 }
 
 impl Letter {
@@ -34,6 +38,7 @@ impl Letter {
         match self {
             Letter::Answer(caller, answer) => drop(caller.send(answer)),
             Letter::Watch(stream, response) => drop(stream.send(response)),
+            Letter::WakeLog(queue) => queue.wake_owner(),
         }
     }
 }

@@ -88,6 +88,15 @@ impl<T> UpdateQueue<T> {
     /// Adds work from outside, of `weight` bytes, if there is room. An item heavier than the limit
     /// is accepted only if no other work from outside waits.
     pub(crate) fn offer(&self, item: T, weight: usize) -> Result<(), Refused<T>> {
+        self.admit(item, weight).map(|state| self.wake(state))
+    }
+
+    /// As `offer`, without waking the owner. Returns whether the caller must do that.
+    pub(crate) fn offer_quietly(&self, item: T, weight: usize) -> Result<bool, Refused<T>> {
+        self.admit(item, weight).map(|state| !matches!(state.owner, Owner::Awake))
+    }
+
+    fn admit(&self, item: T, weight: usize) -> Result<MutexGuard<'_, State<T>>, Refused<T>> {
         let mut state = self.state();
         if state.closed {
             return Err(Refused::Closed(item));
@@ -100,8 +109,8 @@ impl<T> UpdateQueue<T> {
         }
         state.offered_items += 1;
         state.offered_bytes = bytes;
-        self.append(state, item);
-        Ok(())
+        state.items.push_back(item);
+        Ok(state)
     }
 
     /// Adds work from inside. Dropped if the owner has ended.
