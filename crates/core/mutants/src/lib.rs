@@ -60,6 +60,8 @@ pub enum Bug {
     PermitsOutliveTerm,
     /// A write that times out at the leader is answered as if it had no effect.
     RejectedAfterSending,
+    /// A deposed leader answers requests with what its decider has made of them.
+    DeposedDeciderAnswers,
     /// A member continues with the lease clock of an earlier leadership.
     DeposedTick,
     /// A lease ends exactly at its time, without the extra second for the reply to a renewal.

@@ -102,6 +102,13 @@ impl Admission {
         None
     }
 
+    /// Whether no write waits or is paced, and `offer` would pass this one as light.
+    pub(crate) fn is_free_for(&self, flow: FlowId, bytes: usize) -> bool {
+        let outstanding = self.outstanding.get(&flow).unwrap_or(&0) + bytes;
+        let is_light = outstanding <= Threshold::LightFlowBytes.of(LIGHT_FLOW_BYTES);
+        !self.is_busy() && is_light && self.has_light_room(bytes)
+    }
+
     /// The next queued write that has room.
     pub(crate) fn next(&mut self, now: Monotonic) -> Option<(ClientWrite, Permit)> {
         if let Some(turn) = self.queue.first_light()

@@ -147,6 +147,11 @@ impl RequestWaitingList {
         self.has_offered
     }
 
+    /// Whether the session is open, and the leader has all waiting writes.
+    pub(crate) fn has_sent_all(&self) -> bool {
+        self.state == SessionState::Open && self.unsent.is_empty()
+    }
+
     /// Accepts a write until its deadline. The next `take_unsent` returns it.
     pub(crate) fn admit(
         &mut self,

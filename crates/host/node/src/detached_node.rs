@@ -54,6 +54,7 @@ impl DetachedNode {
             timings,
             services: services.into(),
             log: UpdateQueue::new(REQUESTS),
+            direct_writes: Default::default(),
             appliers: ApplierQueues::default(),
             replies: PendingReplies::default(),
             state: engine,

@@ -25,6 +25,7 @@ use crate::metrics::stage_marks::StageMarks;
 use crate::peers::distant_reads::DistantCopies;
 use crate::peers::member_list::MemberList;
 use crate::runtime::applier_queues::ApplierQueues;
+use crate::runtime::direct_writes::DirectWrites;
 use crate::runtime::update_queue::UpdateQueue;
 use crate::service::Service;
 use crate::storage::state_quota::StateQuota;
@@ -96,6 +97,7 @@ pub(crate) struct Shared {
     /// Without their faces, which may hold a handle.
     pub(crate) services: Arc<[Service]>,
     pub(crate) log: UpdateQueue<LogInput>,
+    pub(crate) direct_writes: DirectWrites,
     pub(crate) appliers: ApplierQueues,
     /// See [`replica::LogMachine::awaits_appliers`].
     pub(crate) awaits_appliers: AtomicBool,

@@ -17,6 +17,7 @@ pub(crate) mod boot_clock;
 pub(crate) mod buffer_sizes;
 mod core_setup;
 mod core_threads;
+pub(crate) mod direct_writes;
 mod first_start;
 pub(crate) mod injected_faults;
 pub(crate) mod listeners;

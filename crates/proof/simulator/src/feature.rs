@@ -45,6 +45,8 @@ impl Feature {
     pub const AMBUSHES: Feature = Feature::new(10, "Ambushes", 30);
     /// Disks may have no room for a second copy of a group.
     pub const TIGHT_DISKS: Feature = Feature::new(27, "TightDisks", 30);
+    /// Writes go straight to the decider while the log machine of their leader sleeps.
+    pub const DIRECT_WRITES: Feature = Feature::new(151, "DirectWrites", 80).late();
 }
 
 const OF_THE_CLUSTER: &[Feature] = &[
@@ -55,6 +57,7 @@ const OF_THE_CLUSTER: &[Feature] = &[
     Feature::TANGLES,
     Feature::AMBUSHES,
     Feature::TIGHT_DISKS,
+    Feature::DIRECT_WRITES,
 ];
 
 impl Feature {

@@ -37,7 +37,7 @@ impl LogMachine {
 
     /// All groups queue in one pool. If it is full, each group still has a small share, and small
     /// writes have another, so a flood does not cause the rejection of its neighbours.
-    fn is_queue_full(&self, group: GroupId, bytes: usize) -> bool {
+    pub(super) fn is_queue_full(&self, group: GroupId, bytes: usize) -> bool {
         let (log, limits) = (&self.groups[&group], &self.config.limits);
         let share = limits.queued_bytes / QUEUE_SHARES;
         let pool = limits.queued_bytes + if bytes <= LIGHT_FLOW_BYTES { share } else { 0 };

@@ -4,12 +4,18 @@
 //! Decisions rely on those before them. So one batch is decided at a time, and nothing new is
 //! decided while a decision cannot be logged. Invariant: decisions are logged in their order, or
 //! their term has ended. Then all members send their requests again.
+//!
+//! A light write at the leader needs no turn of the log machine before it is decided
+//! ([`LogMachine::offer_to_decider`]). Like any other, it is answered only once it is applied.
 
 use super::LogMachine;
-use crate::{ApplierEvent, LogEffect};
+use crate::admission::ClientWrite;
+use crate::{ApplierEvent, Ask, LogEffect, Reply, Request};
 use bytes::Bytes;
-use clocks::{GroupId, Monotonic, Term};
+use clocks::{GroupId, Monotonic, Term, WallTime};
 use consensus::ProposeError;
+use mutants::{Bug, planted};
+use store::{Envelope, Parcel};
 
 /// Requests of one group that the leader of a term has accepted and not logged.
 #[derive(Default)]
@@ -80,6 +86,47 @@ impl Undecided {
 }
 
 impl LogMachine {
+    /// Between two turns: admits and numbers a light write, and passes it to the decider of a group
+    /// that this node leads. Returns any other request, which the host queues as usual.
+    ///
+    /// No earlier request may wait in the host's queue. All effects are for the group's applier,
+    /// whose answer causes the next turn: the host needs no `flush` and no new deadline.
+    #[must_use]
+    pub fn offer_to_decider(
+        &mut self,
+        request: Request,
+        now: Monotonic,
+        wall: WallTime,
+    ) -> Option<Request> {
+        let Some(write) = self.as_direct_write(&request, now) else { return Some(request) };
+        self.offer_write(request.group, write, now);
+        self.send_writes(request.group, now, wall);
+        self.decide(request.group, now);
+        None
+    }
+
+    /// `None` if the request may be rejected or delayed, or if its group has other work to do.
+    fn as_direct_write(&self, request: &Request, now: Monotonic) -> Option<ClientWrite> {
+        let Request { id, flow, group, deadline, ref caller, ask: Ask::Write(ref command) } =
+            *request
+        else {
+            return None;
+        };
+        let log = self.groups.get(&group)?;
+        let is_ready = log.undecided.as_ref()?.decisions.is_empty()
+            && !self.stopped
+            && log.leads()
+            && !log.is_leaving()
+            && log.waiting.has_sent_all()
+            && log.deadline().is_none_or(|due| now < due)
+            && deadline > self.next_condition.max(now);
+        let bytes = is_ready.then(|| self.check_write(group, caller.as_ref(), command))?.ok()?;
+        (log.admission.is_free_for(flow, bytes) && !self.is_queue_full(group, bytes)).then(|| {
+            let (caller, command) = (caller.clone(), command.clone());
+            ClientWrite { request: id, flow, caller, command, bytes, deadline }
+        })
+    }
+
     /// Logs what is decided, and then has the applier decide what waits. The leader must know all
     /// decisions before its own.
     pub(super) fn decide(&mut self, group: GroupId, now: Monotonic) {
@@ -103,6 +150,13 @@ impl LogMachine {
 
     /// They are logged by the next `decide`.
     pub(super) fn on_decided(&mut self, group: GroupId, term: Term, decisions: Vec<Bytes>) {
+        if planted(Bug::DeposedDeciderAnswers) && self.log(group).leading() != Some(term) {
+            for decided in decisions.iter().cloned().flat_map(Envelope::decode) {
+                if let Some(Some(request)) = self.log(group).waiting.remove(decided.sequence) {
+                    self.reply(request, Ok(Reply::Written(Parcel::new(decided.command))));
+                }
+            }
+        }
         let known = self.groups.get_mut(&group).and_then(|log| log.undecided.as_mut());
         if let Some(undecided) = known {
             undecided.on_decided(term, decisions);

@@ -86,7 +86,7 @@ impl LogMachine {
     }
 
     /// The size of a write's entry, if the group can take it.
-    fn check_write(
+    pub(super) fn check_write(
         &self,
         group: GroupId,
         caller: Option<&Caller>,

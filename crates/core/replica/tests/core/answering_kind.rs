@@ -1,18 +1,38 @@
 //! Keyspaces whose answers reach members without a copy, as those of tables and topics do.
 
 use bytes::{Buf, Bytes};
+use clocks::Monotonic;
 use keyspace::reply::Outcome;
 use std::sync::Arc;
 use store::{
-    DecodeError, Kind, LeaderSide, Machine, MachineKind, Needs, Parcel, Proposal, SnapshotParts,
-    SnapshotSink, StateView, StoreFailure,
+    Decider, DecodeError, Kind, LeaderSide, Machine, MachineKind, Needs, Parcel, Proposal,
+    SnapshotParts, SnapshotSink, StateView, StoreFailure,
 };
 
 #[derive(Debug)]
-struct AnsweringKind(Kind);
+struct AnsweringKind(Kind, Option<Unchanged>);
 
 pub(crate) fn kind() -> Kind {
-    Arc::new(AnsweringKind(keyspace::kind()))
+    Arc::new(AnsweringKind(keyspace::kind(), None))
+}
+
+/// The same, but each request passes the leader's decider.
+pub(crate) fn deciding_kind() -> Kind {
+    Arc::new(AnsweringKind(keyspace::kind(), Some(Unchanged)))
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Unchanged;
+
+impl Decider for Unchanged {
+    fn decide(
+        &mut self,
+        _: &StateView,
+        request: Bytes,
+        _: Monotonic,
+    ) -> Result<Bytes, StoreFailure> {
+        Ok(request)
+    }
 }
 
 impl MachineKind for AnsweringKind {
@@ -42,6 +62,10 @@ impl MachineKind for AnsweringKind {
 
     fn decode_answer(&self, mut answer: Bytes) -> Result<Parcel, DecodeError> {
         Ok(Parcel::new(Outcome::Put { revision: answer.get_i64(), previous: None }))
+    }
+
+    fn decider(&self) -> Option<Box<dyn Decider>> {
+        Some(Box::new(self.1?))
     }
 
     fn leader_side(&self) -> Box<dyn LeaderSide> {

@@ -6,6 +6,7 @@ mod answering_kind;
 mod cluster;
 mod copies;
 mod damage;
+mod direct_writes;
 mod disk_space;
 mod durable_registration;
 mod expired_session;

@@ -19,6 +19,7 @@ impl Shared {
         weight: usize,
         mailbox: Option<&Mailbox>,
     ) -> Result<(), RequestError> {
+        let Some(request) = self.direct_writes.offer(request) else { return Ok(()) };
         // One read of a gRPC connection starts many short tasks, each with one write.
         let has_company =
             request.group == GroupId::KEYSPACE && matches!(request.ask, Ask::Write(_));

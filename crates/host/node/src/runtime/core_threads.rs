@@ -246,21 +246,25 @@ impl LogTask {
         let mut next_report = Instant::now();
         // Carries out the effects of the recovery.
         self.turn(&mut batch);
+        let (shared, mut deadline) = (Arc::clone(&self.shared), self.machine.deadline());
+        let task = shared.direct_writes.lend(self);
         loop {
-            let deadline = self.machine.deadline();
             let patience = deadline.map_or(SLEEP_MAX, |at| at.since(monotonic_now()));
             if !queue.take_as_task(&mut batch, patience.min(SLEEP_MAX)).await {
                 return;
             }
             let begun = Instant::now();
             let idle = batch.is_empty();
-            self.turn(&mut batch);
+            deadline = task.with(|task| {
+                task.turn(&mut batch);
+                task.machine.deadline()
+            });
             if !idle {
-                self.shared.meters.log_turn.record(begun.elapsed());
+                shared.meters.log_turn.record(begun.elapsed());
             }
             if begun >= next_report {
-                let bytes = self.machine.status().log_bytes;
-                self.shared.log_bytes.store(bytes, Ordering::Relaxed);
+                let bytes = task.with(|task| task.machine.status().log_bytes);
+                shared.log_bytes.store(bytes, Ordering::Relaxed);
                 next_report = begun + REPORT_INTERVAL;
             }
         }

@@ -65,6 +65,7 @@ pub(super) fn shared(
         },
         services: Arc::clone(services),
         log: UpdateQueue::new(request_limits(config.clients_bytes)),
+        direct_writes: Default::default(),
         appliers: ApplierQueues::default(),
         replies: PendingReplies::default(),
         state: Arc::clone(engine),

@@ -203,6 +203,12 @@ impl<T> UpdateQueue<T> {
         self.wake(state);
     }
 
+    /// Whether the owner sleeps, and has handled all items but those that were left for it.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        let state = self.state();
+        !matches!(state.owner, Owner::Awake) && state.offered_items == 0
+    }
+
     /// Number of waiting items.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
@@ -351,6 +357,9 @@ mod tests {
             std::thread::yield_now();
         }
         shared.leave([5]);
+        assert!(shared.is_at_rest());
+        assert_eq!(shared.offer_quietly(6, 1), Ok(true));
+        assert!(!shared.is_at_rest(), "no request may overtake that one");
         shared.wake_owner();
         assert!(owner.join().expect("it is woken"));
     }

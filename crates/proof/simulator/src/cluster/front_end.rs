@@ -59,7 +59,9 @@ impl World {
         self.watch_request(slot, request.id);
         self.expect_reply(slot, request.id, on_reply);
         WORKLOADS.iter().for_each(|workload| workload.on_request(self, origin, &mut request));
-        self.tell(slot, LogEvent::Request(request));
+        if let Some(request) = self.offer_to_decider(slot, request) {
+            self.tell(slot, LogEvent::Request(request));
+        }
     }
 
     pub(crate) fn expect_reply(

@@ -11,6 +11,7 @@ use crate::cluster::process::{Machine, Stage};
 use crate::cluster::world::{Event, World};
 use crate::faults::ambush;
 use crate::faults::mutant::Mutant;
+use crate::feature::Feature;
 use crate::mark::Mark;
 use crate::report::coverage;
 use crate::report::trace_stream::{TraceEvent, role_name};
@@ -18,7 +19,7 @@ use crate::workloads::{Committed, WORKLOADS};
 use clocks::GroupId;
 use consensus::{Membership, Payload, Role};
 use determinism::{Chance, Instant, MICROSECOND, MILLISECOND};
-use replica::{ApplierEffect, ApplierEvent, LogEffect, LogEvent, Reply};
+use replica::{ApplierEffect, ApplierEvent, LogEffect, LogEvent, Reply, Request};
 use store::Engine;
 
 /// Events that the applier takes in one step, at most.
@@ -101,6 +102,31 @@ impl World {
             }
         }
         self.emit_log(slot);
+    }
+
+    /// Returns the request unless the log machine takes it between two turns.
+    pub(crate) fn offer_to_decider(&mut self, slot: Slot, request: Request) -> Option<Request> {
+        let (now, node) = (self.heap.now(), &mut self.nodes[slot]);
+        let is_on = self.swarm.features.contains(&Feature::DIRECT_WRITES) && !node.paused;
+        let Some(process) = node.process.as_mut().filter(|_| is_on) else { return Some(request) };
+        // News of applied entries wakes no log thread, so a write may overtake it.
+        let can_wait = |event: &LogEvent| matches!(event, LogEvent::Applied { .. });
+        if !matches!(process.stage, Stage::Drain) || !process.log_queue.iter().all(can_wait) {
+            return Some(request);
+        }
+        let (monotonic, wall) = (node.clock.monotonic(now), node.clock.wall(now));
+        if let Some(request) = process.log.offer_to_decider(request, monotonic, wall) {
+            return Some(request);
+        }
+        self.detail(|| format!("node {slot} takes a direct write"));
+        while let Some(effect) = self.process(slot).log.poll() {
+            assert!(
+                matches!(effect, LogEffect::Applier(_)),
+                "a direct write has caused {effect:?}"
+            );
+            self.on_log_effect(slot, effect);
+        }
+        None
     }
 
     fn emit_log(&mut self, slot: Slot) {
