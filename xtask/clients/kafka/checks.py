@@ -8,7 +8,13 @@ import time
 import uuid
 
 import kafka
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from report import run
 
@@ -208,6 +214,30 @@ def offsets_are_found_by_time():
     reader.close()
 
 
+def offsets_are_reset_once_the_consumers_have_left() -> None:
+    topic, group = fresh("reset"), fresh("g")
+    admin, producer = create(topic), Producer({"bootstrap.servers": ALL})
+    for value in range(10):
+        producer.produce(topic, str(value).encode())
+    producer.flush(PATIENCE)
+
+    def reset() -> str:
+        offsets = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, 7)])
+        try:
+            result = admin.alter_consumer_group_offsets([offsets])[group].result(PATIENCE)
+        except KafkaException as error:
+            return str(error)
+        return str(result.topic_partitions[0].error or "")
+
+    for first, protocol in [(0, "classic"), (7, "consumer")]:
+        reader = consumer(group, group_protocol=protocol)
+        reader.subscribe([topic])
+        assert read_to_the_end(reader, 1) == list(range(first, 10))
+        assert "UNKNOWN_MEMBER_ID" in reset()
+        reader.close()
+        assert reset() == ""
+
+
 def kafka_python_produces_and_consumes():
     topic = fresh("python")
     create(topic)
@@ -235,6 +265,7 @@ CHECKS = [
     a_second_producer_fences_the_first,
     topics_are_created_changed_and_deleted,
     offsets_are_found_by_time,
+    offsets_are_reset_once_the_consumers_have_left,
     kafka_python_produces_and_consumes,
 ]
 

@@ -67,6 +67,7 @@ fn topics_are_created_changed_and_deleted_by_command() {
     refused(&["produce", "orders", "x"], "there is no topic orders: quorate topics create orders");
     refused(&["alter", "orders", "--partitions", "4"], "there is no topic orders");
     assert_eq!(topics(&etcd, &["alter", "orders"]).status.code(), Some(2), "nothing to change");
+    offsets_are_reset(&Terminal::at(&etcd));
     dev.signal("-INT");
     assert!(dev.wait().success());
 }
@@ -90,6 +91,41 @@ fn a_topic_that_needs_more_replicas_than_it_has_says_so() {
     assert!(warning("topics alter t --setting min.insync.replicas=4").contains(cause));
     dev.signal("-INT");
     assert!(dev.wait().success());
+}
+
+fn offsets_are_reset(terminal: &Terminal) {
+    terminal.done("topics create news");
+    terminal.done("topics produce news a b c d");
+    terminal.refused("groups reset g --to-latest", "has no offsets");
+    terminal.refused("groups reset g --topic news --shift-by 1", "no offset to shift");
+    terminal.refused("groups reset g --topic news:1 --to-latest", "news has no partition 1");
+    terminal.refused("groups reset g --topic other --to-latest", "there is no topic other");
+    for (options, committed) in [
+        ("--topic news:0 --to-latest --execute", 4),
+        ("--to-earliest", 4),
+        ("--shift-by -3 --execute", 1),
+        ("--to-offset 99 --execute", 4),
+        ("--to-datetime 1h --execute", 0),
+        ("--to-datetime 2999-01-01T00:00:00Z --execute", 4),
+        ("--to-earliest --execute", 0),
+    ] {
+        terminal.done(&format!("groups reset g {options}"));
+        let shown = terminal.done("groups describe g --json");
+        assert!(shown.contains(&format!("\"committed\":{committed},")), "{options}: {shown}");
+    }
+    for line in [
+        "user add root:r",
+        "user add ann:a",
+        "role add app",
+        "user grant-role ann app",
+        "auth enable",
+    ] {
+        terminal.done(line);
+    }
+    let (ann, reset) = (terminal.as_user("ann", "a"), "groups reset g --to-latest --execute");
+    ann.refused(reset, "needs permission to read group:g");
+    terminal.as_user("root", "r").done("role grant app topic:news read");
+    ann.done(reset);
 }
 
 /// The error code of DescribeProducers for partition 0 of the topic `t`.

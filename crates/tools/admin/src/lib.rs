@@ -14,6 +14,7 @@ pub mod clones;
 pub mod cluster_admission;
 pub mod command_error;
 pub mod grants;
+pub mod group_offsets;
 pub mod key_history;
 pub mod keys;
 pub mod line_consumer;

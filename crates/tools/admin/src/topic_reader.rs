@@ -93,14 +93,25 @@ impl<'a> TopicReader<'a> {
         self.patiently(async |leaders| offset(leaders, partition, Begin::Now).await).await
     }
 
+    /// The offset of the first record at or after a time in milliseconds, if there is one.
+    pub async fn offset_at(
+        &mut self,
+        partition: usize,
+        time_ms: u64,
+    ) -> Result<Option<i64>, CommandError> {
+        let time = i64::try_from(time_ms).unwrap_or(i64::MAX);
+        self.patiently(async |leaders| list_offset(leaders, partition, time, READ_COMMITTED).await)
+            .await
+    }
+
     /// The offsets that all partitions have used so far, also in open transactions.
     pub async fn written(&mut self) -> Result<u64, CommandError> {
         let mut sum = 0;
         for partition in 0..self.leaders.partitions() {
             let end = self.patiently(async |leaders| {
-                list_offset(leaders, partition, Begin::Now, READ_UNCOMMITTED).await
+                list_offset(leaders, partition, Begin::Now.timestamp(), READ_UNCOMMITTED).await
             });
-            sum += end.await?.unsigned_abs();
+            sum += end.await?.unwrap_or(0).unsigned_abs();
         }
         Ok(sum)
     }
@@ -176,19 +187,19 @@ pub(crate) async fn offset(
     partition: usize,
     begin: Begin,
 ) -> Result<i64, Failure> {
-    list_offset(leaders, partition, begin, READ_COMMITTED).await
+    Ok(list_offset(leaders, partition, begin.timestamp(), READ_COMMITTED).await?.unwrap_or(0))
 }
 
 async fn list_offset(
     leaders: &mut TopicLeaders<'_>,
     partition: usize,
-    begin: Begin,
+    timestamp: i64,
     isolation: i8,
-) -> Result<i64, Failure> {
+) -> Result<Option<i64>, Failure> {
     let asked = ListOffsetsPartition::default()
         .with_partition_index(number(partition))
         .with_current_leader_epoch(-1)
-        .with_timestamp(begin.timestamp());
+        .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default().with_name(leaders.name()).with_partitions(vec![asked]);
     let request = ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
@@ -198,7 +209,7 @@ async fn list_offset(
     let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
     let found = partitions.next().ok_or_else(names_no_partition)?;
     succeeded(found.error_code)?;
-    Ok(found.offset.max(0))
+    Ok((found.offset >= 0).then_some(found.offset))
 }
 
 /// Asks the one leader of all these partitions.

@@ -18,6 +18,7 @@ mod key_options;
 mod list_options;
 mod member_options;
 mod observation_options;
+mod offset_options;
 mod role_options;
 mod server_options;
 mod shard_options;
@@ -47,9 +48,10 @@ pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
 pub use import_options::{ImportOptions, ImportTask, PostgresImport, RedisImport};
 pub use key_options::{CompactOptions, GetOptions, KeyOptions, PutOptions};
-pub use list_options::{GroupOptions, ListTask, TopicOptions, TopicTask, ViewOptions};
+pub use list_options::{GroupOptions, GroupTask, ListTask, TopicOptions, TopicTask, ViewOptions};
 pub use member_options::{MemberOptions, MemberTask};
 pub use observation_options::ObservationOptions;
+pub use offset_options::ResetOptions;
 pub use role_options::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 pub use server_options::{ServerOptions, ServerTask, StartDevOptions};
 pub use shard_options::{DrainOptions, ReplicasOptions, ReviveOptions, ShardsOptions};
@@ -138,7 +140,7 @@ pub enum Task {
     /// Show Kafka topics: leaders, in-sync replicas, offsets. Or create, change, move and delete
     /// them, and produce or consume records.
     Topics(TopicOptions),
-    /// Show Kafka consumer groups and their lag.
+    /// Show Kafka consumer groups and their lag, or reset their offsets.
     Groups(GroupOptions),
     /// List running workflows and what they wait for.
     Workflows(WorkflowOptions),

@@ -183,7 +183,7 @@ mod tests {
             let mut whole = words.clone();
             let is_needed = |option: &&clap::Arg| {
                 option.is_required_set()
-                    || ["revision", "partitions"].contains(&option.get_id().as_str())
+                    || ["revision", "partitions", "to_offset"].contains(&option.get_id().as_str())
             };
             for option in below.get_arguments().filter(is_needed) {
                 let flag = option.get_long().map(|long| format!("--{long}=")).unwrap_or_default();

@@ -15,7 +15,8 @@ use kafka_protocol::messages::{
     EndTxnResponse, FetchRequest, FetchResponse, FindCoordinatorRequest, FindCoordinatorResponse,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, InitProducerIdRequest,
     InitProducerIdResponse, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
-    MetadataResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
+    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
@@ -61,6 +62,8 @@ calls! {
     IncrementalAlterConfigsRequest, IncrementalAlterConfigs, 1, IncrementalAlterConfigsResponse;
     DescribeConfigsRequest, DescribeConfigs, 4, DescribeConfigsResponse;
     ListOffsetsRequest, ListOffsets, 6, ListOffsetsResponse;
+    OffsetCommitRequest, OffsetCommit, 8, OffsetCommitResponse;
+    OffsetFetchRequest, OffsetFetch, 7, OffsetFetchResponse;
     SaslHandshakeRequest, SaslHandshake, 1, SaslHandshakeResponse;
     SaslAuthenticateRequest, SaslAuthenticate, 2, SaslAuthenticateResponse;
 }

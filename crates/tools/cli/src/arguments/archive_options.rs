@@ -215,7 +215,7 @@ fn time_ms(text: &str) -> Result<u64, String> {
     Ok(time.as_millisecond().try_into().unwrap_or(0))
 }
 
-fn since(text: &str, now_ms: u64) -> Result<u64, String> {
+pub(super) fn since(text: &str, now_ms: u64) -> Result<u64, String> {
     if let Some(ago) = long_duration(text) {
         return Ok(now_ms.saturating_sub(ago.as_millis().try_into().unwrap_or(u64::MAX)));
     }

@@ -2,10 +2,10 @@
 
 use clap::{Args, Subcommand};
 
-use super::Contact;
 use super::topic_options::{
     AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, ProduceOptions,
 };
+use super::{Contact, ResetOptions};
 
 /// Options of `topics`.
 #[derive(Debug, Args)]
@@ -20,9 +20,9 @@ pub struct TopicOptions {
 /// Options of `groups`.
 #[derive(Debug, Args)]
 pub struct GroupOptions {
-    /// What to show [default: list].
+    /// What to show or do [default: list].
     #[command(subcommand)]
-    pub task: Option<ListTask>,
+    pub task: Option<GroupTask>,
     #[command(flatten)]
     pub view: ViewOptions,
 }
@@ -67,6 +67,15 @@ pub enum TopicTask {
         #[arg(long, value_name = "GROUP", value_parser = clap::value_parser!(u32).range(1..))]
         to_group: Option<u32>,
     },
+}
+
+/// What can be done with consumer groups.
+#[derive(Debug, Subcommand)]
+pub enum GroupTask {
+    #[command(flatten)]
+    Show(ListTask),
+    /// Reset the offsets of a group whose consumers are stopped.
+    Reset(ResetOptions),
 }
 
 /// How much is shown.

@@ -7,13 +7,13 @@ use admin::line_consumer::{self, Begin};
 use admin::line_producer;
 use admin::topic_changes::{self, Created, NewTopic};
 use admin::topic_contact::Whereabouts;
-use admin::{shard_lists, topic_lists};
+use admin::{group_offsets, shard_lists, topic_lists};
 use clients::client_access::ClientAccess;
 
 use super::{Failure, on_one_thread, say};
 use crate::arguments::{
-    AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, GroupOptions, ListTask,
-    ProduceOptions, TopicOptions, TopicTask, ViewOptions,
+    AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, GroupOptions, GroupTask, ListTask,
+    ProduceOptions, ResetOptions, TopicOptions, TopicTask, ViewOptions,
 };
 
 pub(super) fn topics(options: &TopicOptions) -> Result<(), Failure> {
@@ -120,7 +120,14 @@ fn consume(at: Whereabouts<'_>, options: &ConsumeOptions) -> Result<(), Failure>
 pub(super) fn groups(options: &GroupOptions) -> Result<(), Failure> {
     let view = &options.view;
     let (access, endpoints) = (view.contact.access.access()?, &view.contact.endpoints);
-    let shown = options.task.as_ref();
+    let shown = match &options.task {
+        Some(GroupTask::Show(task)) => Some(task),
+        Some(GroupTask::Reset(options)) => {
+            let at = Whereabouts { access: &access, endpoints, kafka: &options.kafka.kafka };
+            return reset(at, options, view);
+        }
+        None => None,
+    };
     repeat(view, || {
         let groups = on_one_thread(topic_lists::groups(&access, endpoints, names(shown)))?;
         Ok(match shown {
@@ -129,6 +136,19 @@ pub(super) fn groups(options: &GroupOptions) -> Result<(), Failure> {
             Some(ListTask::List) | None => topic_lists::show_groups(&groups),
         })
     })
+}
+
+fn reset(at: Whereabouts<'_>, options: &ResetOptions, view: &ViewOptions) -> Result<(), Failure> {
+    let ResetOptions { group, topics, to, .. } = options;
+    let changes = on_one_thread(group_offsets::plan(at, group, topics, to.target()))?;
+    if options.execute {
+        on_one_thread(group_offsets::commit(at, group, &changes))?;
+    }
+    let shown =
+        if view.json { topic_lists::to_json(&changes) } else { group_offsets::show(&changes) };
+    say(shown.trim_end());
+    warn((!options.execute).then(|| "nothing was changed; add --execute to commit".to_owned()));
+    Ok(())
 }
 
 fn names(shown: Option<&ListTask>) -> &[String] {
