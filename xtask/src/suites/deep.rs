@@ -141,6 +141,7 @@ pub(super) const TEMPORAL: &[Step] = &[
     ("javascript-client", temporal_clients::javascript),
     ("java-client", temporal_clients::java),
     ("generated", temporal_clients::generated),
+    ("operations", temporal_clients::operations),
     ("slow-service", temporal_clients::slow_service),
     ("kills", temporal_clients::kills),
     ("load", temporal_clients::under_load),

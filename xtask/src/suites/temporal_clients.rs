@@ -44,6 +44,17 @@ pub(super) fn slow_service(context: &Context, tally: &mut Tally) {
     run_program(context, tally, "under_load.py", &["slowness", binary]);
 }
 
+/// Batches, namespaces, priority and jitter, with Temporal's command line.
+pub(super) fn operations(context: &Context, tally: &mut Tally) {
+    match temporal_binary(context) {
+        Ok(temporal) => {
+            let binaries = [context.binary(), temporal].map(|path| path.display().to_string());
+            run_program(context, tally, "operations.py", &[&binaries[0], &binaries[1]]);
+        }
+        Err(why) => tally.fail("temporal: its command line is installed", &why),
+    }
+}
+
 /// The Go SDK.
 pub(super) fn go(context: &Context, tally: &mut Tally) {
     run_sdk(context, tally, "temporal, Go", || go_program(context, ".", "temporal-go-checks"));

@@ -18,8 +18,10 @@ const SERVED: &[&str] = &[
     "CountSchedules",
     "CountWorkflowExecutions",
     "CreateSchedule",
+    "DeleteNamespace",
     "DeleteSchedule",
     "DeleteWorkflowExecution",
+    "DescribeBatchOperation",
     "DescribeNamespace",
     "DescribeSchedule",
     "DescribeTaskQueue",
@@ -32,6 +34,7 @@ const SERVED: &[&str] = &[
     "GetSystemInfo",
     "GetWorkflowExecutionHistory",
     "GetWorkflowExecutionHistoryReverse",
+    "ListBatchOperations",
     "ListNamespaces",
     "ListScheduleMatchingTimes",
     "ListSchedules",
@@ -69,7 +72,9 @@ const SERVED: &[&str] = &[
     "ShutdownWorker",
     "SignalWithStartWorkflowExecution",
     "SignalWorkflowExecution",
+    "StartBatchOperation",
     "StartWorkflowExecution",
+    "StopBatchOperation",
     "TerminateWorkflowExecution",
     "UnpauseActivity",
     "UpdateActivityOptions",
@@ -83,7 +88,8 @@ const SERVED: &[&str] = &[
 const UNNAMED: [&str; 2] = [".temporal.api.errordetails.v1.", ".temporal.api.update.v1."];
 
 /// Large variants, which would make all others as large.
-const BOXED: [&str; 5] = [
+const BOXED: [&str; 6] = [
+    ".temporal.api.workflowservice.v1.StartBatchOperationRequest.operation",
     ".temporal.api.history.v1.HistoryEvent.attributes",
     ".temporal.api.command.v1.Command.attributes",
     ".temporal.api.update.v1.Outcome.value",

@@ -1,4 +1,4 @@
-// Workflows: which are stuck and why, and is a breaker open?
+// Workflows: which are stuck and why, is a breaker open, and how did the last ones end?
 
 import {
   Table,
@@ -13,7 +13,7 @@ import {
   tag,
   verdict,
 } from "./components.js";
-import { count, duration, percent, plural, quoted, rate } from "./format.js";
+import { clock, count, duration, percent, plural, quoted, rate } from "./format.js";
 
 /**
  * @typedef {import("./frame.js").Page} Page
@@ -22,6 +22,16 @@ import { count, duration, percent, plural, quoted, rate } from "./format.js";
  * @typedef {Census & {name: string}} Namespace
  * @typedef {{running: number, troubled: number, isCounting: boolean}} Sums
  */
+
+/** The statuses of closed runs. @type {Record<string, import("./components.js").Tone>} */
+const STATUSES = {
+  Completed: "well",
+  Failed: "bad",
+  TimedOut: "bad",
+  Terminated: "warn",
+  Canceled: "idle",
+  ContinuedAsNew: "idle",
+};
 
 /** @type {(rows: any[], of: (row: any) => number) => number} */
 const sum = (rows, of) => rows.reduce((all, row) => all + of(row), 0);
@@ -36,6 +46,7 @@ export function open(page) {
   const [top, stuck, queues] = [el("div.stack"), stuckTable(page), queueTable()];
   const [namespaces, counted] = [namespaceTable(page), el("span")];
   const all = only && [" · ", el("a", { href: page.link({}) }, "All namespaces")];
+  const finished = finishedTable(page);
   page.root.append(
     top,
     card(
@@ -44,6 +55,7 @@ export function open(page) {
       stuck.element,
     ),
     card("Task queues", "those with limits or open workflows", queues.element),
+    card("Finished workflows", "the latest of each namespace", statuses(page), finished.element),
     card("Namespaces", [counted, all].flat(), namespaces.element),
   );
   page.poll("workflows", only ? { namespace: only } : {}, ({ answer }) => {
@@ -81,6 +93,13 @@ export function open(page) {
       }),
     );
     namespaces.update(shown);
+  });
+  const status = page.query.get("status");
+  page.poll("workflows.finished", { namespace: only, status }, ({ answer }) => {
+    /** @type {any[]} */
+    const rows = answer.finished;
+    const isQualified = !only && rows.some((it) => it.namespace !== "default");
+    finished.update(rows.map((it) => ({ ...it, isQualified })));
   });
 }
 
@@ -124,7 +143,8 @@ function where(page, option, namespace) {
 /** @type {(page: Page, it: any) => string} */
 const showWorkflow = (page, it) => {
   const server = where(page, "--address", it.namespace);
-  return `temporal workflow show${server} --workflow-id=${quoted(it.id)}`;
+  const run = it.closed_ms ? ` --run-id=${it.run_id}` : "";
+  return `temporal workflow show${server} --workflow-id=${quoted(it.id)}${run}`;
 };
 
 /** @type {(page: Page, namespace: string, queue: string) => string} */
@@ -148,13 +168,47 @@ const qualified = (it, name) => [
   el("span.strong", name),
 ];
 
-/** @type {(page: Page) => Table<any>} */
-function stuckTable(page) {
+/** @type {(page: Page) => import("./components.js").Column<any>} */
+function historyColumn(page) {
   /** @type {(it: any) => Content} */
   const history = (it) => {
     const link = uiLink(page, "Open", it.namespace, "workflows", it.id, it.run_id, "history");
     return link || [el("code.unseen", showWorkflow(page, it)), copyButton(showWorkflow(page, it))];
   };
+  return { title: page.session.temporal_ui ? "History" : "Command", kind: "short", cell: history };
+}
+
+/** @type {(page: Page) => Node} */
+function statuses(page) {
+  const options = ["", ...Object.keys(STATUSES)].map((value) => {
+    return el("option", { value, selected: value === page.query.get("status") }, value || "all");
+  });
+  const select = /** @type {HTMLSelectElement} */ (el("select", options));
+  const namespace = page.query.get("namespace");
+  select.onchange = () => page.go({ namespace, status: select.value || null });
+  return el("div.controls", el("label", "Status", select));
+}
+
+/** @type {(page: Page) => Table<any>} */
+function finishedTable(page) {
+  return new Table({
+    label: "Finished workflows",
+    key: (it) => `${it.run_id} ${it.namespace}`,
+    empty: "None within the retention period.",
+    rowsAtOnce: 10,
+    columns: [
+      { title: "Workflow", cell: (it) => qualified(it, it.id) },
+      { title: "Type", cell: (it) => it.type },
+      { title: "Status", kind: "short", cell: (it) => state(STATUSES[it.status], it.status) },
+      { title: "Finished", kind: "short", cell: (it) => clock(it.closed_ms) },
+      { title: "Duration", kind: "number", cell: (it) => duration(it.closed_ms - it.started_ms) },
+      historyColumn(page),
+    ],
+  });
+}
+
+/** @type {(page: Page) => Table<any>} */
+function stuckTable(page) {
   return new Table({
     label: "Stuck workflows",
     key: (it) => `${it.run_id} ${it.namespace}`,
@@ -169,7 +223,7 @@ function stuckTable(page) {
         kind: "number",
         cell: (it) => duration(Math.max(0, Date.now() - it.started_ms)),
       },
-      { title: page.session.temporal_ui ? "History" : "Command", kind: "short", cell: history },
+      historyColumn(page),
     ],
   });
 }

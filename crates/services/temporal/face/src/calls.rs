@@ -1,5 +1,6 @@
 //! The calls that are served: whose right each needs, and who answers it.
 
+use crate::batches;
 use crate::deployments;
 use crate::descriptions;
 use crate::histories;
@@ -18,6 +19,7 @@ use prost::encoding::{self, DecodeContext, WireType, decode_key, skip_field, str
 use std::sync::Arc;
 use store::Caller;
 use structures::Reader;
+use temporal_api::operatorservice::v1::DeleteNamespaceResponse;
 use temporal_api::workflowservice::v1::{
     DeleteScheduleRequest, GetWorkflowExecutionHistoryRequest, RespondWorkflowTaskCompletedResponse,
 };
@@ -79,12 +81,13 @@ const fn served(name: &'static str, namespace: u32, right: PermissionKind, by: B
 }
 
 /// Of `WorkflowService`, in the order of their names.
-pub(crate) const CALLS: [Served; 60] = [
+pub(crate) const CALLS: [Served; 64] = [
     served("CountSchedules", 1, Read, By::List(descriptions::count_schedules)),
     served("CountWorkflowExecutions", 1, Read, By::Count),
     served("CreateSchedule", 1, Write, By::Leader(Call::CreateSchedule)),
     served("DeleteSchedule", 1, Write, By::Leader(Call::DeleteSchedule)),
     served("DeleteWorkflowExecution", 1, Write, By::Leader(Call::Delete)),
+    served("DescribeBatchOperation", 1, Read, By::Read(batches::describe)),
     served("DescribeNamespace", 1, Read, By::Read(descriptions::namespace)),
     served("DescribeSchedule", 1, Read, By::Read(descriptions::schedule)),
     served("DescribeTaskQueue", 1, Read, By::List(descriptions::task_queue)),
@@ -97,6 +100,7 @@ pub(crate) const CALLS: [Served; 60] = [
     Served { name: "GetSystemInfo", namespace: 0, right: None, by: By::System },
     served("GetWorkflowExecutionHistory", 1, Read, By::History),
     served("GetWorkflowExecutionHistoryReverse", 1, Read, By::Read(histories::get_back)),
+    served("ListBatchOperations", 1, Read, By::List(batches::list)),
     served("ListNamespaces", 0, Read, By::List(descriptions::namespaces)),
     served("ListScheduleMatchingTimes", 1, Read, By::Read(descriptions::matching_times)),
     served("ListSchedules", 1, Read, By::List(descriptions::schedules)),
@@ -132,7 +136,9 @@ pub(crate) const CALLS: [Served; 60] = [
     served("ShutdownWorker", 1, Write, By::Leader(Call::EndWorker)),
     served("SignalWithStartWorkflowExecution", 1, Write, By::Leader(Call::SignalWithStart)),
     served("SignalWorkflowExecution", 1, Write, By::Leader(Call::Signal)),
+    served("StartBatchOperation", 1, Write, By::Leader(Call::StartBatch)),
     served("StartWorkflowExecution", 1, Write, By::Start),
+    served("StopBatchOperation", 1, Write, By::Leader(Call::StopBatch)),
     served("TerminateWorkflowExecution", 1, Write, By::Leader(Call::Terminate)),
     served("UnpauseActivity", 1, Write, By::Leader(Call::UnpauseActivity)),
     served("UpdateActivityOptions", 1, Write, By::Leader(Call::UpdateActivityOptions)),
@@ -143,8 +149,9 @@ pub(crate) const CALLS: [Served; 60] = [
 ];
 
 /// Of `OperatorService`.
-pub(crate) const OPERATOR_CALLS: [Served; 3] = [
+pub(crate) const OPERATOR_CALLS: [Served; 4] = [
     served("AddSearchAttributes", 2, Write, By::Leader(Call::AddSearchAttributes)),
+    served("DeleteNamespace", 0, Write, By::Leader(Call::DeleteNamespace)),
     served("ListSearchAttributes", 1, Read, By::Read(descriptions::attributes)),
     served("RemoveSearchAttributes", 2, Write, By::Leader(Call::RemoveSearchAttributes)),
 ];
@@ -204,8 +211,7 @@ impl Served {
             by => matches!(by, By::Start),
         };
         if grows {
-            let fits = node.check_budgets(crate::service::NAME, Some(&namespace));
-            fits.map_err(|exceeded| crate::refusals::of_budget(&exceeded))?;
+            check_budgets(node, &namespace)?;
         }
         Ok(())
     }
@@ -222,6 +228,10 @@ impl Served {
             By::Leader(Call::DeleteSchedule) => {
                 delete_schedule(node, shared, client, request).await
             }
+            By::Leader(Call::DeleteNamespace) => {
+                delete_namespace(node, shared, client, request).await
+            }
+            By::Leader(Call::StartBatch) => batches::start(node, shared, client, request).await,
             By::Leader(call) => {
                 let answer = shared.ask(node, call, request, Ask::default()).await?;
                 Ok(answer.message)
@@ -266,8 +276,34 @@ pub(crate) fn adds_work(call: Call) -> bool {
     use Call::{CreateSchedule, MultiOperation, Reset, Signal, SignalWithStart, StartWorkflow};
     matches!(
         call,
-        StartWorkflow | SignalWithStart | Signal | Reset | MultiOperation | CreateSchedule
+        StartWorkflow
+            | SignalWithStart
+            | Signal
+            | Reset
+            | MultiOperation
+            | CreateSchedule
+            | Call::StartSignalBatch
     )
+}
+
+pub(crate) fn check_budgets(node: &NodeHandle, namespace: &str) -> Result<(), Status> {
+    let fits = node.check_budgets(crate::service::NAME, Some(namespace));
+    fits.map_err(|exceeded| crate::refusals::of_budget(&exceeded))
+}
+
+async fn delete_namespace(
+    node: &NodeHandle,
+    shared: &Shared,
+    client: Client,
+    request: Bytes,
+) -> Result<Bytes, Status> {
+    let began = node::wall_now();
+    let answer = shared.ask(node, Call::DeleteNamespace, request, Ask::default()).await?;
+    if let Ok(response) = DeleteNamespaceResponse::decode(answer.message.clone()) {
+        let what = format!("DeleteNamespace {}", response.deleted_namespace);
+        node.report_destructive(began, node::user_name(client.caller.as_ref()), &what);
+    }
+    Ok(answer.message)
 }
 
 async fn delete_schedule(
@@ -375,5 +411,6 @@ mod tests {
     #[test]
     fn calls_are_in_order_for_the_search() {
         assert!(CALLS.is_sorted_by_key(|call| call.name));
+        assert!(OPERATOR_CALLS.is_sorted_by_key(|call| call.name));
     }
 }

@@ -65,7 +65,9 @@ pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
 async fn count_all(node: &NodeHandle, shared: &Shared, group: GroupId) -> Result<(), Status> {
     let names = |reader: &Reader| operator_reading::namespace_names(reader).map_err(of_read);
     let mut is_leader_there = true;
-    for namespace in paced(node, shared, group, names).await? {
+    let names = paced(node, shared, group, names).await?;
+    shared.censuses.latest.send_modify(|latest| latest.retain(|name, _| names.contains(name)));
+    for namespace in names {
         let (name, begun) = (namespace.clone(), Instant::now());
         let limited =
             move |reader: &Reader| operator_reading::limited_queues(reader, &name).map_err(of_read);

@@ -1,10 +1,11 @@
-//! The workflows' part of the console: stuck workflows and task queues, from the last census.
+//! The workflows' part of the console: stuck and finished workflows, and task queues.
 //!
 //! All viewers share the answers, so each row names its namespace's right. Not here: histories,
 //! searches and schedules, which Temporal's own web UI shows.
 
 use crate::census::Counted;
-use crate::limits::{FIRST_CENSUS_PATIENCE, LISTED_BYTES};
+use crate::limits::{FINISHED_LISTED, FINISHED_OF_NAMESPACE, FIRST_CENSUS_PATIENCE, LISTED_BYTES};
+use crate::refusals::of_read;
 use crate::shared::Shared;
 use node::data_page::first_rows;
 use node::{
@@ -12,13 +13,15 @@ use node::{
     Reporting,
 };
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use workflows::QueueFlow;
 use workflows::census::QueueCensus;
-use workflows::operator_reading::{Obstacle, OpenWorkflow};
+use workflows::finished_runs::{self, STATUSES};
+use workflows::operator_reading::{Obstacle, OpenWorkflow, namespace_names};
 
 const LIVE: Answered = Answered::Here(Duration::from_secs(2));
 
@@ -34,6 +37,7 @@ pub(crate) const CONSOLE: ConsolePart = ConsolePart {
     questions: &[
         QuestionRule { name: "workflows", answered: LIVE },
         QuestionRule { name: "workflows.findings", answered: LIVE },
+        QuestionRule { name: "workflows.finished", answered: LIVE },
     ],
 };
 
@@ -52,6 +56,7 @@ pub(crate) fn report(
         }
         "workflows" => Box::pin(async move { overview(&node, &shared, &question).await }),
         "workflows.findings" => Box::pin(async move { Ok(findings(&shared)) }),
+        "workflows.finished" => Box::pin(async move { finished(&node, &shared, &question).await }),
         _ => return None,
     };
     Some(reporting)
@@ -91,6 +96,52 @@ async fn overview(
         "is_cut": lacks_stuck || lacks_queues,
         "is_counting": is_used && latest.is_empty(),
     }))
+}
+
+/// Answers `workflows.finished?namespace=&status=`. Each namespace has its own share of the rows,
+/// so a busy one does not displace those that a viewer may see.
+async fn finished(
+    node: &NodeHandle,
+    shared: &Shared,
+    question: &Question,
+) -> Result<Value, ReportError> {
+    question.takes_only(&["namespace", "status"])?;
+    let only: Option<String> = question.optional("namespace")?;
+    let status: Option<String> = question.optional("status")?;
+    if let Some(status) = status.as_deref().filter(|status| !STATUSES.contains(status)) {
+        return Err(ReportError::Invalid(format!(
+            "status is {status}; it can be {}",
+            STATUSES.join(", ")
+        )));
+    }
+    let Some(group) = shared.group.known(node) else { return Ok(json!({ "finished": [] })) };
+    let read = shared.read_applied(node, group, move |reader| {
+        let mut names = namespace_names(reader).map_err(of_read)?;
+        names.retain(|name| only.as_ref().is_none_or(|only| only == name));
+        let mut found = Vec::new();
+        for name in &names {
+            let count = (FINISHED_LISTED / names.len()).clamp(1, FINISHED_OF_NAMESPACE);
+            let runs = finished_runs::latest(reader, name, status.as_deref(), count);
+            found.extend(runs.map_err(of_read)?.into_iter().map(|run| (name.clone(), run)));
+        }
+        Ok(found)
+    });
+    let mut found =
+        read.await.map_err(|status| ReportError::Unavailable(status.message().to_owned()))?;
+    found.sort_by_key(|(_, run)| Reverse(run.closed_ms));
+    let rows = found.iter().map(|(namespace, run)| {
+        json!({
+            "namespace": namespace,
+            "id": run.id,
+            "run_id": run.run_id,
+            "type": run.workflow_type,
+            "status": run.status,
+            "started_ms": run.started_ms,
+            "closed_ms": run.closed_ms,
+            "needs": needs(namespace),
+        })
+    });
+    Ok(json!({ "finished": first_rows(rows, LISTED_BYTES).0 }))
 }
 
 /// Answers `workflows.findings`. It asks for no census of its own.

@@ -8,6 +8,7 @@
 //! Not here: what a call does (`workflows`).
 #![forbid(unsafe_code)]
 
+mod batches;
 mod calls;
 mod census;
 mod console;

@@ -71,3 +71,7 @@ pub(crate) const LOGIN_TIME: Duration = Duration::from_secs(300);
 pub(crate) const ARRIVAL_TIME: Duration = Duration::from_secs(20);
 /// A health check names a service, and needs no login.
 pub(crate) const HEALTH_BYTES_MAX: usize = 1024;
+
+/// Finished workflows that the console lists of one namespace, and of all together.
+pub(crate) const FINISHED_OF_NAMESPACE: usize = 100;
+pub(crate) const FINISHED_LISTED: usize = 1000;

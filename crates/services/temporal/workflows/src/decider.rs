@@ -10,6 +10,7 @@ use crate::exchange::{Answer, Ask, Call, Given, GivenKind, QueueLimits, TaskEnd,
 use crate::failure::{Code, Failure, Refusal, Result, invalid, not_found};
 use crate::limits::DEADLINES_AT_ONCE;
 use crate::names::Line;
+use crate::namespaces::deletion;
 use crate::notices::NoticeBoard;
 use crate::queues::limited_queues;
 use crate::queues::queue_limits::Verdict;
@@ -19,9 +20,10 @@ use crate::runs::{
     commands, external, multi_operation, reset, run_options, signals, sql_starts, starts, updates,
     workflow_task,
 };
+use crate::search::index;
 use crate::versioning::{deployments, routing};
 use crate::work::Work;
-use crate::{counted_input, namespaces, queries, request_ids, schedules, timers, workers};
+use crate::{batches, counted_input, namespaces, queries, request_ids, schedules, timers, workers};
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
 use mutants::Threshold;
@@ -73,6 +75,8 @@ struct WorkflowDecider {
     queues: QueueMemory,
     board: NoticeBoard,
     clock: Option<Clock>,
+    /// Saves a read in each decision once the search index is complete.
+    has_index: bool,
 }
 
 impl Decider for WorkflowDecider {
@@ -91,7 +95,9 @@ impl Decider for WorkflowDecider {
             self.dates.begin(reader.progress().time_ms, now);
             self.queues.begin(&reader, now)?;
             self.board = NoticeBoard::open(&reader)?;
+            self.has_index = false;
         }
+        self.has_index = self.has_index || index::is_complete(&reader)?;
         let budget = Budget::of_decision(&request, self.clock);
         let ask = match Input::decode(request) {
             Input::DueTimers => None,
@@ -213,6 +219,9 @@ impl WorkflowDecider {
             let draft = Draft::new(reader, self.decisions.pending());
             let lines = Lines { memory: &self.queues, now, learned: Learned::default() };
             let mut work = Work::new(draft, number, now_ms, lines);
+            if !self.has_index {
+                index::begin(&mut work)?;
+            }
             let answer = run(&mut work)?;
             finish(&mut work)?;
             self.board.post(&mut work, number);
@@ -402,6 +411,9 @@ fn caller_s(work: &mut Work<'_>, ask: &Ask, call: Call) -> Result<Answer> {
         Call::StartRound => sql_starts::start_all(work, read(ask)?)?,
         Call::RegisterNamespace => namespaces::register(work, read(ask)?)?,
         Call::UpdateNamespace => namespaces::update(work, read(ask)?)?,
+        Call::DeleteNamespace => deletion::delete(work, read(ask)?)?,
+        Call::StartBatch | Call::StartSignalBatch => batches::start(work, read(ask)?)?,
+        Call::StopBatch => batches::stop(work, read(ask)?)?,
         Call::AddSearchAttributes => namespaces::add_attributes(work, read(ask)?)?,
         Call::RemoveSearchAttributes => namespaces::remove_attributes(work, &read(ask)?)?,
         _ => change(work, ask, call).map(|()| Answer::default())?,
@@ -593,6 +605,9 @@ fn leave(work: &mut Work<'_>, ask: &Ask) -> Result<()> {
 
 /// A worker has left with a task that it never saw.
 fn give_back(work: &mut Work<'_>, given: &Given) -> Result<()> {
+    if deletion::is_deleted(work, given.namespace)? {
+        return Ok(());
+    }
     let Some(mut run) = work.open(given.namespace, given.run)? else { return Ok(()) };
     match GivenKind::try_from(given.kind) {
         Ok(GivenKind::Workflow) => {

@@ -66,6 +66,12 @@ pub enum Call {
     /// From feature level 5 on.
     WorkerHeartbeats = 47,
     SetDeploymentManager = 48,
+    /// From feature level 6 on.
+    StartBatch = 49,
+    /// The same call for a batch that needs space.
+    StartSignalBatch = 50,
+    StopBatch = 51,
+    DeleteNamespace = 52,
 }
 
 /// A request to the leader.

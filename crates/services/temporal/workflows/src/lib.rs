@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod activities;
+mod batches;
 mod counted_input;
 mod dates;
 mod decider;
@@ -34,6 +35,7 @@ mod request_ids;
 mod retry;
 mod runs;
 mod schedules;
+mod search;
 mod timers;
 mod versioning;
 mod work;
@@ -47,7 +49,7 @@ pub use failure::{Code, Refusal};
 pub use namespaces::{CLUSTER_NAME, PAYLOAD_LIMIT, SUGGESTED_EVENTS};
 pub use reads::history_sizes::HistorySizes;
 pub use reads::{
-    census, deployment_reading, operator_reading, queue_reading, reading, schedule_reading,
-    worker_reading,
+    batch_reading, census, deployment_reading, finished_runs, operator_reading, queue_reading,
+    reading, schedule_reading, worker_reading,
 };
 pub use runs::sql_starts;

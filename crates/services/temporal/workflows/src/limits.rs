@@ -72,3 +72,25 @@ pub const CENSUS_STEP_RUNS: usize = 500;
 /// Stuck workflows, and task queues, that the census of a namespace names.
 pub const CENSUS_STUCK_NAMED: usize = 100;
 pub const CENSUS_QUEUES: usize = 200;
+
+/// Bytes of a text that the search index holds.
+pub(crate) const INDEXED_TEXT_BYTES: usize = 256;
+/// A run with more values and words in its search attributes, or with more bytes, is a candidate of
+/// every search by a search attribute.
+pub(crate) const INDEXED_VALUES: usize = 128;
+pub(crate) const INDEXED_ATTRIBUTE_BYTES: usize = 40 << 10;
+/// Terms that one search looks up, and entries that it sorts for its ranges and prefixes.
+pub(crate) const SEARCH_TERMS: usize = 4000;
+pub(crate) const SEARCH_RANGE_ENTRIES: usize = 10_000;
+
+/// Records that one step of a backfill, a purge or a batch's search reads, and the pause after it.
+pub(crate) const BACKGROUND_STEP_RECORDS: usize = 500;
+pub(crate) const BACKGROUND_PAUSE_MS: u64 = 20;
+
+/// Batch operations that run at a time in one namespace.
+pub const BATCHES_RUNNING: usize = 10;
+/// Executions that a batch operation can name.
+pub const BATCH_EXECUTIONS: usize = 1000;
+/// Runs that a batch operation changes in a second at most, and in how many decisions.
+pub(crate) const BATCH_RATE: f64 = 1000.0;
+pub(crate) const BATCH_STEPS_A_SECOND: f64 = 10.0;

@@ -7,6 +7,7 @@ use structures::Space;
 /// Structures that are no runs. Runs have smaller numbers.
 const QUEUES: u64 = u64::MAX;
 const VISIBLE: u64 = u64::MAX - 1;
+const SEARCH_INDEX: u64 = u64::MAX - 2;
 
 /// What a record of a run is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,10 @@ pub(crate) enum Part {
     Update = 8,
     /// Signals of other runs that are held back, by their order. From feature level 5 on.
     Held = 9,
+    /// Of a batch operation, whose number stands in the place of a run's. From feature level 6 on.
+    BatchRequest = 10,
+    /// The number of a run that a batch operation has still to change.
+    BatchTarget = 11,
 }
 
 /// What a deadline is for.
@@ -62,6 +67,12 @@ pub(crate) enum Due {
     Expiry = 12,
     /// More activities of a closed run are removed. From feature level 5 on.
     Leftovers = 13,
+    /// A batch operation takes its next step, or is forgotten. From feature level 6 on.
+    Batch = 14,
+    /// More runs are added to the search index. The id is their namespace.
+    Backfill = 15,
+    /// More deadlines and queue limits of a deleted namespace, which is the id, are removed.
+    Purge = 16,
 }
 
 fn named(space: Space, namespace: u32) -> BytesMut {
@@ -161,6 +172,20 @@ pub(crate) fn ended_worker(namespace: u32, instance: &str) -> Bytes {
     name.freeze()
 }
 
+/// A batch operation. From feature level 6 on.
+pub(crate) fn batch(namespace: u32, job_id: &str) -> Bytes {
+    [&named(Space::Keys, namespace)[..], &[10], job_id.as_bytes()].concat().into()
+}
+
+/// The job ids of batch operations begin with this: the running ones first, the latest first.
+pub(crate) fn batches(namespace: u32) -> Bytes {
+    [&named(Space::Keys, namespace)[..], &[11]].concat().into()
+}
+
+pub(crate) fn running_batches(namespace: u32) -> Bytes {
+    [&batches(namespace)[..], &[0]].concat().into()
+}
+
 /// The limits of all task queues begin with this.
 pub(crate) const LIMITS: &[u8] = &[Space::Counters as u8, b'q'];
 
@@ -210,6 +235,19 @@ pub(crate) fn deleted(namespace: u32, run: u64) -> Bytes {
     name.freeze()
 }
 
+/// A deleted namespace, whose records go in the background. From feature level 6 on.
+pub(crate) fn deleted_namespace(namespace: u32) -> Bytes {
+    named(Space::Deleted, namespace).freeze()
+}
+
+/// What stays of a deleted namespace.
+pub(crate) fn tombstone(namespace: u32) -> Bytes {
+    [GREATEST_DELETED, &namespace.to_be_bytes()].concat().into()
+}
+
+/// The greatest number of a deleted namespace.
+pub(crate) const GREATEST_DELETED: &[u8] = &[Space::Counters as u8, b'd'];
+
 /// A deadline of a run, at a date in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DueAt {
@@ -253,6 +291,9 @@ impl DueAt {
             11 => Due::Deployment,
             12 => Due::Expiry,
             13 => Due::Leftovers,
+            14 => Due::Batch,
+            15 => Due::Backfill,
+            16 => Due::Purge,
             _ => return None,
         };
         Some(DueAt {
@@ -300,20 +341,22 @@ pub(crate) fn in_line(line: &[u8], number: u64) -> Bytes {
     name.freeze()
 }
 
-/// Runs as lists show them: the open ones first, the latest first.
-pub(crate) fn visible(namespace: u32, is_open: bool, at_ms: u64, run: u64) -> Bytes {
-    let mut name = BytesMut::from(&all_visible(namespace)[..]);
-    name.put_u8(u8::from(!is_open));
-    name.put_u64(!at_ms);
-    name.put_u64(run);
-    name.freeze()
-}
-
+/// The summaries of runs begin with this. The rest is a `search::Position`.
 pub(crate) fn all_visible(namespace: u32) -> Bytes {
     let mut name = named(Space::Order, namespace);
     name.put_u64(VISIBLE);
     name.freeze()
 }
+
+/// The entries of the search index begin with this. From feature level 6 on.
+pub(crate) fn search_index(namespace: u32) -> Bytes {
+    let mut name = named(Space::Order, namespace);
+    name.put_u64(SEARCH_INDEX);
+    name.freeze()
+}
+
+/// Whether the search index has all runs.
+pub(crate) const INDEX_STATE: &[u8] = &[Space::Counters as u8, b'i'];
 
 /// The last round of starts from SQL.
 pub(crate) const SQL_ROUND: &[u8] = &[Space::Counters as u8, b'o'];

@@ -1,13 +1,17 @@
 //! Namespaces: each has its own workflow ids, queues and lists. `default` is always there.
 
+pub(crate) mod deletion;
+
 use crate::exchange::Answer;
 use crate::failure::{Code, Failure, Refusal, Result, invalid};
 use crate::limits::{EVENTS_SUGGESTED, NAME_BYTES, RETENTION};
 use crate::names;
 use crate::records::NamespaceRecord;
+use crate::retry::Jitter;
 use crate::work::{Work, refund};
 use bytes::Bytes;
 use prost::Message;
+use std::collections::BTreeMap;
 use store::{StoreFailure, after_prefix};
 use structures::Reader;
 use temporal_api::common::v1::SearchAttributes;
@@ -32,10 +36,12 @@ pub const DEFAULT: &str = "default";
 pub const SUGGESTED_EVENTS: &str = "suggestContinueAsNew";
 /// In a namespace's data: the bytes of a payload beyond which its workers refuse to send it.
 pub const PAYLOAD_LIMIT: &str = "payloadBytes";
+/// In a namespace's data: the share by which the backoff of an activity is shortened at most.
+const RETRY_JITTER: &str = "activityRetryJitter";
 /// What Temporal's tools call this cluster.
 pub const CLUSTER_NAME: &str = "quorate";
 /// Most namespaces of a cluster.
-const NAMESPACES_MAX: u32 = 1000;
+pub(crate) const NAMESPACES_MAX: u32 = 1000;
 
 fn found(name: &str, record: Option<NamespaceRecord>) -> Option<NamespaceRecord> {
     let is_default = name == DEFAULT;
@@ -114,14 +120,10 @@ pub(crate) fn register(work: &mut Work<'_>, request: RegisterNamespaceRequest) -
     if retention_ms == 0 {
         return invalid("A valid retention period is not set on request.");
     }
-    let mut last = 1;
-    for pair in work.draft.scan(names::NAMESPACES, &after_prefix(names::NAMESPACES)) {
-        let record = pair?.1;
-        refund(&record);
-        let record: NamespaceRecord = work.decode(record, "a namespace")?;
-        last = last.max(record.number);
-    }
-    if last >= NAMESPACES_MAX {
+    check_data(&request.data)?;
+    let known = stored(work)?;
+    let last = known.keys().copied().fold(deletion::greatest_deleted(work)?, u32::max);
+    if known.len() >= NAMESPACES_MAX as usize {
         let text = format!("a cluster has at most {NAMESPACES_MAX} namespaces");
         return Err(Refusal::new(Code::ResourceExhausted, text).into());
     }
@@ -135,6 +137,33 @@ pub(crate) fn register(work: &mut Work<'_>, request: RegisterNamespaceRequest) -
     };
     work.put(key, &record);
     Ok(Answer::of(&RegisterNamespaceResponse {}))
+}
+
+/// The names of all namespaces, by their numbers.
+fn stored(work: &Work<'_>) -> Result<BTreeMap<u32, String>> {
+    let mut found = BTreeMap::from([(1, DEFAULT.to_owned())]);
+    for pair in work.draft.scan(names::NAMESPACES, &after_prefix(names::NAMESPACES)) {
+        let (name, record) = pair?;
+        refund(&record);
+        let record: NamespaceRecord = work.decode(record, "a namespace")?;
+        found.insert(
+            record.number,
+            String::from_utf8_lossy(&name[names::NAMESPACES.len()..]).into(),
+        );
+    }
+    Ok(found)
+}
+
+fn check_data(data: &BTreeMap<String, String>) -> Result<()> {
+    match data.get(RETRY_JITTER).filter(|text| Jitter::parse(text).is_none()) {
+        Some(text) => invalid(format!("{RETRY_JITTER} is {text:?}; it can be 0% to 100%")),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn retry_jitter(work: &Work<'_>, name: &str) -> Result<Jitter> {
+    let record = find(work, or_default(name))?;
+    Ok(record.data.get(RETRY_JITTER).and_then(|text| Jitter::parse(text)).unwrap_or_default())
 }
 
 /// How long closed runs are kept.
@@ -161,6 +190,7 @@ pub(crate) fn update(work: &mut Work<'_>, request: UpdateNamespaceRequest) -> Re
         if !info.owner_email.is_empty() {
             record.owner_email = info.owner_email;
         }
+        check_data(&info.data)?;
         record.data.extend(info.data);
     }
     let retention = request.config.and_then(|config| config.workflow_execution_retention_ttl);

@@ -6,6 +6,7 @@
 use crate::exchange::{Answer, Given, GivenKind, Token};
 use crate::failure::{Code, Refusal, Result, invalid, not_found};
 use crate::names::{Due, DueAt, Line, Part, last_number};
+use crate::queues::priority::Priority;
 use crate::records::{QueryRecord, QueuedTask};
 use crate::runs::restored_runs;
 use crate::runs::run::Run;
@@ -129,7 +130,12 @@ pub(crate) fn ask(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
                 give(work, &worker, Given { is_sticky, ..given(run, id) });
             }
             None => {
-                query.place = work.queue((run.namespace, &queue), Line::WorkflowTasks, &task);
+                query.place = work.queue(
+                    (run.namespace, &queue),
+                    Line::WorkflowTasks,
+                    &task,
+                    Priority::of_run(&run.record),
+                );
                 query.queue = queue;
             }
         }

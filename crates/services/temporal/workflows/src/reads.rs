@@ -1,7 +1,9 @@
 //! Reads, which any member answers from its records: histories, descriptions and lists.
 
+pub mod batch_reading;
 pub mod census;
 pub mod deployment_reading;
+pub mod finished_runs;
 pub(crate) mod history_sizes;
 pub mod operator_reading;
 pub(crate) mod paging;

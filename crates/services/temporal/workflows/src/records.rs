@@ -404,6 +404,9 @@ pub(crate) struct ActivityRecord {
     /// As that of a workflow task.
     #[prost(string, tag = "26")]
     pub(crate) line: String,
+    /// With 0, it has its run's priority. From feature level 6 on.
+    #[prost(int32, tag = "27")]
+    pub(crate) priority_key: i32,
 }
 
 impl ActivityRecord {
@@ -672,4 +675,40 @@ pub(crate) struct FiringRecord {
     /// Somebody has asked for it.
     #[prost(bool, tag = "3")]
     pub(crate) is_manual: bool,
+}
+
+/// The progress of a batch operation. From feature level 6 on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct BatchRecord {
+    #[prost(uint64, tag = "1")]
+    pub(crate) number: u64,
+    /// `BatchOperationType`.
+    #[prost(int32, tag = "2")]
+    pub(crate) operation: i32,
+    /// `BatchOperationState`.
+    #[prost(int32, tag = "3")]
+    pub(crate) state: i32,
+    #[prost(uint64, tag = "4")]
+    pub(crate) started_ms: u64,
+    #[prost(uint64, tag = "5")]
+    pub(crate) closed_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub(crate) due_ms: u64,
+    #[prost(string, tag = "7")]
+    pub(crate) identity: String,
+    /// Of its start, or of its stop.
+    #[prost(string, tag = "8")]
+    pub(crate) reason: String,
+    /// Whether all its targets are stored.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_selected: bool,
+    /// Where its search continues, and then its targets.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub(crate) next: Bytes,
+    #[prost(int64, tag = "11")]
+    pub(crate) total: i64,
+    #[prost(int64, tag = "12")]
+    pub(crate) completed: i64,
+    #[prost(int64, tag = "13")]
+    pub(crate) failed: i64,
 }

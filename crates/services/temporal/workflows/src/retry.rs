@@ -16,6 +16,32 @@ pub(crate) struct Tried {
     pub(crate) attempt: i32,
     pub(crate) now_ms: u64,
     pub(crate) over_ms: u64,
+    /// The share by which the backoff is shortened, from [`Jitter::draw`].
+    pub(crate) jitter: f64,
+}
+
+/// Jitter: spreads the retries of activities that have failed together. It only shortens a backoff,
+/// so the policy's maximum interval holds.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Jitter(f64);
+
+impl Jitter {
+    /// Reads `50%` or `0.5`. An empty text turns it off.
+    pub(crate) fn parse(text: &str) -> Option<Jitter> {
+        let share = match text.strip_suffix('%') {
+            Some(percent) => percent.trim().parse::<f64>().ok()? / 100.0,
+            None if text.is_empty() => 0.0,
+            None => text.parse().ok()?,
+        };
+        (0.0..=1.0).contains(&share).then_some(Jitter(share))
+    }
+
+    /// A uniform share up to this one. The seed is mixed as in SplitMix64.
+    pub(crate) fn draw(self, seed: u64) -> f64 {
+        let mixed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        self.0 * (mixed as f64 / u64::MAX as f64)
+    }
 }
 
 /// A policy with its defaults filled in, as events show it.
@@ -74,6 +100,7 @@ pub(crate) fn next(
     // Infinity becomes the greatest number.
     let pause = (first * factor) as u64;
     let pause = if longest == 0 { pause } else { pause.min(longest) };
+    let pause = pause.saturating_sub((pause as f64 * tried.jitter) as u64);
     let pause = failure.and_then(own_pause).unwrap_or(pause);
     let at_ms = tried.now_ms.saturating_add(pause);
     if tried.over_ms != 0 && at_ms >= tried.over_ms {
@@ -118,7 +145,7 @@ mod tests {
     use temporal_api::failure::v1::ApplicationFailureInfo;
 
     fn tried(attempt: i32) -> Tried {
-        Tried { attempt, now_ms: 1000, over_ms: 0 }
+        Tried { attempt, now_ms: 1000, over_ms: 0, jitter: 0.0 }
     }
 
     #[test]
@@ -155,6 +182,9 @@ mod tests {
             failure_info: Some(FailureInfo::ApplicationFailureInfo(info)),
             ..Failure::default()
         };
-        assert_eq!(next(Some(&complete(None)), &tried(5), Some(&failure)), Ok(1007));
+        assert_eq!(
+            next(Some(&complete(None)), &Tried { jitter: 0.5, ..tried(5) }, Some(&failure)),
+            Ok(1007)
+        );
     }
 }

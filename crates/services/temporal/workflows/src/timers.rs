@@ -2,10 +2,12 @@
 //! fall due under any leader.
 
 use crate::activities::activity_results;
+use crate::batches;
 use crate::events::{Event, duration, millis};
 use crate::failure::{Failure, Result};
 use crate::limits::{DECISION_BYTES, NAME_BYTES, PENDING_MAX, REQUEST_RETENTION_MS};
 use crate::names::{Due, DueAt, Part, deadlines_until, part_by_text};
+use crate::namespaces::deletion;
 use crate::queries;
 use crate::queues::limited_queues;
 use crate::records::{Rerouting, TimerRecord};
@@ -15,6 +17,7 @@ use crate::runs::external;
 use crate::runs::run::Run;
 use crate::runs::workflow_task::{self, abandon, buffered, hear};
 use crate::schedules;
+use crate::search::index;
 use crate::versioning::deployments;
 use crate::work::{Effect, Work};
 use bytes::Bytes;
@@ -188,33 +191,41 @@ pub(crate) fn on_time(work: &mut Work<'_>, round: &mut Round) -> Result<()> {
 }
 
 fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
-    if due.due == Due::Effect {
-        let effect = Effect::decode(value).unwrap_or_default();
-        return external::carry_out(work, effect);
-    }
-    if due.due == Due::Queue {
-        let queue = str::from_utf8(&value).unwrap_or_default();
-        return limited_queues::dispatch(work, (due.namespace, queue));
-    }
-    if due.due == Due::Deployment {
-        let next = Rerouting::decode(value).unwrap_or_default();
-        return deployments::reroute(work, due.namespace, next);
-    }
-    if due.due == Due::Schedule {
-        return schedules::on_due(work, due.namespace, str::from_utf8(&value).unwrap_or_default());
-    }
-    if due.due == Due::Leftovers {
-        return closing::drop_leftovers(work, due.namespace, due.run);
-    }
-    let now_ms = work.now_ms;
-    if due.due == Due::Expiry {
-        if work.has_run(due.namespace, due.run)? {
-            work.expire(value, due.namespace, due.run, now_ms + REQUEST_RETENTION_MS);
-        } else {
-            work.draft.delete(value);
-        }
+    if deletion::is_deleted(work, due.namespace)? {
         return Ok(());
     }
+    let text = || str::from_utf8(&value).unwrap_or_default();
+    match due.due {
+        Due::Effect => external::carry_out(work, Effect::decode(value).unwrap_or_default()),
+        Due::Queue => limited_queues::dispatch(work, (due.namespace, text())),
+        Due::Deployment => {
+            deployments::reroute(work, due.namespace, Rerouting::decode(value).unwrap_or_default())
+        }
+        Due::Schedule => schedules::on_due(work, due.namespace, text()),
+        Due::Leftovers => closing::drop_leftovers(work, due.namespace, due.run),
+        Due::Batch => batches::steps::on_due(work, due, text()),
+        Due::Backfill => index::backfill(work, due.id as u32, &value),
+        Due::Purge => deletion::purge(work, due.id as u32, value),
+        Due::Expiry => {
+            if work.has_run(due.namespace, due.run)? {
+                work.expire(value, due.namespace, due.run, work.now_ms + REQUEST_RETENTION_MS);
+            } else {
+                work.draft.delete(value);
+            }
+            Ok(())
+        }
+        Due::Task
+        | Due::Run
+        | Due::Begin
+        | Due::Timer
+        | Due::Activity
+        | Due::Forget
+        | Due::Query => on_due_of_run(work, due, &value),
+    }
+}
+
+fn on_due_of_run(work: &mut Work<'_>, due: DueAt, value: &Bytes) -> Result<()> {
+    let now_ms = work.now_ms;
     let Some(mut run) = work.open(due.namespace, due.run)? else { return Ok(()) };
     match due.due {
         Due::Task => {
@@ -232,7 +243,7 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
             run.record.begins_ms = 0;
             workflow_task::schedule(work, &mut run, None)?;
         }
-        Due::Timer => fire(work, &mut run, &value)?,
+        Due::Timer => fire(work, &mut run, value)?,
         Due::Activity => return activity_results::on_due(work, run, due.id as i64),
         Due::Forget => {
             closing::forget(work, &mut run)?;
@@ -240,12 +251,7 @@ fn on_due(work: &mut Work<'_>, due: DueAt, value: Bytes) -> Result<()> {
             return Ok(());
         }
         Due::Query => queries::on_due(work, &mut run, due.id)?,
-        Due::Effect
-        | Due::Schedule
-        | Due::Queue
-        | Due::Deployment
-        | Due::Expiry
-        | Due::Leftovers => {}
+        _ => unreachable!("{due:?} is no deadline of a run"),
     }
     work.keep(run);
     Ok(())

@@ -2,7 +2,7 @@
 //! what is still to do.
 
 use crate::exchange::{Answer, Notice, Served};
-use crate::failure::Result;
+use crate::failure::{Code, Result, refuse};
 use crate::limits::{DECISION_BYTES, EFFECTS_AT_ONCE, SPARE_FUEL};
 use crate::names::{self, Due, DueAt, Part};
 use crate::queues::task_queue::Lines;
@@ -11,6 +11,7 @@ use crate::runs::run::Run;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use store::Pair;
 use structures::{Draft, frame};
 use temporal_api::sdk::v1::UserMetadata;
 
@@ -110,6 +111,32 @@ impl<'a> Work<'a> {
     /// Whether records may be written that members of feature level 4 do not know.
     pub(crate) fn has_level_5(&self) -> bool {
         self.draft.reader().feature_level() >= 5
+    }
+
+    pub(crate) fn has_level_6(&self) -> bool {
+        self.draft.reader().feature_level() >= 6
+    }
+
+    pub(crate) fn require_level_6(&self, what: &str) -> Result<()> {
+        if self.has_level_6() {
+            return Ok(());
+        }
+        let remedy = "upgrade all nodes, then run quorate upgrade finalize";
+        refuse(Code::FailedPrecondition, format!("{what} needs feature level 6: {remedy}"))
+    }
+
+    /// The first `count` records of a range, or fewer if they are large.
+    pub(crate) fn scan_step(&self, from: &[u8], to: &[u8], count: usize) -> Result<Vec<Pair>> {
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for pair in self.draft.scan(from, to).take(count) {
+            let pair = pair?;
+            bytes += pair.1.len();
+            found.push(pair);
+            if bytes > DECISION_BYTES {
+                break;
+            }
+        }
+        Ok(found)
     }
 
     /// A number that is greater than all before it, in this group.

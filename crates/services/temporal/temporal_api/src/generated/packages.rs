@@ -6,6 +6,11 @@ pub mod temporal {
                 include!("temporal.api.activity.v1.rs");
             }
         }
+        pub mod batch {
+            pub mod v1 {
+                include!("temporal.api.batch.v1.rs");
+            }
+        }
         pub mod command {
             pub mod v1 {
                 include!("temporal.api.command.v1.rs");

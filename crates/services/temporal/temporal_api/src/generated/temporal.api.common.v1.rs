@@ -117,6 +117,35 @@ pub struct WorkerVersionCapabilities {
     #[prost(string, tag = "4")]
     pub deployment_series_name: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetOptions {
+    #[prost(enumeration = "super::super::enums::v1::ResetReapplyType", tag = "10")]
+    pub reset_reapply_type: i32,
+    #[prost(bool, tag = "11")]
+    pub current_run_only: bool,
+    #[prost(
+        enumeration = "super::super::enums::v1::ResetReapplyExcludeType",
+        repeated,
+        tag = "12"
+    )]
+    pub reset_reapply_exclude_types: ::prost::alloc::vec::Vec<i32>,
+    #[prost(oneof = "reset_options::Target", tags = "1, 2, 3, 4")]
+    pub target: ::core::option::Option<reset_options::Target>,
+}
+/// Nested message and enum types in `ResetOptions`.
+pub mod reset_options {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        #[prost(message, tag = "1")]
+        FirstWorkflowTask(()),
+        #[prost(message, tag = "2")]
+        LastWorkflowTask(()),
+        #[prost(int64, tag = "3")]
+        WorkflowTaskId(i64),
+        #[prost(string, tag = "4")]
+        BuildId(::prost::alloc::string::String),
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Callback {
     #[prost(message, repeated, tag = "100")]

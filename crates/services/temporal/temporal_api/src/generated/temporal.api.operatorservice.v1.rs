@@ -52,3 +52,17 @@ pub struct ListSearchAttributesResponse {
         ::prost::alloc::string::String,
     >,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteNamespaceRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub namespace_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub namespace_delete_delay: ::core::option::Option<::prost_types::Duration>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteNamespaceResponse {
+    #[prost(string, tag = "1")]
+    pub deleted_namespace: ::prost::alloc::string::String,
+}

@@ -1430,6 +1430,175 @@ pub struct UpdateWorkflowExecutionResponse {
     #[prost(message, optional, tag = "4")]
     pub link: ::core::option::Option<super::super::common::v1::Link>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StartBatchOperationRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub visibility_query: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub job_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "5")]
+    pub executions: ::prost::alloc::vec::Vec<
+        super::super::common::v1::WorkflowExecution,
+    >,
+    #[prost(message, repeated, tag = "22")]
+    pub target_executions: ::prost::alloc::vec::Vec<super::super::common::v1::Execution>,
+    #[prost(float, tag = "6")]
+    pub max_operations_per_second: f32,
+    #[prost(
+        oneof = "start_batch_operation_request::Operation",
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
+    )]
+    pub operation: ::core::option::Option<start_batch_operation_request::Operation>,
+}
+/// Nested message and enum types in `StartBatchOperationRequest`.
+pub mod start_batch_operation_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Operation {
+        #[prost(message, tag = "10")]
+        TerminationOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationTermination,
+            >,
+        ),
+        #[prost(message, tag = "11")]
+        SignalOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationSignal,
+            >,
+        ),
+        #[prost(message, tag = "12")]
+        CancellationOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationCancellation,
+            >,
+        ),
+        #[prost(message, tag = "13")]
+        DeletionOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationDeletion,
+            >,
+        ),
+        #[prost(message, tag = "14")]
+        ResetOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationReset,
+            >,
+        ),
+        #[prost(message, tag = "15")]
+        UpdateWorkflowOptionsOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationUpdateWorkflowExecutionOptions,
+            >,
+        ),
+        #[prost(message, tag = "16")]
+        UnpauseActivitiesOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationUnpauseActivities,
+            >,
+        ),
+        #[prost(message, tag = "17")]
+        ResetActivitiesOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationResetActivities,
+            >,
+        ),
+        #[prost(message, tag = "18")]
+        UpdateActivityOptionsOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationUpdateActivityOptions,
+            >,
+        ),
+        #[prost(message, tag = "19")]
+        CancelActivitiesOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationCancelActivities,
+            >,
+        ),
+        #[prost(message, tag = "20")]
+        TerminateActivitiesOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationTerminateActivities,
+            >,
+        ),
+        #[prost(message, tag = "21")]
+        DeleteActivitiesOperation(
+            ::prost::alloc::boxed::Box<
+                super::super::super::batch::v1::BatchOperationDeleteActivities,
+            >,
+        ),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartBatchOperationResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopBatchOperationRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub identity: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopBatchOperationResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeBatchOperationRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeBatchOperationResponse {
+    #[prost(enumeration = "super::super::enums::v1::BatchOperationType", tag = "1")]
+    pub operation_type: i32,
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    #[prost(enumeration = "super::super::enums::v1::BatchOperationState", tag = "3")]
+    pub state: i32,
+    #[prost(message, optional, tag = "4")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(message, optional, tag = "5")]
+    pub close_time: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(int64, tag = "6")]
+    pub total_operation_count: i64,
+    #[prost(int64, tag = "7")]
+    pub complete_operation_count: i64,
+    #[prost(int64, tag = "8")]
+    pub failure_operation_count: i64,
+    #[prost(string, tag = "9")]
+    pub identity: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub query: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "12")]
+    pub executions: ::prost::alloc::vec::Vec<super::super::common::v1::Execution>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBatchOperationsRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(int32, tag = "2")]
+    pub page_size: i32,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub next_page_token: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBatchOperationsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub operation_info: ::prost::alloc::vec::Vec<
+        super::super::batch::v1::BatchOperationInfo,
+    >,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page_token: ::prost::bytes::Bytes,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PollWorkflowExecutionUpdateRequest {
     #[prost(string, tag = "1")]

@@ -7,6 +7,7 @@ use crate::exchange::{Given, GivenKind};
 use crate::failure::{Failure, Result};
 use crate::limits::{EAGER_ACTIVITIES, NAME_BYTES, PENDING_MAX};
 use crate::names::{Due, DueAt, Line, Part, part_by_text};
+use crate::queues::priority::Priority;
 use crate::records::{ActivityRecord, QueuedTask};
 use crate::retry;
 use crate::runs::run::Run;
@@ -104,6 +105,7 @@ pub(crate) fn scheduled(
         start_to_close_ms: millis(event.start_to_close_timeout.as_ref()),
         heartbeat_ms: millis(event.heartbeat_timeout.as_ref()),
         retry_policy: event.retry_policy.clone(),
+        priority_key: event.priority.as_ref().map_or(0, |priority| priority.priority_key),
         ..ActivityRecord::default()
     }
 }
@@ -197,6 +199,9 @@ pub(crate) fn time_limits(activity: &ActivityRecord) -> impl Iterator<Item = Tim
 
 /// Writes an activity and moves its deadline to the first that is left.
 pub(crate) fn keep(work: &mut Work<'_>, run: &Run, of: i64, mut activity: ActivityRecord) {
+    if !work.has_level_6() {
+        activity.priority_key = 0;
+    }
     let may_begin = activity.started_ms == 0 && activity.pause.is_none();
     let retried_ms = Some(activity.retried_ms).filter(|at_ms| *at_ms != 0 && may_begin);
     let deadlines = time_limits(&activity).map(|limit| limit.at_ms).chain(retried_ms);
@@ -245,7 +250,8 @@ pub(crate) fn offer(
         return Ok(());
     }
     let task = QueuedTask { run: run.number, scheduled_event_id: of, ..QueuedTask::default() };
-    activity.place = work.queue(queue, Line::ActivityTasks, &task);
+    let priority = Priority::of_key(activity.priority_key).unwrap_or(Priority::of_run(&run.record));
+    activity.place = work.queue(queue, Line::ActivityTasks, &task, priority);
     keep(work, run, of, activity);
     Ok(())
 }

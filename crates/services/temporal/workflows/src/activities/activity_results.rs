@@ -5,6 +5,7 @@ use crate::events::{Event, as_people_write};
 use crate::exchange::Token;
 use crate::failure::{Result, not_found, shorten};
 use crate::names::{Part, part_by_text};
+use crate::namespaces;
 use crate::queues::queue_limits::Verdict;
 use crate::records::ActivityRecord;
 use crate::retry::{self, Tried};
@@ -157,17 +158,19 @@ fn again(
     work: &mut Work<'_>,
     attempt: &Attempt,
     failure: &Failure,
-) -> std::result::Result<u64, RetryState> {
+) -> Result<std::result::Result<u64, RetryState>> {
     let activity = &attempt.activity;
     if activity.cancel_event_id != 0 {
-        return Err(RetryState::CancelRequested);
+        return Ok(Err(RetryState::CancelRequested));
     }
     let over_ms = match activity.schedule_to_close_ms {
         0 => 0,
         limit_ms => activity.first_scheduled_ms.saturating_add(limit_ms),
     };
-    let tried = Tried { attempt: activity.attempt, now_ms: work.now_ms, over_ms };
-    retry::next(activity.retry_policy.as_ref(), &tried, Some(failure))
+    let jitter =
+        namespaces::retry_jitter(work, &attempt.run.record.namespace)?.draw(activity.stamp);
+    let tried = Tried { attempt: activity.attempt, now_ms: work.now_ms, over_ms, jitter };
+    Ok(retry::next(activity.retry_policy.as_ref(), &tried, Some(failure)))
 }
 
 fn retry_at(work: &mut Work<'_>, attempt: Attempt, at_ms: u64, failure: Failure) {
@@ -199,7 +202,7 @@ pub(crate) fn fail(
     }
     let mut failure = failure.unwrap_or_default();
     shorten(&mut failure);
-    match again(work, &attempt, &failure) {
+    match again(work, &attempt, &failure)? {
         Ok(at_ms) => {
             retry_at(work, attempt, at_ms, failure);
             Ok(())
@@ -277,7 +280,7 @@ fn timeout_failure(limit: TimeoutType, last_heartbeat_details: Option<Payloads>)
 fn time_out(work: &mut Work<'_>, attempt: Attempt, limit: TimeoutType) -> Result<()> {
     let is_of_attempt = matches!(limit, TimeoutType::StartToClose | TimeoutType::Heartbeat);
     let of_attempt = timeout_failure(limit, None);
-    let (limit, why) = match again(work, &attempt, &of_attempt) {
+    let (limit, why) = match again(work, &attempt, &of_attempt)? {
         Ok(at_ms) => {
             retry_at(work, attempt, at_ms, of_attempt);
             return Ok(());

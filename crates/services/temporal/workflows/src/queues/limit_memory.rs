@@ -155,6 +155,26 @@ impl Work<'_> {
         changes.limits.insert((namespace, queue.to_owned()), limits);
     }
 
+    /// Removes up to `count` limits, attempts and flows of a deleted namespace. Returns whether
+    /// there were any.
+    pub(crate) fn purge_limits(&mut self, namespace: u32, count: usize) -> bool {
+        let (known, changes) = (&self.lines.memory.limits, &mut self.lines.learned.limits);
+        let mut has_found = false;
+        for queue in known.limits.keys().filter(|queue| queue.0 == namespace).take(count) {
+            self.draft.delete(names::limits(namespace, &queue.1));
+            changes.limits.insert(queue.clone(), None);
+            has_found = true;
+        }
+        let attempts = known.attempts.iter().filter(|(_, it)| it.flow.namespace == namespace);
+        for (stamp, attempt) in attempts.take(count) {
+            self.draft.delete(names::in_flight(*stamp));
+            changes.attempts.insert(*stamp, None);
+            changes.flows.insert(attempt.flow.clone(), None);
+            has_found = true;
+        }
+        has_found
+    }
+
     /// A worker names a rate for its queue.
     pub(crate) fn hear_rate(&mut self, namespace: u32, queue: &str, per_second: f64) {
         let rate = WorkerRate::after_poll(self.rate(namespace, queue), per_second, self.lines.now);

@@ -4,7 +4,7 @@ use crate::activities::activity;
 use crate::exchange::{Answer, Given, QueueFlow, QueueFlows, QueueLimits};
 use crate::failure::{Result, invalid};
 use crate::limits::{NAME_BYTES, SPARE_FUEL};
-use crate::names::{self, Due, DueAt, Line, Part, in_line, last_number, line};
+use crate::names::{self, Due, DueAt, Line, Part, last_number, line};
 use crate::queues::queue_limits::{Flow, Held};
 use crate::records::{ActivityRecord, FlowName, QueuedTask, VersionName};
 use crate::runs::workflow_task::give;
@@ -13,11 +13,12 @@ use crate::versioning::deployments;
 use crate::versioning::routing::line_of;
 use crate::work::Work;
 use bytes::Bytes;
+use std::ops::Range;
 use std::time::Duration;
-use store::{Pair, after_prefix};
+use store::Pair;
 use structures::frame;
 
-/// Tasks that are passed because their type of activity has to wait.
+/// Tasks of one priority that are passed because their type of activity has to wait.
 const PASSED_MAX: usize = 200;
 /// When a line is looked at again whose first tasks were too large to be passed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -104,14 +105,19 @@ fn waiting(work: &Work<'_>, namespace: u32, (name, record): Pair) -> Result<Opti
 /// The next task that may go. If all have to wait for some time, the queue is looked at again then.
 fn next(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<Waiting>> {
     let tasks = line(queue.0, queue.1, Line::ActivityTasks);
-    let Some((front, _)) = work.first(&tasks)? else { return Ok(None) };
-    let (from, to) = (in_line(&tasks, front), after_prefix(&tasks));
+    if work.first(&tasks)?.is_none() {
+        return Ok(None);
+    }
+    let ranges = work.lines.ranges(&tasks);
     let mut soonest: Option<Duration> = None;
-    for pair in work.draft.scan(&from, &to).take(PASSED_MAX) {
+    let queued = ranges.iter().flat_map(|range| {
+        work.draft.scan(&range.start, &range.end).take(PASSED_MAX).map(move |pair| (range, pair))
+    });
+    for (range, pair) in queued {
         let Some(found) = waiting(work, queue.0, pair?)? else { continue };
         match work.allowed(queue.0, &found.activity) {
             Ok(()) if work.prefers_newest(queue.0, &found.activity) => {
-                return newest_like(work, queue.0, &tasks, found).map(Some);
+                return newest_like(work, queue.0, range, found).map(Some);
             }
             Ok(()) => return Ok(Some(found)),
             // Large ones are in the way, which says nothing of those behind them.
@@ -135,11 +141,15 @@ fn next(work: &mut Work<'_>, queue: (u32, &str)) -> Result<Option<Waiting>> {
     Ok(None)
 }
 
-/// The last task of a line that has the type of this one and may go. Those of decisions that are
+/// The last task of a range that has the type of this one and may go. Those of decisions that are
 /// not applied yet are left out.
-fn newest_like(work: &Work<'_>, namespace: u32, tasks: &Bytes, oldest: Waiting) -> Result<Waiting> {
-    let (from, to) = (in_line(tasks, oldest.place), after_prefix(tasks));
-    for pair in work.draft.reader().scan_back(&from, &to).take(PASSED_MAX) {
+fn newest_like(
+    work: &Work<'_>,
+    namespace: u32,
+    range: &Range<Bytes>,
+    oldest: Waiting,
+) -> Result<Waiting> {
+    for pair in work.draft.reader().scan_back(&range.start, &range.end).take(PASSED_MAX) {
         let Some(found) = waiting(work, namespace, pair?)? else { continue };
         let is_alike = found.activity.activity_type == oldest.activity.activity_type;
         if is_alike && work.allowed(namespace, &found.activity).is_ok() {

@@ -1,5 +1,5 @@
-//! Task Queue: tasks that wait for workers, and workers that wait for tasks, both in the order in
-//! which they came. Both are records, so a new leader knows them.
+//! Task Queue: tasks that wait for workers, and workers that wait for tasks, in the order of their
+//! priority and arrival. Both are records, so a new leader knows them.
 
 use crate::exchange::{Answer, Ask};
 use crate::failure::Result;
@@ -7,14 +7,16 @@ use crate::limits::MEMBER_SILENCE;
 use crate::names::{Line, in_line, last_number, line};
 use crate::notices::Posted;
 use crate::queues::limit_memory::{LimitChanges, LimitMemory};
+use crate::queues::priority::Priority;
 use crate::records::{QueuedTask, QueuedWorker, TaskRecord};
 use crate::runs::workflow_task;
 use crate::work::Work;
 use bytes::Bytes;
 use clocks::Monotonic;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
-use store::{StoreFailure, after_prefix};
+use store::StoreFailure;
 use structures::{Change, Reader, Space};
 
 /// Lines whose beginning is remembered.
@@ -26,11 +28,15 @@ const HANDED_ON_MAX: usize = 1000;
 /// When a worker has asked last that says that it ends.
 const ENDED: Monotonic = Monotonic(0);
 
+/// For each priority of a line, a place before which nothing waits. At the end of its range, the
+/// priority has no task. So unused priorities cost no scan.
+type Fronts = [u64; Priority::ALL.len()];
+
 /// What a leader remembers of queues. All of it can be forgotten.
 #[derive(Debug, Default)]
 pub(crate) struct QueueMemory {
-    /// Nothing in a line has a smaller number. Passing deleted records takes long.
-    fronts: BTreeMap<Bytes, u64>,
+    /// Passing deleted records takes long.
+    fronts: BTreeMap<Bytes, Fronts>,
     /// Members at which workers wait, by the numbers of their starts.
     faces: BTreeMap<u64, Face>,
     /// When somebody asked a line for tasks last.
@@ -99,7 +105,7 @@ impl QueueMemory {
 /// What a decision has learned of queues, if it counts.
 #[derive(Debug, Default)]
 pub(crate) struct Learned {
-    fronts: BTreeMap<Bytes, u64>,
+    fronts: BTreeMap<Bytes, Fronts>,
     asked: BTreeMap<Bytes, Monotonic>,
     /// Where the next search for deadlines begins.
     pub(crate) first_due: Option<Bytes>,
@@ -123,9 +129,21 @@ impl Lines<'_> {
         self.memory.cluster
     }
 
-    fn front(&self, line: &Bytes) -> u64 {
+    fn fronts(&self, line: &Bytes) -> Fronts {
         let learned = self.learned.fronts.get(line).or_else(|| self.memory.fronts.get(line));
-        learned.copied().unwrap_or(0)
+        learned.copied().unwrap_or_default()
+    }
+
+    fn set_front(&mut self, line: &Bytes, priority: Priority, place: u64) {
+        let mut fronts = self.fronts(line);
+        fronts[priority as usize] = place;
+        self.learned.fronts.insert(line.clone(), fronts);
+    }
+
+    /// The names that records of a line can have, the highest priority first.
+    pub(crate) fn ranges(&self, line: &Bytes) -> Vec<Range<Bytes>> {
+        let fronts = self.fronts(line);
+        Priority::ALL.into_iter().filter_map(|priority| range(line, &fronts, priority)).collect()
     }
 
     /// Whether this leader has heard a member lately.
@@ -150,29 +168,50 @@ impl Lines<'_> {
     }
 }
 
+fn range(line: &[u8], fronts: &Fronts, priority: Priority) -> Option<Range<Bytes>> {
+    let Range { start, end } = priority.places();
+    let front = fronts[priority as usize].max(start);
+    (front < end).then(|| in_line(line, front)..in_line(line, end))
+}
+
 impl Work<'_> {
     /// The first record of a line, and its place.
     pub(crate) fn first(&mut self, line: &Bytes) -> Result<Option<(u64, Bytes)>> {
-        let from = in_line(line, self.lines.front(line));
-        let found = self.draft.scan(&from, &after_prefix(line)).next().transpose()?;
-        let found = found.map(|(name, record)| (last_number(&name), record));
-        let front = match &found {
-            Some((number, _)) => *number,
-            None => self.number(),
-        };
-        self.lines.learned.fronts.insert(line.clone(), front);
-        Ok(found)
+        let fronts = self.lines.fronts(line);
+        for priority in Priority::ALL {
+            let Some(Range { start, end }) = range(line, &fronts, priority) else { continue };
+            let found = self.draft.scan(&start, &end).next().transpose()?;
+            let found = found.map(|(name, record)| (last_number(&name), record));
+            let front = match &found {
+                Some((place, _)) => *place,
+                // Workers join this range without moving its front.
+                None if priority == Priority::Default => self.number(),
+                None => priority.places().end,
+            };
+            self.lines.set_front(line, priority, front);
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        Ok(None)
     }
 
-    /// Puts a task at the end, and returns its place.
+    /// Puts a task behind those of its priority, and returns its place.
     pub(crate) fn queue(
         &mut self,
         (namespace, queue): (u32, &str),
         tasks: Line,
         task: &QueuedTask,
+        priority: Priority,
     ) -> u64 {
-        let place = self.number();
-        self.put(in_line(&line(namespace, queue, tasks), place), task);
+        let priority = if self.has_level_6() { priority } else { Priority::Default };
+        let (line, place) =
+            (line(namespace, queue, tasks), priority.places().start + self.number());
+        assert!(priority.places().contains(&place), "numbers leave room for the priority");
+        if place < self.lines.fronts(&line)[priority as usize] {
+            self.lines.set_front(&line, priority, place);
+        }
+        self.put(in_line(&line, place), task);
         place
     }
 
@@ -234,8 +273,9 @@ impl Work<'_> {
     /// time limit if there is much of it.
     pub(crate) fn end_service(&mut self, (namespace, queue): (u32, &str)) -> Result<()> {
         let tasks = line(namespace, queue, Line::WorkflowTasks);
-        let (from, to) = (in_line(&tasks, self.lines.front(&tasks)), after_prefix(&tasks));
-        let found: Vec<_> = self.draft.scan(&from, &to).take(HANDED_ON_MAX).collect();
+        let ranges = self.lines.ranges(&tasks);
+        let waiting = ranges.iter().flat_map(|range| self.draft.scan(&range.start, &range.end));
+        let found: Vec<_> = waiting.take(HANDED_ON_MAX).collect();
         for pair in found {
             let (name, record) = pair?;
             let task: QueuedTask = self.decode(record, "a task in a queue")?;

@@ -57,7 +57,7 @@ impl Pass {
         for namespace in namespaces::all(reader, &self.namespace)? {
             let (name, record) = namespace?;
             let (runs, resource) = (names::all_visible(record.number), format!("namespace:{name}"));
-            let from = if name == self.namespace { self.from.clone() } else { runs.clone() };
+            let from = if self.from.starts_with(&runs) { self.from.clone() } else { runs.clone() };
             for pair in reader.scan(&from, &after_prefix(&runs)) {
                 let (listed, summary) = pair?;
                 if counted == CENSUS_STEP_RUNS {

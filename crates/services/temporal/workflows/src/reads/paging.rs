@@ -6,8 +6,8 @@ use structures::limits::READ_FUEL;
 
 /// Most bytes of a page, unless its first entry has more. Clients take 4 MiB in all.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
-/// Records that are looked at for one page.
-const SEEN_MAX: usize = 20_000;
+/// Records that are looked at for one page that has an entry. Only fuel ends an empty one.
+pub(crate) const SEEN_MAX: usize = 20_000;
 
 /// Whether a read should end with what it has. It has used a quarter of its fuel.
 pub(crate) fn has_read_much() -> bool {
@@ -30,7 +30,8 @@ impl<M: Message> Paging<M> {
     /// Whether the next record is still looked at. The first one always is.
     pub(crate) fn goes_on(&mut self) -> bool {
         self.seen += 1;
-        let is_full = self.entries.len() >= self.count_max || self.seen > SEEN_MAX;
+        let is_late = self.seen > SEEN_MAX && !self.entries.is_empty();
+        let is_full = self.entries.len() >= self.count_max || is_late;
         self.seen == 1 || !is_full && !has_read_much()
     }
 

@@ -19,6 +19,7 @@ use crate::runs::signals::UNKNOWN;
 use crate::runs::starts::inherited_priority;
 use crate::runs::updates::message;
 use crate::runs::workflow_task::{queue_named, scheduled, started};
+use crate::search::Search;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -71,7 +72,11 @@ impl From<store::EngineError> for ReadError {
 
 type Result<T> = std::result::Result<T, ReadError>;
 
-fn decode<M: Message + Default>(reader: &Reader, record: Bytes, what: &'static str) -> Result<M> {
+pub(crate) fn decode<M: Message + Default>(
+    reader: &Reader,
+    record: Bytes,
+    what: &'static str,
+) -> Result<M> {
     M::decode(record).map_err(|_| reader.corrupt(what).into())
 }
 
@@ -659,10 +664,17 @@ pub fn list(
 ) -> Result<(Vec<WorkflowExecutionInfo>, Bytes)> {
     let filter = filter_of(filter)?.0;
     let mut page = Paging::new(count);
-    let next = each(reader, namespace, from, |run, summary| {
-        page.goes_on() && (!filter.takes(run, &summary) || page.takes(shown(&summary, run)))
-    })?;
-    Ok((page.entries, next))
+    let mut search = Search::new(reader, namespace_number(reader, namespace)?, &filter, from)?;
+    while !search.is_done() {
+        // The step comes first, so a full last page has no token.
+        let (token, found) = (search.token(), search.step()?);
+        let fits = page.goes_on()
+            && found.is_none_or(|(run, it)| !filter.takes(run, &it) || page.takes(shown(&it, run)));
+        if !fits && !search.is_done() {
+            return Ok((page.entries, token));
+        }
+    }
+    Ok((page.entries, Bytes::new()))
 }
 
 /// How many runs a filter takes, in all and by their status if it says GROUP BY ExecutionStatus.
@@ -682,13 +694,18 @@ pub fn count(
         return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, text)));
     }
     let mut by_status = BTreeMap::new();
-    each(reader, namespace, &Bytes::new(), |run, summary| {
+    let mut search = Search::new(reader, namespace_number(reader, namespace)?, &filter, &[])?;
+    while !search.is_done() {
         frame::grant(READ_FUEL);
-        if filter.takes(run, &summary) {
+        if let Some((run, summary)) = search.step()?
+            && filter.takes(run, &summary)
+        {
             *by_status.entry(summary.status).or_default() += 1;
         }
-        is_awaited()
-    })?;
+        if !is_awaited() {
+            break;
+        }
+    }
     Ok((by_status.values().sum(), group.map(|_| by_status)))
 }
 
@@ -698,26 +715,4 @@ pub(crate) fn filter_of(text: &str) -> Result<(Filter, Option<String>)> {
         ReadError::Refused(Refusal::new(Code::InvalidArgument, text))
     };
     Filter::parse(text).map(|(filter, group)| (with_statuses(filter), group)).map_err(wrong)
-}
-
-/// Looks at runs until the visitor has enough. Returns where to go on.
-fn each(
-    reader: &Reader,
-    namespace: &str,
-    from: &Bytes,
-    mut visit: impl FnMut(u64, Summary) -> bool,
-) -> Result<Bytes> {
-    let Some(known) = namespaces::read(reader, namespace)? else {
-        return Err(ReadError::Refused(namespaces::unknown(namespace)));
-    };
-    let prefix = names::all_visible(known.number);
-    let from = if from.starts_with(&prefix) { from.clone() } else { prefix.clone() };
-    for pair in reader.scan(&from, &after_prefix(&prefix)) {
-        let (name, record) = pair?;
-        let summary = decode(reader, record, "a run in a list")?;
-        if !visit(last_number(&name), summary) {
-            return Ok(name);
-        }
-    }
-    Ok(Bytes::new())
 }

@@ -3,11 +3,17 @@
 use crate::names;
 use crate::records::Summary;
 use crate::runs::run::Run;
+use crate::search::{Position, index};
 use crate::work::Work;
 use bytes::Bytes;
 
+fn position(run: &Run) -> Position {
+    let section = if run.is_open() { Position::open } else { Position::closed };
+    section(run.record.created_ms, run.number)
+}
+
 fn name(run: &Run) -> Bytes {
-    names::visible(run.namespace, run.is_open(), run.record.created_ms, run.number)
+    position(run).after(&names::all_visible(run.namespace))
 }
 
 pub(crate) fn summary(run: &Run) -> Summary {
@@ -31,9 +37,22 @@ pub(crate) fn summary(run: &Run) -> Summary {
 }
 
 pub(crate) fn add(work: &mut Work<'_>, run: &Run) {
+    let summary = summary(run);
+    work.put(name(run), &summary);
+    if work.has_level_6() {
+        index::add(work, run.namespace, position(run), &summary);
+    }
+}
+
+/// After a change of something that is not indexed.
+pub(crate) fn refresh(work: &mut Work<'_>, run: &Run) {
     work.put(name(run), &summary(run));
 }
 
+/// Must be called before an indexed attribute changes.
 pub(crate) fn remove(work: &mut Work<'_>, run: &Run) {
     work.draft.delete(name(run));
+    if work.has_level_6() {
+        index::remove(work, run.namespace, position(run), &summary(run));
+    }
 }

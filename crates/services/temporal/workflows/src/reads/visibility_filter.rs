@@ -292,7 +292,7 @@ impl Filter {
     }
 }
 
-fn date(text: &str) -> Option<u64> {
+pub(crate) fn date(text: &str) -> Option<u64> {
     let at: jiff::Timestamp = text.parse().ok()?;
     u64::try_from(at.as_millisecond()).ok()
 }
@@ -303,7 +303,7 @@ fn status(text: &str) -> String {
     text.chars().filter(|letter| *letter != '_').flat_map(char::to_lowercase).collect()
 }
 
-fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value> {
+pub(crate) fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value> {
     let text = |text: &str| Some(Value::Text(text.to_owned()));
     let date = |ms: u64| (ms != 0).then_some(Value::Date(ms));
     match name {
@@ -361,17 +361,14 @@ fn of_json(json: Json, kind: &[u8]) -> Option<Value> {
     }
 }
 
-fn number(text: &str) -> Option<Value> {
+pub(crate) fn number(text: &str) -> Option<Value> {
     text.parse().map(Value::Integer).or_else(|_| text.parse().map(Value::Number)).ok()
 }
 
-/// Whether two texts have a word in common, whatever its case.
-fn share_a_word(one: &str, other: &str) -> bool {
-    let words = |text: &str| -> BTreeSet<String> {
-        let words = text.split(|letter: char| !letter.is_alphanumeric());
-        words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
-    };
-    !words(one).is_disjoint(&words(other))
+/// The words by which an attribute of the type `Text` is found.
+pub(crate) fn words_of(text: &str) -> BTreeSet<String> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric());
+    words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }
 
 /// The value of a filter as the attribute's type, if it can be one.
@@ -406,7 +403,7 @@ fn fits(value: &Value, test: &Test) -> bool {
         }
         (Value::List(all), _) => all.iter().any(|one| fits(one, test)),
         (Value::Prose(text), Test::Equal(Value::Text(other))) => {
-            text == other || share_a_word(text, other)
+            text == other || !words_of(text).is_disjoint(&words_of(other))
         }
         (_, Test::Equal(with)) => compared(value, with) == Some(Equal),
         (_, Test::Less(with)) => compared(value, with) == Some(Less),

@@ -362,7 +362,7 @@ pub(crate) fn adopt(work: &mut Work<'_>, old: &mut Run, new: &mut Run, of: i64) 
         old.record.children = old.record.children.saturating_sub(1);
         new.record.children += 1;
         child.record.parent = Some(new.as_parent(of));
-        visibility::add(work, &child);
+        visibility::refresh(work, &child);
     }
     work.keep(child);
     Ok(is_it)

@@ -406,6 +406,7 @@ fn set_attributes(
     event_id: i64,
 ) -> Result<()> {
     namespaces::name_types(work, &run.record.namespace, &mut search_attributes)?;
+    visibility::remove(work, run);
     let known = run.record.search_attributes.get_or_insert_default();
     known.indexed_fields.extend(search_attributes.clone().unwrap_or_default().indexed_fields);
     known.indexed_fields.retain(|_, value| !value.data.is_empty());
@@ -427,7 +428,7 @@ fn set_memo(work: &mut Work<'_>, run: &mut Run, upserted_memo: Option<Memo>, eve
         upserted_memo,
     };
     run.add(modified.into(), work.now_ms);
-    visibility::add(work, run);
+    visibility::refresh(work, run);
 }
 
 fn mark(
@@ -536,7 +537,7 @@ pub(crate) fn follow_failure(
     failure: Option<Failed>,
 ) -> Result<(RetryState, String)> {
     let over_ms = run.record.execution_due_ms;
-    let tried = Tried { attempt: run.record.attempt, now_ms: work.now_ms, over_ms };
+    let tried = Tried { attempt: run.record.attempt, now_ms: work.now_ms, over_ms, jitter: 0.0 };
     let at_ms = match retry::next(run.record.retry_policy.as_ref(), &tried, failure.as_ref()) {
         Ok(at_ms) => at_ms,
         Err(why) => return Ok((why, follow_by_cron(work, run, Err(failure))?)),

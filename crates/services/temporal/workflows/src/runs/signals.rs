@@ -161,7 +161,11 @@ pub(crate) fn delete(
     namespace: u32,
     execution: &WorkflowExecution,
 ) -> Result<()> {
-    let mut run = find_run(work, namespace, execution)?;
+    let run = find_run(work, namespace, execution)?;
+    delete_run(work, run)
+}
+
+pub(crate) fn delete_run(work: &mut Work<'_>, mut run: Run) -> Result<()> {
     if run.is_open() {
         let terminated = WorkflowExecutionTerminatedEventAttributes {
             reason: "Delete workflow execution".to_owned(),

@@ -605,7 +605,7 @@ pub(crate) fn end_delay(work: &mut Work<'_>, run: &mut Run) {
         let due =
             DueAt { at_ms: 0, namespace: run.namespace, run: run.number, due: Due::Begin, id: 0 };
         work.set_due(due, begins_ms);
-        visibility::add(work, run);
+        visibility::refresh(work, run);
     }
 }
 

@@ -14,6 +14,7 @@ use crate::limits::{
 };
 use crate::names::{Due, DueAt, Line, Part, parts};
 use crate::namespaces;
+use crate::queues::priority::Priority;
 use crate::records::{ChildRecord, QueuedTask, QueuedWorker, TaskRecord};
 use crate::runs::closing;
 use crate::runs::held_signals;
@@ -333,6 +334,7 @@ fn offer(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
         queue,
         Line::WorkflowTasks,
         &QueuedTask { run: run.number, ..QueuedTask::default() },
+        Priority::of_run(&run.record),
     );
     let sticky = run.record.sticky.as_ref().filter(|sticky| sticky.queue == task.queue);
     let due_ms = sticky.map_or(0, |sticky| work.now_ms + sticky.timeout_ms.max(1));

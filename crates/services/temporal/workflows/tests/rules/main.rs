@@ -1,11 +1,13 @@
 //! The rules of workflows, on a group with one member.
 
+mod batches;
 mod beginnings;
 mod callers;
 mod census;
 mod dates;
 mod deadline_scans;
 mod deferred_effects;
+mod deleted_namespaces;
 mod deleted_records;
 mod frames;
 mod histories;
@@ -18,7 +20,9 @@ mod pages;
 mod restores;
 mod run_chains;
 mod schedules;
+mod searches;
 mod server;
+mod task_order;
 mod time_limits;
 mod versions;
 mod workers;

@@ -75,14 +75,25 @@ impl Server {
         }
     }
 
-    /// All members speak feature level 5.
+    /// All members speak feature level 6.
     pub(crate) fn upgrade(&mut self) {
-        let command = store::FrameCommand::RaiseRules { level: 5 }.encode();
+        self.raise_level(6);
+    }
+
+    /// As before an upgrade from the last release is finalized.
+    pub(crate) fn at_level_5(engine: Arc<dyn Engine>) -> Server {
+        let mut server = Server::as_released(engine);
+        server.raise_level(5);
+        server
+    }
+
+    fn raise_level(&mut self, level: u32) {
+        let command = store::FrameCommand::RaiseRules { level }.encode();
         let envelope = Envelope { session: SessionId::LEADER, command, ..Envelope::default() };
         let position = LogPosition::new(self.term, self.machine.applied().index + 1);
         let entry = ToApply { position, content: Content::Command(envelope.encode()) };
         self.machine.apply(vec![entry]).expect("the engine works");
-        assert_eq!(self.reader().feature_level(), 5);
+        assert_eq!(self.reader().feature_level(), level);
     }
 
     /// Another leader begins, with nothing but the state. Members tell it their clocks.
@@ -130,6 +141,24 @@ impl Server {
             self.decide(Bytes::new());
             self.apply();
         }
+    }
+
+    /// Lets so many steps of background work happen, each under a new leader.
+    pub(crate) fn pass_with_failovers(&mut self, steps: usize) {
+        for _ in 0..steps {
+            self.change_leader();
+            self.pass(1);
+        }
+    }
+
+    /// The number of records whose names begin with this, once deleted ones are removed.
+    pub(crate) fn records(&mut self, prefix: &[u8]) -> usize {
+        while self.machine.background_step(1000).expect("the engine works") {}
+        self.reader().scan(prefix, &store::after_prefix(prefix)).count()
+    }
+
+    pub(crate) fn count(&self, query: &str) -> u64 {
+        reading::count(&self.reader(), "default", query, &|| true).expect(query).0
     }
 
     pub(crate) fn ask(&mut self, call: Call, message: &impl Message, more: Ask) -> Answer {
