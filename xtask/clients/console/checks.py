@@ -23,7 +23,7 @@ PAGES = {
     "topics": ["billing", "falls behind", HOSTILE],
     "topics?topic=orders": ["billing", "falls behind"],
     "sql": ["pg_sleep", "onerror", "No data from n3"],
-    "workflows": ["pay-2", FAILURE, HOSTILE],
+    "workflows": ["pay-2", FAILURE, HOSTILE, "receipt-1"],
     "slots": ["All slots are in their groups", "quorate slots move 0-63"],
     "files": ["payslips"],
     "files?bucket=payslips": ["2024/", "onerror"],
@@ -109,10 +109,44 @@ class Checks:
         equal(tab.violations(self.axe), [])
         tab.close()
 
+    def healthy_groups_are_folded_until_a_viewer_unfolds_them(self) -> None:
+        tab = self.roots_tab()
+        for path, noun, selector in [
+                ("cluster", "healthy group", "table[aria-label='Raft groups'] tbody tr:visible"),
+                ("time", "stable Raft group", ".tl-span")]:
+            tab.open(path, noun)
+            shown = tab.page.locator(selector)
+            if path == "cluster":
+                tab.open(path, "All replicas are caught up")
+                equal(shown.count(), 0)
+            folded = shown.count()
+            tab.page.screenshot(path=self.pictures / f"{path}-folded.png", full_page=True)
+            tab.page.get_by_role("button", name=noun, expanded=False).press("Enter")
+            with tab.page.expect_request_finished(), tab.page.expect_request("**/api/report/*"):
+                equal(tab.violations(self.axe), [])
+            assert shown.count() > folded, path
+            equal(tab.page.evaluate("document.activeElement.ariaExpanded"), "true")
+        tab.close()
+
+    def finished_workflows_are_listed_by_status(self) -> None:
+        tab = self.roots_tab()
+        tab.open("workflows", "receipt-1", "receipt-2")
+        tab.page.get_by_role("combobox").select_option("Failed")
+        tab.until(lambda: "receipt-1" not in tab.text() and "receipt-2" in tab.text(), "the filter")
+        tab.close()
+
+    def the_history_outlives_a_restart_of_all_nodes(self) -> None:
+        tab = self.roots_tab()
+        tab.open("time?span=3600", "n3 became unreachable", "pg_sleep")
+        tab.until(lambda: tab.text().count("n1 started") == 2, "both starts")
+        tab.page.screenshot(path=self.pictures / "time-after-restart.png", full_page=True)
+        tab.close()
+
     def with_a_node_dead_cluster_and_status_give_the_same_sentence(self) -> None:
         self.scene.kill("n3")
         tab = self.roots_tab()
         tab.open("cluster", "start n3")
+        tab.page.wait_for_selector("table[aria-label='Raft groups'] tbody tr")
 
         def are_equal() -> bool:
             said = self.scene.quorate("status", check=False).splitlines()[-1]
@@ -200,10 +234,12 @@ class Checks:
 
         self.scene.fill()
         results = all_hold(self.a_login_needs_the_password_and_leaves_no_cookie,
+                           self.healthy_groups_are_folded_until_a_viewer_unfolds_them,
                            self.a_slow_statement_at_n3_leads_the_page_at_n1,
                            self.an_open_page_costs_a_node_under_two_per_cent_of_a_core)
         self.scene.trouble()
         results += all_hold(self.a_hidden_tab_asks_nothing,
+                            self.finished_workflows_are_listed_by_status,
                             self.the_suite_knows_every_page,
                             self.terms_order_the_leaders_although_a_clock_is_wrong,
                             self.with_a_node_dead_cluster_and_status_give_the_same_sentence)
@@ -216,9 +252,15 @@ class Checks:
 
 def main() -> None:
     binary, directory, offset, axe = sys.argv[1:]
-    with Scene(binary, pathlib.Path(directory), offset) as scene, sync_playwright() as playwright:
+    with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        has_held = Checks(scene, browser, pathlib.Path(axe)).run()
+        scene = Scene(binary, pathlib.Path(directory), offset)
+        checks = Checks(scene, browser, pathlib.Path(axe))
+        with scene:
+            has_held = checks.run()
+        with scene:
+            check = checks.the_history_outlives_a_restart_of_all_nodes
+            has_held &= holds(title(check), check)
     sys.exit(not has_held)
 
 

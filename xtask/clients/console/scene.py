@@ -28,7 +28,8 @@ HOSTILE = '<img id=hostile src=//elsewhere.invalid onerror="alert(1)">'
 SLOW_STATEMENT = "select item, pg_sleep(2) from stock where n < 1 limit 1"
 FAILURE = "card service is down"
 # The user ann may read only the topic `orders`. None of these words is hers to see.
-SECRETS = ["wages", "stock", "pay-2", FAILURE, "session:", "/app/", "hostile", "payslips"]
+SECRETS = ["wages", "stock", "pay-2", FAILURE, "session:", "/app/", "hostile", "payslips",
+           "receipt-"]
 ANNS_PASSWORD = "ann's own"
 
 
@@ -48,6 +49,14 @@ class Payment:
         await workflow.wait_condition(lambda: False)
 
 
+@workflow.defn
+class Receipt:
+    @workflow.run
+    async def run(self, fails: bool) -> None:
+        if fails:
+            raise ApplicationError("no paper")
+
+
 class Scene:
     """Its processes end with the `with` statement."""
 
@@ -56,13 +65,12 @@ class Scene:
         self.authority = str(directory / "tls/ca.pem")
         self.ended = threading.Event()
         self.threads: list[threading.Thread] = []
-        self.dev = subprocess.Popen(
-            [binary, "dev", "--secure", "--json", "--offset", offset, "--data-dir", directory],
-            stdout=subprocess.PIPE, text=True)
+        self.command = [binary, "dev", "--secure", "--json", "--offset", offset, "--data-dir", directory]
         self.nodes: dict[str, dict] = {}
         self.password = ""
 
     def __enter__(self) -> Self:
+        self.dev = subprocess.Popen(self.command, stdout=subprocess.PIPE, text=True)
         for line in map(json.loads, self.dev.stdout or []):
             if "ready" in line:
                 self.password = (self.directory / "root-password").read_text().strip()
@@ -191,8 +199,10 @@ class Scene:
         client = await Client.connect(
             self.nodes["n1"]["temporal"], tls=tls, api_key=f"root:{self.password}")
         failures = {"pay-1": "", "pay-2": FAILURE, "pay-3": "", f"pay-4 {HOSTILE}": HOSTILE}
-        async with Worker(client, task_queue="payments", workflows=[Payment], activities=[charge],
-                          workflow_runner=UnsandboxedWorkflowRunner()):
+        async with Worker(client, task_queue="payments", workflows=[Payment, Receipt],
+                          activities=[charge], workflow_runner=UnsandboxedWorkflowRunner()):
             for name, failure in failures.items():
                 await client.start_workflow(Payment.run, failure, id=name, task_queue="payments")
+            for name, fails in {"receipt-1": False, "receipt-2": True, HOSTILE: False}.items():
+                await client.start_workflow(Receipt.run, fails, id=name, task_queue="payments")
             await asyncio.to_thread(self.ended.wait)

@@ -8,6 +8,7 @@ use node::{
     ClientPort, ConsolePart, Face, NodeConfig, NodeHandle, Pending, Question, Reporting, Service,
     Serving,
 };
+use std::path::PathBuf;
 use std::sync::Arc;
 use store::Caller;
 
@@ -33,7 +34,11 @@ pub fn console(config: &NodeConfig, recording: Recording) -> Service {
     let slow_from = config.observation.slow_request;
     let own_pages = OwnPages { history, disk: DataDisk::of(config), slow_from };
     Service {
-        faces: vec![Arc::new(ConsoleFace { pages: own_pages, long_polls })],
+        faces: vec![Arc::new(ConsoleFace {
+            pages: own_pages,
+            data_dir: config.data_dir.clone(),
+            long_polls,
+        })],
         console: ConsolePart { pages: pages::PAGES, files: &[], questions: pages::QUESTIONS },
         ..Service::named(NAME)
     }
@@ -42,6 +47,7 @@ pub fn console(config: &NodeConfig, recording: Recording) -> Service {
 /// A face without a port: the web port and other members ask it through the node.
 struct ConsoleFace {
     pages: OwnPages,
+    data_dir: PathBuf,
     long_polls: Vec<&'static str>,
 }
 
@@ -56,7 +62,12 @@ impl Face for ConsoleFace {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let Some(history) = self.pages.history.clone() else { return Vec::new() };
-        vec![Box::pin(history::record(node, history, self.long_polls.clone()))]
+        vec![Box::pin(history::record(
+            node,
+            history,
+            self.data_dir.clone(),
+            self.long_polls.clone(),
+        ))]
     }
 
     fn report(

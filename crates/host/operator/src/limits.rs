@@ -9,6 +9,10 @@ pub(crate) const SLOW_REQUESTS_MAX: usize = 200;
 /// The description of a slow request is cut to this length.
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 512;
 
+/// The journal is rewritten once so much was appended. A start reads no more than the maximum.
+pub(crate) const JOURNAL_APPENDED_BYTES: usize = 4 << 20;
+pub(crate) const JOURNAL_BYTES_MAX: u64 = 16 << 20;
+
 /// Values of a series, and events, in one answer.
 pub(crate) const COLUMNS_MAX: u64 = 300;
 pub(crate) const EVENTS_SHOWN_MAX: usize = 300;

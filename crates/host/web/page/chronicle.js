@@ -83,10 +83,14 @@ function lostAt({ term, leader, witnesses }, next, seen) {
 /** The times in which members were silent. @param {Event[]} events */
 export function silences(events) {
   const ofLinks = events.filter(({ kind }) => ["silent", "heard", "removed"].includes(kind));
+  const starts = events.filter(({ kind }) => kind === "started");
   const links = grouped(ofLinks, ({ witness, member }) => `${witness} ${member}`);
-  const all = links.flatMap((seen) => seen.flatMap(({ kind, member, at_ms }, n) => {
+  const all = links.flatMap((seen) => seen.flatMap(({ kind, member, witness, at_ms }, n) => {
     if (kind === "heard" && n === 0) return [{ member, from: -Infinity, to: at_ms }];
-    return kind === "silent" ? [{ member, from: at_ms, to: seen[n + 1]?.at_ms ?? Infinity }] : [];
+    // A witness that restarts reports a lasting silence again, but not the end of an earlier one.
+    const restart = starts.find((start) => start.witness === witness && start.at_ms > at_ms);
+    const to = Math.min(seen[n + 1]?.at_ms ?? Infinity, restart?.at_ms ?? Infinity);
+    return kind === "silent" ? [{ member, from: at_ms, to }] : [];
   }));
   return all.filter((one, n) => !all.slice(0, n).some((other) => {
     return other.member === one.member && other.from < one.to && one.from < other.to;

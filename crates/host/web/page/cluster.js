@@ -1,7 +1,8 @@
 // Cluster: is all well, what should I do, and may I restart this node?
 
 import {
-  Table, card, command, el, figures, fill, meter, sparkline, state, tag, verdict,
+  Table, card, command, el, figures, fill, foldButton, meter, sparkline, state, tag, unfolded,
+  verdict,
 } from "./components.js";
 import { bytes, count, duration, percent, plural, quoted, rate, sentence } from "./format.js";
 
@@ -66,7 +67,7 @@ const PROBLEMS = {
 
 /** @param {import("./frame.js").Page} page */
 export function open(page) {
-  const [top, nodes, groups, notes] = [el("div.stack"), nodeTable(), groupTable(), noteTable()];
+  const [top, nodes, groups, notes] = [el("div.stack"), nodeTable(), groupCard(), noteTable()];
   const findings = card("Findings", "", notes.element);
   /** By the question that has given them. @type {Map<string, Note[]>} */
   const found = new Map();
@@ -82,7 +83,7 @@ export function open(page) {
     top,
     card("Nodes", "Rates of the last 10 seconds, worst latency of the last minute", nodes.element),
     findings,
-    el("div.columns", card("Raft groups", "Each has its own log and leader", groups.element), connect(page)),
+    el("div.columns", groups.element, connect(page)),
   );
   page.poll("cluster", {}, ({ answer, node }) => {
     const rows = rowsOf(answer);
@@ -246,10 +247,32 @@ function copyState({ name, voter, lag, caught_up }) {
   return state("warn", `${title} ${lag ? `lags ${plural(lag, "entry", "entries")}` : "waiting"}`);
 }
 
+/** @param {Group} group */
+const isUnled = ({ group, leader }) => group !== null && leader === null;
+
+/** @param {Group} group */
+const isHealthy = (group) => !isUnled(group) && group.members.every(({ caught_up }) => caught_up);
+
+/** Healthy groups are folded away. */
+function groupCard() {
+  /** @type {Group[]} */
+  let groups = [];
+  const [table, summary, button] = [groupTable(), el("p"), foldButton(() => update(groups))];
+  /** @type {(latest: Group[]) => void} */
+  const update = (latest) => {
+    groups = latest;
+    const shown = unfolded(button, groups, isHealthy, "healthy group");
+    table.update(shown);
+    table.element.hidden = shown.length === 0 && groups.length > 0;
+    summary.hidden = groups.length === 0 || !groups.every(isHealthy);
+    fill(summary, state("well", "All replicas are caught up."));
+  };
+  const note = "Each has its own log and leader";
+  return { element: card("Raft groups", note, summary, button, table.element), update };
+}
+
 /** @returns {Table<Group>} */
 function groupTable() {
-  /** @param {Group} group */
-  const isUnled = ({ group, leader }) => group !== null && leader === null;
   /** @param {Group} group */
   const leader = (group) => (isUnled(group) ? state("bad", "none") : group.leader ?? "leaderless");
   return new Table({

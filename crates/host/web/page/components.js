@@ -70,6 +70,30 @@ export function copyButton(text) {
   return button;
 }
 
+/**
+ * A button that unfolds and folds what needs no attention.
+ * @type {(onChange: () => void) => HTMLElement}
+ */
+export function foldButton(onChange) {
+  const button = el("button", { type: "button", "aria-expanded": "false", hidden: true });
+  button.addEventListener("click", () => {
+    button.ariaExpanded = String(button.ariaExpanded === "false");
+    onChange();
+  });
+  return button;
+}
+
+/**
+ * The items to show under a `foldButton`, whose label it sets.
+ * @type {<T>(button: HTMLElement, all: T[], isQuiet: (item: T) => boolean, noun: string) => T[]}
+ */
+export function unfolded(button, all, isQuiet, noun) {
+  const [isOpen, quiet] = [button.ariaExpanded === "true", all.filter(isQuiet).length];
+  button.hidden = quiet === 0;
+  fill(button, `${isOpen ? "Hide" : "Show"} ${quiet} ${noun}${quiet === 1 ? "" : "s"}`);
+  return isOpen ? all : all.filter((item) => !isQuiet(item));
+}
+
 /** A command with its copy button. @type {(text: string) => HTMLElement} */
 export const command = (text) => el("span.command", el("code", text), copyButton(text));
 

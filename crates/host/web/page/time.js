@@ -3,7 +3,7 @@
 // The address holds the view: `span` in seconds, `at` (a date, or now), `protocol` and `zone`.
 
 import { lines } from "./chronicle.js";
-import { Table, card, el, fill, state, verdict } from "./components.js";
+import { Table, card, el, fill, foldButton, state, verdict } from "./components.js";
 import { bytes, clock, duration, percent, plural, rate } from "./format.js";
 import { axisOf, drawingOf, hueOf } from "./time_chart.js";
 import { Timeline } from "./timeline.js";
@@ -68,6 +68,8 @@ class TimePage {
   #timeline = new Timeline(this.#chart, this.#slider);
   #moment = el("div.controls");
   #release = el("button", { type: "button", hidden: true }, "Show the whole range");
+  #draw = () => {};
+  #fold = foldButton(() => this.#draw());
   #leftOut = el("p.faint", { hidden: true });
   #slowFrom = el("span");
   #values = this.#valueTable();
@@ -96,8 +98,9 @@ class TimePage {
       this.#slider.focus();
     });
     this.#protocols.onchange = () => go({ protocol: this.#protocols.value || null });
-    const note = "The bars name the leader of each Raft group. Click or slide to inspect a moment.";
-    const bar = el("div.controls.spread", this.#moment, this.#release);
+    const note = "Bars show changes of Raft leaders. Click or slide to inspect a moment.";
+    const bar = el("div.controls.spread", this.#moment,
+      el("div.controls", this.#release, this.#fold));
     this.elements = [
       this.#top,
       controls(view, this.#protocols, go),
@@ -118,7 +121,10 @@ class TimePage {
     [this.#excerpts, this.#members] = [excerpts, members];
     this.#lines = lines(events).filter(({ at }) => at >= excerpts[0].from_ms);
     const pixels = this.#chart.clientWidth - 140;
-    this.#timeline.draw(drawingOf(excerpts, events, { axis, members, zone, pixels }));
+    this.#draw = () => {
+      this.#timeline.draw(drawingOf(excerpts, events, { axis, members, zone, pixels }, this.#fold));
+      this.#pick(this.#cursor);
+    };
     const used = new Set([protocol ?? [], ...excerpts.map((one) => one.protocols)].flat());
     fill(this.#protocols, ["", ...[...used].sort()].map((value) => {
       return el("option", { value, selected: value === (protocol ?? "") }, value || "all");
@@ -130,7 +136,7 @@ class TimePage {
     const cut = excerpts.some((one) => one.is_slow_cut) ? "Earlier ones were not kept. " : "";
     const detail = `${cut}Since ${clock(axis.from, zone)}, as collected by ${node}.`;
     fill(this.#top, headline(this.#slowRequests(), zone, detail));
-    this.#pick(this.#cursor);
+    this.#draw();
   }
 
   #slowRequests() {

@@ -1,6 +1,7 @@
 // The chart of the page Time: what `timeline.js` draws for the members' histories.
 
 import { silences, successions } from "./chronicle.js";
+import { unfolded } from "./components.js";
 import { clock, duration, percent, rate } from "./format.js";
 
 /**
@@ -44,14 +45,20 @@ export const hueOf = (member, all) => `hue-${Math.max(0, all.indexOf(member)) % 
  * @param {Excerpt[]} excerpts
  * @param {import("./chronicle.js").Event[]} events
  * @param {{axis: Axis, members: string[], zone: "local" | "utc", pixels: number}} view
+ * @param {HTMLElement} fold The button for groups that have kept their leader.
  * @returns {Drawing}
  */
-export function drawingOf(excerpts, events, { axis, members, zone, pixels }) {
+export function drawingOf(excerpts, events, { axis, members, zone, pixels }, fold) {
   const { from, step, columns } = axis;
   const end = from + (columns - 1) * step;
   /** @type {(time: number) => number} */
   const column = (time) => Math.max(0, Math.min(columns - 1, Math.floor((time - from) / step)));
-  const groups = successions(events);
+  const all = successions(events);
+  /** @param {import("./chronicle.js").Succession} group */
+  const isStable = ({ tenures }) => {
+    return tenures.at(-1)?.to === null && tenures.slice(1).every((tenure) => tenure.from <= from);
+  };
+  const groups = unfolded(fold, all, isStable, "stable Raft group");
   const tenures = groups.flatMap(({ group, tenures }) => {
     const shown = tenures.filter(({ to }) => to === null || to > from);
     return shown.map(({ leader, from, to }) => {
@@ -75,7 +82,7 @@ export function drawingOf(excerpts, events, { axis, members, zone, pixels }) {
     return { id: lane.id, label: lane.label, kind: "series", scale: scaleOf(lane, values) };
   });
   for (const { group, service } of groups) {
-    const isOnly = groups.filter((other) => other.service === service).length === 1;
+    const isOnly = all.filter((other) => other.service === service).length === 1;
     const label = isOnly ? service : `${service} ${group}`;
     lanes.push({ id: `group ${group}`, label, kind: "bars" });
   }

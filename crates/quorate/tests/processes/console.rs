@@ -134,6 +134,8 @@ fn foreign_pages_and_bad_requests_are_refused() {
         ("GET /api/report/history?until_ms=9223372036854775807", 200),
         ("GET /api/report/history?protocol=%ff", 400),
         ("GET /api/report/history?unknown=1", 400),
+        ("GET /api/report/workflows.finished?status=Running", 400),
+        ("GET /api/report/workflows.finished?status=Failed", 200),
         ("GET /api/report/cluster?span_s=1", 400),
     ] {
         assert_eq!(tab.status(line), status, "{line}");
@@ -143,7 +145,7 @@ fn foreign_pages_and_bad_requests_are_refused() {
 #[test]
 fn users_log_in_and_see_only_what_their_rights_cover() {
     let scratch = Scratch::new("console-rights");
-    let _node = start("n1", 14_765, "--slow-request-ms 100 --bcrypt-cost 4", &scratch);
+    let mut node = start("n1", 14_765, "--slow-request-ms 100 --bcrypt-cost 4", &scratch);
     let (tab, open) = (Tab::at(14_765), Terminal::at("127.0.0.1:14759"));
     open.eventually("put ready yes");
     ask_postgres("127.0.0.1:14764", "select pg_sleep(0.15) as wages");
@@ -176,6 +178,19 @@ fn users_log_in_and_see_only_what_their_rights_cover() {
     ann.report("history", has_statement);
     operator.fed("user passwd ann", "new\n");
     assert_eq!((ann.status("GET /api/session"), root.status("GET /api/session")), (401, 200));
+
+    // The history outlives the process, and its statements still need their permission.
+    operator.done("user add eve:e");
+    let (file, give_up) = (scratch.0.join("n1/console-history"), Instant::now() + PATIENCE);
+    while !std::fs::read_to_string(&file).is_ok_and(|text| text.contains("wages")) {
+        assert!(Instant::now() < give_up, "the history is not saved");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    node.signal("-KILL");
+    node.wait();
+    let _node = start("n1", 14_765, "--bcrypt-cost 4", &scratch);
+    tab.logged_in("root", "r").report("history", has_statement);
+    assert!(!has_statement(&tab.logged_in("eve", "e").report("history", |_| true)));
 }
 
 #[test]

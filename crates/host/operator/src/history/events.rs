@@ -6,14 +6,14 @@
 use crate::limits::EVENTS_MAX;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId};
 use node::{NodeHandle, shown_name};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// A shorter silence is no event: connections are made again, and a new node has none yet.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Event {
     /// This node has started.
@@ -21,7 +21,7 @@ pub(crate) enum Event {
     /// `leader` is `None` if the group has lost its leader.
     Leader {
         group: u32,
-        service: &'static str,
+        service: String,
         term: u64,
         leader: Option<String>,
     },
@@ -47,10 +47,12 @@ pub(crate) struct EventLog {
     /// The last event of each group, however old.
     leaders: BTreeMap<u32, (Monotonic, Event)>,
     silent_since: BTreeMap<NodeId, Monotonic>,
+    /// Counts the dropped events too.
+    pub(super) added: usize,
 }
 
 impl EventLog {
-    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = &(Monotonic, Event)> {
+    pub(crate) fn all(&self) -> impl ExactSizeIterator<Item = &(Monotonic, Event)> {
         self.events.iter()
     }
 
@@ -72,7 +74,7 @@ impl EventLog {
         self.silent_since.get(&member).copied()
     }
 
-    fn add(&mut self, at: Monotonic, event: Event) {
+    pub(super) fn add(&mut self, at: Monotonic, event: Event) {
         if let Event::Leader { group, .. } = event {
             self.leaders.insert(group, (at, event.clone()));
         }
@@ -80,6 +82,7 @@ impl EventLog {
             self.events.pop_front();
         }
         self.events.push_back((at, event));
+        self.added += 1;
     }
 }
 
@@ -186,7 +189,7 @@ impl Observer {
             let is_named = leader.is_none_or(|leader| started(leader).is_some());
             if current != seen.leader && is_named && node.engine().holds(*group) {
                 seen.leader = current;
-                let (group, service) = (group.0, seen.service);
+                let (group, service) = (group.0, seen.service.to_owned());
                 log.add(now, Event::Leader { group, service, term, leader: leader.and_then(name) });
             }
         }
@@ -198,7 +201,7 @@ mod tests {
     use super::*;
 
     fn leader(group: u32, term: u64) -> Event {
-        Event::Leader { group, service: "keys", term, leader: Some("n1".to_owned()) }
+        Event::Leader { group, service: "keys".to_owned(), term, leader: Some("n1".to_owned()) }
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! Series: numbers over time, in one ring by second and one by minute.
 //!
 //! A ring's slot is its time modulo the ring's length, so adding and reading a value take constant
-//! time. NaN marks a slot without a value. Seconds are those of the monotonic clock.
+//! time. NaN marks a slot without a value. Seconds are those of the history's clock.
 
 use crate::limits::{COLUMNS_MAX, MINUTES_KEPT, SECONDS_KEPT, SERIES_MAX};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// How several values become one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Summary {
     Mean,
     /// For latencies: a spike must stay visible in the chart of a whole day.
@@ -47,6 +48,14 @@ impl Window {
     }
 }
 
+/// A name, a summary, and the latest values by second and by minute.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SavedSeries(String, Summary, SavedRing, SavedRing);
+
+/// A time, and the values from it on.
+#[derive(Serialize, Deserialize)]
+struct SavedRing(i64, Vec<Option<f32>>);
+
 /// All series of a node, by name.
 #[derive(Default)]
 pub(crate) struct SeriesTable(BTreeMap<String, Series>);
@@ -57,6 +66,25 @@ impl SeriesTable {
         for (name, summary, value) in values {
             if self.0.len() < SERIES_MAX || self.0.contains_key(&name) {
                 self.0.entry(name).or_insert_with(|| Series::new(summary)).add(second, value);
+            }
+        }
+    }
+
+    pub(super) fn since(&self, second: i64) -> Vec<SavedSeries> {
+        let changed = self.0.iter().filter(|(_, series)| series.seconds.last >= second);
+        let saved = changed.map(|(name, Series { summary, seconds, minutes })| {
+            SavedSeries(name.clone(), *summary, seconds.since(second), minutes.since(second / 60))
+        });
+        saved.collect()
+    }
+
+    /// Adds what [`SeriesTable::since`] has returned in the second `until`.
+    pub(super) fn restore(&mut self, saved: Vec<SavedSeries>, until: i64) {
+        for SavedSeries(name, summary, seconds, minutes) in saved {
+            if self.0.len() < SERIES_MAX || self.0.contains_key(&name) {
+                let series = self.0.entry(name).or_insert_with(|| Series::new(summary));
+                series.seconds.restore(seconds, until);
+                series.minutes.restore(minutes, until / 60);
             }
         }
     }
@@ -134,6 +162,19 @@ impl Ring {
         }
         self.values[self.slot(time)] = value as f32;
         self.last = time;
+    }
+
+    fn since(&self, time: i64) -> SavedRing {
+        let value = |time| Some(self.values[self.slot(time)]).filter(|value| !value.is_nan());
+        let mut kept = time.max(self.last + 1 - self.length())..=self.last;
+        let first = kept.find(|time| value(*time).is_some()).unwrap_or(self.last);
+        SavedRing(first, (first..=self.last).map(value).collect())
+    }
+
+    fn restore(&mut self, SavedRing(first, values): SavedRing, until: i64) {
+        for (time, value) in (first..=until).zip(values) {
+            self.set(time, value.map_or(f64::NAN, f64::from));
+        }
     }
 
     fn summary(&self, first: i64, count: i64, summary: Summary) -> Option<f64> {

@@ -6,7 +6,7 @@ use crate::history::{History, Window, second};
 use crate::machine::{self, DataDisk, DiskSpace};
 use clocks::{GroupId, NodeId};
 use diagnosis::{Answer, Contact, Diagnosis, Member, Report};
-use node::{Answers, NodeHandle, Question, ReportError, monotonic_now, shown_name};
+use node::{Answers, NodeHandle, Question, ReportError, shown_name};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -90,7 +90,7 @@ pub(super) async fn of_member(
 }
 
 fn load(node: &NodeHandle, history: Option<&History>, disk: &DataDisk) -> Load {
-    let now = second(monotonic_now());
+    let now = second(history.map(History::now).unwrap_or_default());
     let series = history.map(History::series);
     let recent = |name, span_s| series.as_ref()?.recent(name, now, span_s);
     let (columns, step_s) = (TREND_COLUMNS, RATE_SPAN_S);
@@ -173,7 +173,9 @@ fn observe(
         is_voter,
         contact: word,
         reason: missing.map(|missing| missing.reason.clone()),
-        silent_ms: silent_since.map(|since| monotonic_now().since(since).as_millis()),
+        silent_ms: silent_since
+            .zip(history)
+            .map(|(since, history)| history.now().since(since).as_millis()),
         up_ms: answer.map(|answer| answer.at_ms.saturating_sub(answer.started_ms)),
         load,
     };

@@ -6,7 +6,7 @@
 
 use crate::history::{History, Window, second};
 use crate::machine::{DataDisk, DiskSpace};
-use node::{NodeHandle, ReportError, monotonic_now};
+use node::{NodeHandle, ReportError};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -58,7 +58,8 @@ pub(super) async fn answer(
 ) -> Result<Space, ReportError> {
     let status = node.status(STATUS_TIMEOUT).await;
     let status = status.map_err(|error| ReportError::Unavailable(error.to_string()))?;
-    let first_second = (second(monotonic_now()) / 60 + 1 - MINUTES_SEEN) * 60;
+    let first_second =
+        (second(history.map(History::now).unwrap_or_default()) / 60 + 1 - MINUTES_SEEN) * 60;
     let window = Window { first_second, step_s: 60, columns: MINUTES_SEEN };
     let trend = history.map(|history| history.series().read("state", window));
     let trend: Vec<_> = trend.into_iter().flatten().skip_while(Option::is_none).collect();

@@ -4,10 +4,10 @@
 //! all together if it is missing. The browser joins the answers of the members.
 
 use super::rounded;
-use crate::history::{Calendar, Event, History, Window, second};
+use crate::history::{Calendar, Event, History, Slow, Window, second};
 use crate::limits::{EVENTS_SHOWN_MAX, MINUTES_KEPT, SLOW_REQUESTS_MAX};
 use clocks::Monotonic;
-use node::{Question, ReportError, SlowRequest};
+use node::{Question, ReportError};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) struct Excerpt {
     step_ms: i64,
     columns: i64,
     series: BTreeMap<&'static str, Vec<Option<f64>>>,
-    /// Those that clients have used since the start.
+    /// Those that clients have used.
     protocols: Vec<String>,
     /// The last event of each group before the window.
     leaders: Vec<DatedEvent>,
@@ -52,7 +52,7 @@ struct DatedRequest {
     took_ms: f64,
     what: Description,
     group: Option<u32>,
-    stages: Vec<(&'static str, f64)>,
+    stages: Vec<(String, f64)>,
     failure: Option<String>,
 }
 
@@ -70,11 +70,11 @@ pub(super) fn answer(
     slow_from: Option<Duration>,
     question: &Question,
 ) -> Result<Excerpt, ReportError> {
-    let calendar = Calendar::now();
-    let window = window(question, calendar)?;
     let history = history.ok_or_else(|| {
         ReportError::Unavailable("it keeps no history, since it runs without --web".to_owned())
     })?;
+    let calendar = history.calendar();
+    let window = window(question, calendar)?;
     // Events of the current second have no column yet.
     let is_live = !question.parameters.contains_key("until_ms");
     let end = if is_live { i64::MAX } else { window.end_second() };
@@ -91,9 +91,10 @@ pub(super) fn answer(
     };
     let events_left_out = events.drain(..events.len().saturating_sub(EVENTS_SHOWN_MAX)).count();
     let (slow, is_slow_cut) = {
-        let all = history.slow_requests();
-        let within = all.iter().filter(|request| is_within(request.ended));
-        let is_cut = all.len() == SLOW_REQUESTS_MAX && second(all[0].ended) >= window.first_second;
+        let all = &history.slow_requests().latest;
+        let within = all.iter().filter(|request| is_within(request.ended()));
+        let is_cut =
+            all.len() == SLOW_REQUESTS_MAX && second(all[0].ended()) >= window.first_second;
         (within.map(|request| DatedRequest::of(request, calendar)).collect(), is_cut)
     };
     let all = history.series();
@@ -131,15 +132,14 @@ fn window(question: &Question, calendar: Calendar) -> Result<Window, ReportError
 }
 
 impl DatedRequest {
-    fn of(request: &SlowRequest, calendar: Calendar) -> DatedRequest {
-        let ms = |took: Duration| took.as_micros() as f64 / 1e3;
+    fn of(request: &Slow, calendar: Calendar) -> DatedRequest {
         let needs = request.has_names.then_some(["database:*", "write database:*"]);
         DatedRequest {
-            at_ms: calendar.date_of(request.ended),
-            took_ms: ms(request.took),
+            at_ms: calendar.date_of(request.ended()),
+            took_ms: request.took_ms,
             what: Description { text: request.what.clone(), needs },
-            group: request.group.map(|group| group.0),
-            stages: request.stages.iter().map(|(name, took)| (*name, ms(*took))).collect(),
+            group: request.group,
+            stages: request.stages.clone(),
             failure: request.failure.clone(),
         }
     }
