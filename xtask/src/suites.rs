@@ -152,7 +152,7 @@ pub(crate) const GATE: Suite =
     Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 41] = [
+pub(crate) const DEEP: [(&str, Suite); 42] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -178,6 +178,7 @@ pub(crate) const DEEP: [(&str, Suite); 41] = [
     ("healing", Suite::deep(deep::HEALING)),
     ("growth", Suite::deep(deep::GROWTH)),
     ("archive", Suite::deep(client_suites::archive::DEEP)),
+    ("rehearsal", Suite::deep(client_suites::rehearsal::DEEP)),
     ("import", Suite::deep(client_suites::import::DEEP)),
     ("changefeeds", Suite::deep(client_suites::changefeeds::DEEP)),
     ("upgrade", Suite::deep(client_suites::upgrade::DEEP)),

@@ -1,4 +1,4 @@
-"""PostgreSQL 15 as Debian installs it, in a temporary directory. No port reaches it."""
+"""PostgreSQL 15 as Debian installs it, in a temporary directory. By default no port reaches it."""
 
 import contextlib
 import pathlib
@@ -20,7 +20,7 @@ def as_server(*command):
 
 
 @contextlib.contextmanager
-def stock_server():
+def stock_server(options=""):
     """Gives the directory of its socket. It ends with this program, also when a time limit ends it."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with tempfile.TemporaryDirectory() as directory:
@@ -29,7 +29,7 @@ def stock_server():
         as_server(
             str(BINARIES / "initdb"), "-D", f"{directory}/data", "-A", "trust", "-E", "UTF8", "--locale", "C"
         )
-        as_server(*control, "-o", f"-k {directory} -c listen_addresses= -c fsync=off", "start")
+        as_server(*control, "-o", f"-k {directory} -c listen_addresses= -c fsync=off {options}", "start")
         try:
             yield directory
         finally:

@@ -1,6 +1,6 @@
 //! The deep suites: checks that take too long for the gate. They use the release build.
 //!
-//! CONTRIBUTING.md lists which changes require them. None takes more than 30 minutes.
+//! CONTRIBUTING.md lists which changes require them.
 
 pub(crate) mod all;
 

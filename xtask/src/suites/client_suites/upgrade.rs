@@ -40,7 +40,7 @@ fn checks(context: &Context, program: &str, release: &str) -> Result<Command, St
 }
 
 /// Builds a release from the history of this repository, unless that was done before.
-fn released(context: &Context, release: &str) -> Result<PathBuf, String> {
+pub(super) fn released(context: &Context, release: &str) -> Result<PathBuf, String> {
     let place = context.target.join("released").join(release);
     let binary = place.join("target/release/quorate");
     if binary.exists() {
