@@ -178,7 +178,7 @@ impl Transaction {
         self.get_below(self.earlier(), key, check)
     }
 
-    /// As [`Transaction::scan_packed`], without what was written since [`Transaction::keep_earlier`].
+    /// As [`Transaction::scan_packed`], without the writes since [`Transaction::keep_earlier`].
     pub fn scan_earlier(
         &mut self,
         span: &Span,

@@ -150,8 +150,8 @@ pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
     Ok(row)
 }
 
-/// Replaces the values of `row` by the wanted columns; `None` wants all. Other columns are NULL, and
-/// the row ends with the last wanted one.
+/// Replaces the values of `row` by the wanted columns; `None` wants all. Other columns are NULL,
+/// and the row ends with the last wanted one.
 pub fn decode_columns(bytes: &[u8], wanted: Option<&[bool]>, row: &mut Row) -> Result<(), Error> {
     let last = |wanted: &[bool]| wanted.iter().rposition(|is_wanted| *is_wanted);
     let width = wanted.map_or(usize::MAX, |wanted| last(wanted).map_or(0, |last| last + 1));
