@@ -182,10 +182,10 @@ macro_rules! recorded {
             fn a_merged_update_that_is_not_passed_on_is_caught() =
                 Mutant::Core(Bug::MergedNotPassedOn), 0, "an editor gets what its member has";
             fn a_later_completion_that_replaces_the_winner_is_caught() =
-                Mutant::Core(Bug::LaterCompletionWins), 0,
+                Mutant::Core(Bug::LaterCompletionWins), 1,
                 "each task contributes its first completion";
             fn attempts_that_share_a_file_are_caught() =
-                Mutant::Core(Bug::AttemptsShareFile), 0,
+                Mutant::Core(Bug::AttemptsShareFile), 1,
                 "each task contributes its first completion";
             fn a_completion_before_its_file_is_stored_is_caught() =
                 Mutant::Core(Bug::CompletedBeforeStored), 1, "a job with sound commands completes";
@@ -194,7 +194,7 @@ macro_rules! recorded {
             fn a_stage_that_starts_early_is_caught() =
                 Mutant::Core(Bug::StageStartsEarly), 0, "an output equals a sequential run";
             fn a_driver_that_keeps_a_refused_decision_is_caught() =
-                Mutant::Core(Bug::DriverKeepsRefusedState), 9, "a job ends";
+                Mutant::Core(Bug::DriverKeepsRefusedState), 12, "a job ends";
             fn a_store_cleared_before_the_commit_is_recorded_is_caught() =
                 Mutant::Core(Bug::StoreClearedBeforeCommit), 0,
                 "a job with sound commands completes";
