@@ -4,13 +4,14 @@ use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 /// Each tag, key and word is in many rows, and few rows have several.
+/// The rows of `e14:*` are too few and too far apart for a read-ahead, so each takes a get.
 fn tagged(host: &mut MemoryHost) -> Client {
     let mut client = host.connect();
     client.measure(
         "create table t (id int primary key, tags int[], data jsonb, words tsvector);
          insert into t select g, array[g % 7, 10 + g % 11, 30 + g / 200],
             jsonb_build_object('n', g % 13),
-            format('ab%s cd%s e%s', g % 5 * 100 + g % 3, g % 17, g)::tsvector
+            format('ab%s cd%s e%s', g % 5 * 100 + g % 3, g % 17, g * 136 % 1501 * 2)::tsvector
          from generate_series(1, 1500) g;
          create index on t using gin (tags); create index on t using gin (data, words)",
     );
@@ -40,7 +41,7 @@ fn only_rows_that_meet_all_conditions_are_fetched() {
         ("tags @> '{31, 36}'", 0),
         // A clause with many elements is left to the condition, unless it is the rarest.
         ("words @@ 'e:*' and tags @> '{1, 11}'", 20),
-        ("words @@ 'e14:*' and tags @> '{1}'", 111),
+        ("words @@ 'e14:*' and tags @> '{1}'", 56),
     ] {
         assert_eq!(search(&mut client, condition).0, rows, "{condition}");
     }
