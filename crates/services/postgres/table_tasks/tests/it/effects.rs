@@ -133,6 +133,8 @@ fn idle_relays_read_nothing_until_an_effect_commits() {
     let mut cluster = with_topic();
     let client = Client::of(&cluster, 2);
     begin_leading(&mut cluster, 0);
+    // The leader commits once, when it finds the members of this test silent.
+    cluster.pass(5 * SECOND);
     for number in 0..2 {
         cluster.pass(SECOND);
         let jobs = cluster.jobs();
