@@ -119,8 +119,12 @@ pub(crate) async fn call(
             Err(Error::Failed(format!("node {}: {why}", name_of(host, member))))
         }
         Some(answer) => Ok(answer),
-        None => Err(Error::Unavailable(format!("node {} does not answer", name_of(host, member)))),
+        None => Err(no_response(host, member)),
     }
+}
+
+pub(crate) fn no_response(host: &dyn Host, member: NodeId) -> Error {
+    Error::Unavailable(format!("node {} does not answer", name_of(host, member)))
 }
 
 pub(crate) fn unexpected() -> Error {

@@ -5,7 +5,7 @@
 //! the promotion has not happened, so it stays while the store is away.
 
 use super::{Activity, Coordinator, Head};
-use crate::calls::{Answer, Call, ask, call, members, unexpected};
+use crate::calls::{Answer, Call, ask, call, members, no_response, unexpected};
 use crate::layout::MANIFESTS;
 use crate::limits::{CALL_TIMEOUT, DISK_TIMEOUT, HANDOVER_TIMEOUT};
 use crate::uploads::work;
@@ -53,22 +53,22 @@ impl Coordinator<'_> {
 
     async fn archive_all_writes(&self) -> Result<(), Error> {
         let until = self.host.now().after(HANDOVER_TIMEOUT);
-        self.check_members_reachable().await?;
+        self.check_members_reachable()?;
         self.set_fence(WriteFence::Temporary).await?;
         while let Err(error) = self.check_members_fenced().await {
             if self.host.now() >= until {
                 return Err(error);
             }
             // Leases cannot be renewed behind the fence, so it does not wait for a lost member.
-            self.check_members_reachable().await?;
+            self.check_members_reachable()?;
             self.host.pause(self.limits.cut_interval / 10).await;
         }
         self.archiver.next_cut(self.host, until.since(self.host.now())).await.map(drop)
     }
 
-    async fn check_members_reachable(&self) -> Result<(), Error> {
+    fn check_members_reachable(&self) -> Result<(), Error> {
         match members(self.host)?.into_iter().find(|it| self.is_unreachable(*it)) {
-            Some(down) => Err(self.unreachable(down).await),
+            Some(down) => Err(no_response(self.host, down)),
             None => Ok(()),
         }
     }
