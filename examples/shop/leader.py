@@ -49,7 +49,11 @@ class Candidate:
 
     def renew(self, lease_id: int) -> bool:
         with self.cluster.etcd() as etcd:
-            return Lease(lease_id, etcd).refresh() > 0
+            try:
+                return Lease(lease_id, etcd).refresh() > 0
+            except KeyError as missing:
+                # etcd3gw does not expect an error in the stream of responses.
+                raise ConnectionError("the lease was not renewed") from missing
 
     def restock(self, token: int) -> bool:
         """Returns False, and changes nothing, if a later leader has written."""
