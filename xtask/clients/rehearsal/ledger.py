@@ -19,7 +19,7 @@ from scene import PATIENCE, record, recorded, remembered
 from temporalio.client import Client
 
 PAUSE_SECONDS = 0.25
-ACTIVE_ACTIVE_DATABASE = 9
+ACTIVE_ACTIVE_DATABASE, QUORUM_VIEW = 9, 10
 LISTS = 16
 
 
@@ -68,15 +68,15 @@ class SlotLists(Lists):
         self.client = redis.RedisCluster(host, port, **access.redis_options())
 
 
-class Members:
+class Strings:
     def __init__(self, host: str) -> None:
-        self.client = access.keys(ACTIVE_ACTIVE_DATABASE, host)
+        self.client = access.keys(QUORUM_VIEW, host)
 
     def write(self, number: int) -> None:
-        self.client.sadd(f"ledger:{number % LISTS}", number)
+        self.client.set(number, "")
 
     def read(self) -> Iterable:
-        return [it for part in range(LISTS) for it in self.client.smembers(f"ledger:{part}")]
+        return self.client.keys()
 
 
 class Keys:
@@ -120,7 +120,7 @@ class Workflows:
 
 
 SERVICES = {"SQL": Rows, "Kafka": Records, "Redis": Lists, "Redis Cluster": SlotLists,
-            "active-active": Members, "etcd": Keys, "S3": Objects, "Temporal": Workflows}
+            "active-active": Strings, "etcd": Keys, "S3": Objects, "Temporal": Workflows}
 
 
 def create(host: str = access.PROXY) -> None:
@@ -128,8 +128,9 @@ def create(host: str = access.PROXY) -> None:
         sql.execute("create table ledger (id uuid primary key, number bigint)")
     access.create_topic("ledger", host)
     access.s3(host, PATIENCE).create_bucket(Bucket="ledger")
-    quorums = "available w=quorum r=quorum"
-    access.keys(host=host).config_set(f"database-{ACTIVE_ACTIVE_DATABASE}", quorums)
+    keys = access.keys(host=host)
+    keys.config_set(f"database-{ACTIVE_ACTIVE_DATABASE}", "available w=1")
+    keys.config_set(f"database-{QUORUM_VIEW}", f"view-of {ACTIVE_ACTIVE_DATABASE} w=quorum r=quorum")
 
 
 class Ledger:
@@ -157,7 +158,7 @@ class Ledger:
                 client.write(number)
                 self.last_success[service] = began
             except Exception as failure:  # noqa: BLE001 - each client has its own errors
-                client, error = None, repr(failure)[:300]
+                client, error = None, f"{type(failure).__name__}: {failure}"[:300]
             record("writes", service=service, number=number, began=began, error=error)
 
     def advance(self) -> None:

@@ -16,7 +16,7 @@ import load
 import psycopg
 import shop
 from psycopg.rows import dict_row
-from scene import DIRECTORY, NEW, PATIENCE, record, recorded
+from scene import DIRECTORY, NEW, PATIENCE, record, recorded, remembered
 from temporalio.client import Client
 
 SET_UP = shop.set_up
@@ -35,9 +35,10 @@ def secure_cluster() -> cluster.Cluster:
 
 
 def set_up(secure: cluster.Cluster) -> None:
-    """With the shop's `w=1`, a lost disk may take the last baskets with it."""
+    """With the shop's `w=1`, a lost disk may take the last baskets with it. The standby has one node."""
     SET_UP(secure)
-    access.keys().config_set(f"database-{cluster.BASKETS_DATABASE}", "available w=quorum")
+    if not remembered("promoted"):
+        access.keys().config_set(f"database-{cluster.BASKETS_DATABASE}", "available w=2")
 
 
 def say(**fields: object) -> None:
@@ -58,4 +59,6 @@ if sys.argv[4] == "audit":
 os.environ["CHAOS_SEED"] = str(int(time.time()))
 cluster.TIMEOUT_SECONDS, cluster.Cluster.of_chaos = access.TIMEOUT_SECONDS, secure_cluster
 shop.set_up, shop.SETTLE_SECONDS, load.say, load.watch = set_up, 5 * PATIENCE, say, lambda _: None
+# At its own pace, the worker of sagas falls behind while bulk loads use the cores.
+load.ORDER_EVERY_SECONDS, load.BASKET_EVERY_SECONDS = 4.0, 0.5
 asyncio.run(load.main())
