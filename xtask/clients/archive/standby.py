@@ -255,7 +255,10 @@ def a_planned_promotion_loses_nothing_and_fences_all_services() -> None:
         for node in primary.nodes:
             node.kill()
         primary.options = ()
-        primary.start()
+        for node in primary.nodes:
+            node.start()
+        for node in primary.nodes:
+            until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
         check_fenced(primary.nodes[2])
 
 
