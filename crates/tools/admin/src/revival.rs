@@ -57,19 +57,27 @@ struct Group {
     condition: Condition,
 }
 
+impl Group {
+    fn keeps_tables_closed(&self) -> bool {
+        self.holds == TABLES && matches!(self.condition, Condition::Revivable(_))
+    }
+}
+
 impl Revival<'_> {
     /// Returns once the groups have leaders and are repaired.
     ///
     /// # Errors
     /// One sentence: what is left to do.
     pub async fn run(&self) -> Result<(), String> {
-        let nodes = self.survey().await?;
+        let (nodes, shown) = self.survey().await?;
         let groups = compare(&nodes);
         if let Some(id) = self.group.filter(|id| groups.iter().all(|group| group.id != *id)) {
             return Err(format!("there is no group {id}: see quorate shards"));
         }
-        let (chosen, others): (Vec<&Group>, Vec<&Group>) =
-            groups.iter().partition(|group| self.group.is_none_or(|id| id == group.id));
+        let hidden = self.group.map_or(Vec::new(), |id| hidden_beside(id, &groups, &shown, &nodes));
+        let (chosen, others): (Vec<&Group>, Vec<&Group>) = groups.iter().partition(|group| {
+            self.group.is_none_or(|id| id == group.id) || hidden.contains(&group.id)
+        });
         let mut has_worked = false;
         for group in &chosen {
             if let Condition::Revivable(place) = group.condition {
@@ -78,10 +86,7 @@ impl Revival<'_> {
             }
         }
         if chosen.iter().any(|group| group.holds == TABLES) {
-            let is_due = |group: &Group| {
-                group.holds == TABLES && matches!(group.condition, Condition::Revivable(_))
-            };
-            match listed(&others, is_due) {
+            match listed(&others, Group::keeps_tables_closed) {
                 Some(due) => (self.say)(&format!(
                     "the tables are compared and opened once {due} is revived too: run quorate \
                      revive without a group"
@@ -100,14 +105,16 @@ impl Revival<'_> {
         Ok(())
     }
 
-    async fn survey(&self) -> Result<Vec<NodeView>, String> {
-        let (_, members) = first_answering(self.access, self.endpoints, TIMEOUT).await?;
+    /// Also returns the groups as `quorate shards` shows them.
+    async fn survey(&self) -> Result<(Vec<NodeView>, Vec<ReplicationGroup>), String> {
+        let (first, members) = first_answering(self.access, self.endpoints, TIMEOUT).await?;
+        let shown = describe(&mut ShardsClient::new(first.channel())).await?.groups;
         let mut nodes = Vec::new();
         for member in members {
             let groups = describe(&mut self.connect(&member).await?).await?.groups;
             nodes.push(NodeView { member, groups });
         }
-        Ok(nodes)
+        Ok((nodes, shown))
     }
 
     async fn connect(&self, member: &Member) -> Result<ShardsClient<Transport>, String> {
@@ -198,14 +205,30 @@ fn condition(nodes: &[NodeView], id: u32) -> Condition {
     let newest = replicas
         .max_by_key(|(place, one)| (one.last_term, one.last_entry, nodes[*place].member.id));
     let Some((place, replica)) = newest else { return Condition::Lost };
-    let is_left = |member: &u64| nodes.iter().any(|node| node.member.id == *member);
-    let has_majority = |voters: &[u64]| {
-        voters.is_empty() || 2 * voters.iter().filter(|voter| is_left(voter)).count() > voters.len()
-    };
-    match has_majority(&replica.voters) && has_majority(&replica.outgoing) {
+    match has_majority(nodes, &replica.voters) && has_majority(nodes, &replica.outgoing) {
         true => Condition::Healthy,
         false => Condition::Revivable(place),
     }
+}
+
+fn has_majority(nodes: &[NodeView], voters: &[u64]) -> bool {
+    let is_left = |member: &&u64| nodes.iter().any(|node| node.member.id == **member);
+    voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len()
+}
+
+/// A group that lost nodes while its voters changed can be shown with enough live voters, so nobody
+/// would name it. Such groups of tables are revived with the last one whose loss is visible.
+fn hidden_beside(
+    named: u32,
+    groups: &[Group],
+    shown: &[ReplicationGroup],
+    nodes: &[NodeView],
+) -> Vec<u32> {
+    let due = groups.iter().filter(|group| group.keeps_tables_closed()).map(|group| group.id);
+    let (named, others): (Vec<u32>, Vec<u32>) = due.partition(|id| *id == named);
+    let is_visible =
+        |one: &ReplicationGroup| others.contains(&one.id) && !has_majority(nodes, &one.voters);
+    if named.is_empty() || shown.iter().any(is_visible) { Vec::new() } else { others }
 }
 
 /// What the lost end of a group's log can mean, where no repair follows.
@@ -262,5 +285,29 @@ mod tests {
         let ends = [(3, 90), (3, 80)];
         assert_eq!(of(&[1, 2, 9], &[], &ends), Condition::Healthy);
         assert_eq!(of(&[1, 2, 9], &[1, 8, 9], &ends), Condition::Revivable(0));
+    }
+
+    #[test]
+    fn the_last_named_group_of_tables_takes_those_along_that_look_healthy() {
+        let group = |id, holds: &str, voters: &[u64], outgoing: &[u64]| {
+            let (holds, voters, outgoing) = (holds.to_owned(), voters.to_vec(), outgoing.to_vec());
+            ReplicationGroup { id, holds, voters, outgoing, last_entry: 1, ..Default::default() }
+        };
+        let (few, enough) = (&[1, 8, 9], &[1, 2, 9]);
+        let all = [
+            group(16, TABLES, few, &[]),
+            group(17, TABLES, few, &[]),
+            group(18, TABLES, enough, few),
+            group(19, "topics", enough, few),
+            group(20, TABLES, enough, &[]),
+        ];
+        let hidden = |named, shown: &[ReplicationGroup]| {
+            let member = |id| Member { id, ..Member::default() };
+            let nodes = [1, 2].map(|id| NodeView { member: member(id), groups: shown.to_vec() });
+            hidden_beside(named, &compare(&nodes), shown, &nodes)
+        };
+        assert!(hidden(16, &all).is_empty(), "group 17 is still to be named");
+        assert_eq!(hidden(17, &all[1..]), [18]);
+        assert!(hidden(19, &all[2..]).is_empty() && hidden(20, &all[2..]).is_empty());
     }
 }
