@@ -5,7 +5,7 @@
 use super::{Activity, Coordinator, fence_of};
 use crate::Error;
 use crate::archiver::Report;
-use crate::calls::{Answer, Call, call, members};
+use crate::calls::{Answer, Call, call, members, no_response};
 use crate::limits::CALL_TIMEOUT;
 use clocks::NodeId;
 use cluster::WriteFence;
@@ -49,7 +49,7 @@ impl Coordinator<'_> {
         while !self.is_unreachable(member) {
             self.host.pause(self.limits.cut_interval).await;
         }
-        Error::Unavailable(format!("node {member} does not answer"))
+        no_response(self.host, member)
     }
 
     async fn report_to_all(
