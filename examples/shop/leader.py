@@ -52,7 +52,7 @@ class Candidate:
             try:
                 return Lease(lease_id, etcd).refresh() > 0
             except KeyError as missing:
-                # etcd3gw does not expect an error in the stream of responses.
+                # Nodes before 0.6.0 send this error with status 200, which etcd3gw does not expect.
                 raise ConnectionError("the lease was not renewed") from missing
 
     def restock(self, token: int) -> bool:

@@ -173,12 +173,23 @@ pub(super) async fn serve(
     }
     let replies = FramedMessages::new(reply.into_body());
     if method.is_server_streaming() {
-        return in_json(StatusCode::OK, ReplyBody::new(JsonLines::new(replies, method.output())));
+        return streamed(replies, &method).await;
     }
     match only(replies, &method.output()).await {
         Ok(text) => in_json(StatusCode::OK, ReplyBody::new(Bytestream::from(text))),
         Err(status) => refused(&status),
     }
+}
+
+/// Clients take a renewal for a plain call, so its failure needs an HTTP status. Other streams may
+/// be silent for long, and get their headers at once.
+async fn streamed(mut replies: FramedMessages, method: &MethodDescriptor) -> Response<ReplyBody> {
+    let failure = match method.name() {
+        "LeaseKeepAlive" => replies.peek_failure().await,
+        _ => None,
+    };
+    let code = failure.map_or(StatusCode::OK, http_status);
+    in_json(code, ReplyBody::new(JsonLines::new(replies, method.output())))
 }
 
 /// Reads a body. Its memory is counted while the share lives.

@@ -23,12 +23,19 @@ pub(super) fn framed(message: &[u8]) -> Vec<u8> {
 pub(super) struct FramedMessages {
     body: ReplyBody,
     received: BytesMut,
+    peeked: Option<Result<Bytes, Status>>,
     ended: bool,
 }
 
 impl FramedMessages {
     pub(super) fn new(body: ReplyBody) -> FramedMessages {
-        FramedMessages { body, received: BytesMut::new(), ended: false }
+        FramedMessages { body, received: BytesMut::new(), peeked: None, ended: false }
+    }
+
+    /// Waits for the next message without taking it. Returns the code if the call fails instead.
+    pub(super) async fn peek_failure(&mut self) -> Option<Code> {
+        self.peeked = std::future::poll_fn(|context| self.poll_next(context)).await;
+        self.peeked.as_ref()?.as_ref().err().map(Status::code)
     }
 
     /// The next message; `None` once the call has ended successfully.
@@ -36,6 +43,9 @@ impl FramedMessages {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Bytes, Status>>> {
+        if self.peeked.is_some() {
+            return Poll::Ready(self.peeked.take());
+        }
         loop {
             if let Some(message) = self.take() {
                 return Poll::Ready(Some(Ok(message)));

@@ -255,3 +255,11 @@ fn the_json_gateway_streams_one_message_a_line() {
     let (code, reply) = post(&core, "/v3/lease/keepalive", "", r#"{"ID":7}"#);
     assert_eq!((code, &reply["result"]["TTL"]), (200, &"60".into()));
 }
+
+#[test]
+fn a_failed_renewal_has_the_http_status_of_its_error() {
+    let core = FakeCore::start();
+    core.feel(|mood| mood.refuse = Some(RequestError::TimedOut));
+    let (code, reply) = post(&core, "/v3/lease/keepalive", "", r#"{"ID":7}"#);
+    assert_eq!((code, &reply["error"]["message"]), (503, &"etcdserver: request timed out".into()));
+}
