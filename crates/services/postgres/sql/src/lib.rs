@@ -66,6 +66,7 @@ mod functions;
 mod inverted;
 pub mod limits;
 mod locks;
+mod named_statements;
 mod names;
 mod notifications;
 mod outcome;

@@ -71,54 +71,6 @@ impl Prepared {
     }
 }
 
-/// A statement that the client has given a name.
-#[derive(Debug)]
-pub(crate) struct NamedStatement {
-    pub(crate) prepared: Arc<Prepared>,
-    /// What it takes, about.
-    pub(crate) memory: usize,
-    /// By PREPARE, and not by a message of its own.
-    pub(crate) from_sql: bool,
-    /// Microseconds since 2000-01-01 UTC.
-    pub(crate) since: i64,
-    /// What its parameters and columns were when it was prepared; empty without a plan.
-    pub(crate) parameters: Vec<DataType>,
-    pub(crate) columns: Option<Arc<[OutputColumn]>>,
-}
-
-/// The named statements of a session. Object mappers keep hundreds, and each request asks what they
-/// take.
-#[derive(Default)]
-pub(crate) struct NamedStatements {
-    by_name: BTreeMap<String, NamedStatement>,
-    memory: usize,
-}
-
-impl NamedStatements {
-    pub(crate) fn by_name(&self) -> &BTreeMap<String, NamedStatement> {
-        &self.by_name
-    }
-
-    /// What they take together, about.
-    pub(crate) fn memory(&self) -> usize {
-        self.memory
-    }
-
-    pub(crate) fn insert(&mut self, name: &str, statement: NamedStatement) {
-        self.memory += statement.memory;
-        let replaced = self.by_name.insert(name.to_owned(), statement);
-        self.memory -= replaced.map_or(0, |replaced| replaced.memory);
-    }
-
-    pub(crate) fn remove(&mut self, name: &str) -> Option<NamedStatement> {
-        self.by_name.remove(name).inspect(|removed| self.memory -= removed.memory)
-    }
-
-    pub(crate) fn clear(&mut self) {
-        *self = Self::default();
-    }
-}
-
 /// Refuses a plan whose rows have other columns than the client was told.
 pub(crate) fn check_columns(
     told: Option<&Arc<[OutputColumn]>>,

@@ -111,6 +111,8 @@ pub struct Session {
     outcome: Option<Outcome>,
     copy_input: VecDeque<CopyInput>,
     attempts: u32,
+    /// Since [`Session::begin_history`]. No rollback moves the cursor back.
+    has_moved_held_cursor: bool,
     /// The query that runs has further statements.
     is_one_of_several: bool,
     /// The statement that runs builds indexes, in several transactions.
@@ -154,6 +156,7 @@ impl Session {
             outcome: None,
             copy_input: VecDeque::new(),
             attempts: 0,
+            has_moved_held_cursor: false,
             is_one_of_several: false,
             index_build: None,
             imported: None,
@@ -254,15 +257,30 @@ impl Session {
         }
     }
 
+    /// The next request is the first one that the host would repeat after a conflict.
+    pub fn begin_history(&mut self) {
+        self.context.statements.begin_history();
+        self.has_moved_held_cursor = false;
+    }
+
+    /// Whether the requests since [`Session::begin_history`] would mean the same after a rollback.
+    pub fn is_repeatable(&self) -> bool {
+        self.context.statements.allow_repetition() && !self.has_moved_held_cursor
+    }
+
     /// Must come before a transaction that has failed at its commit is repeated, so that the client
     /// can get the same answers.
     pub fn prepare_repetition(&mut self) {
         self.context.sequences.take_back();
+        self.context.statements.save_unnamed();
         self.context.begin_repetition();
     }
 
     /// The transaction has run again, or the client gets an error after all.
     pub fn end_repetition(&mut self, is_same: bool) {
+        if !is_same {
+            self.context.statements.restore_unnamed();
+        }
         self.context.end_repetition(is_same);
     }
 

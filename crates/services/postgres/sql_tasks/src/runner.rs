@@ -138,6 +138,9 @@ impl SessionRunner {
         if history::weight(&request) > HISTORY_BYTES_MAX {
             self.history.spoil();
         }
+        if self.history.whole().is_some_and(<[Asked]>::is_empty) {
+            session.begin_history();
+        }
         let is_query = matches!(request, Request::Query { .. });
         let ends_implicit = is_query || matches!(request.parts().last(), Some(Request::Sync));
         let copy = (is_query && self.history.whole().is_some()).then(|| request.clone());
@@ -149,6 +152,7 @@ impl SessionRunner {
             && repetitions < REPETITIONS_MAX
             && !self.running.is_sent
             && self.history.whole().is_some()
+            && session.is_repeatable()
             // A block that waits for its ROLLBACK is the client's to end.
             && session.transaction_status() == TransactionStatus::Idle
         {

@@ -5,18 +5,18 @@ use std::time::Instant;
 
 const CANCEL_REQUEST: u32 = 80_877_102;
 
-fn parse(name: &str, text: &str) -> Message {
+pub(crate) fn parse(name: &str, text: &str) -> Message {
     (b'P', format!("{name}\0{text}\0\0\0").into_bytes())
 }
 
 /// Bind, Describe and Execute.
-fn execute(name: &str, parameter: Option<u8>) -> Vec<Message> {
+pub(crate) fn execute(name: &str, parameter: Option<u8>) -> Vec<Message> {
     let values = parameter.map_or(vec![0, 0], |letter| vec![0, 1, 0, 0, 0, 1, letter]);
     let bind = [b"\0", name.as_bytes(), b"\0\0\0", &values, b"\0\0"].concat();
     vec![(b'B', bind), (b'D', b"P\0".to_vec()), (b'E', vec![0; 5])]
 }
 
-fn unnamed(text: &str) -> Vec<Message> {
+pub(crate) fn unnamed(text: &str) -> Vec<Message> {
     [vec![parse("", text)], execute("", None)].concat()
 }
 
@@ -25,12 +25,12 @@ fn send_with_sync(client: &mut Client, messages: &[Message]) {
     client.send(&messages.chain([(b'S', &b""[..])]).collect::<Vec<_>>());
 }
 
-fn ask(client: &mut Client, messages: &[Message]) -> Vec<Message> {
+pub(crate) fn ask(client: &mut Client, messages: &[Message]) -> Vec<Message> {
     send_with_sync(client, messages);
     client.until(b'Z')
 }
 
-fn has_text(answer: &[Message], text: &str) -> bool {
+pub(crate) fn has_text(answer: &[Message], text: &str) -> bool {
     answer.iter().any(|(_, body)| String::from_utf8_lossy(body).contains(text))
 }
 

@@ -9,6 +9,7 @@ mod messages;
 mod neighbours;
 mod notifications;
 mod outbox;
+mod repetitions;
 mod roles;
 mod sessions;
 mod shards;

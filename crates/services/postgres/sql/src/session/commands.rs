@@ -161,8 +161,8 @@ impl Session {
             Statement::Deallocate { name, .. } => {
                 let name = folded(name);
                 if name == "all" {
-                    self.context.statements.clear();
-                } else if self.context.statements.remove(&name).is_none() {
+                    self.context.statements.deallocate_all();
+                } else if !self.context.statements.deallocate(&name) {
                     return Err(missing(
                         state::INVALID_STATEMENT_NAME,
                         "prepared statement",
@@ -326,7 +326,7 @@ impl Session {
                     return refuse(state::ACTIVE_TRANSACTION, message);
                 }
                 self.portals.clear();
-                self.context.statements.clear();
+                self.context.statements.deallocate_all();
                 self.context.sequences.discard();
                 self.context.free_session_locks();
                 self.context.temporary = Arc::default();
@@ -374,6 +374,7 @@ impl Session {
         name: &str,
         parameters: &[Expr],
     ) -> Result<Arc<Prepared>> {
+        self.context.statements.note_use(name);
         let named = self.named_statement(name)?;
         let (statement, told) = (named.prepared.clone(), named.columns.clone());
         if statement.command.is_planned() {
@@ -454,6 +455,7 @@ impl Session {
     /// reads what the move needs.
     fn open_portal(&mut self, name: &str, motion: Motion) -> Result<()> {
         let Some(mut portal) = self.portals.remove(name) else { return Ok(()) };
+        self.has_moved_held_cursor |= portal.kept;
         let opened = match portal.is_begun() {
             true => Ok(()),
             false => {

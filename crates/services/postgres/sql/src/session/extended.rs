@@ -14,10 +14,11 @@ use super::portal::Portal;
 use super::{Session, Task, missing};
 use crate::context::Isolation;
 use crate::limits;
+use crate::named_statements::NamedStatement;
 use crate::outcome::{Result, refuse};
 use crate::parser;
 use crate::plan::Plan;
-use crate::prepared::{NamedStatement, Prepared, check_columns};
+use crate::prepared::{Prepared, check_columns};
 use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {
@@ -87,12 +88,13 @@ impl Session {
                 let Some(mut found) = self.portals.remove(portal) else {
                     return Err(missing(state::INVALID_CURSOR_NAME, "portal", portal));
                 };
+                self.has_moved_held_cursor |= found.kept;
                 let result = self.run_portal(&mut found, *row_limit, *sync_follows);
                 self.portals.insert(portal.clone(), found);
                 result
             }
             Request::CloseStatement { statement } => {
-                self.context.statements.remove(statement);
+                self.context.statements.close(statement);
                 self.steps.push_back(Step::Closed);
                 Ok(true)
             }
@@ -160,6 +162,7 @@ impl Session {
             since: self.context.now,
             parameters: plan.map(|plan| plan.parameters.clone()).unwrap_or_default(),
             columns: plan.and_then(|plan| plan.columns.clone()),
+            used_in: None,
         };
         self.context.statements.insert(name, named);
         Ok(())
@@ -226,6 +229,7 @@ impl Session {
         if self.portals.len() >= limits::PORTALS {
             return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
         }
+        self.context.statements.note_use(statement);
         let (named, statement) = (statement, self.statement(statement)?);
         let plan = self.described_plan(&statement)?;
         let named = self.named_statement(named)?;
