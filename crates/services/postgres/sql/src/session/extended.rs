@@ -169,6 +169,9 @@ impl Session {
     }
 
     fn parse(&mut self, name: &str, text: &str, declared: &[u32]) -> Result<bool> {
+        if name.is_empty() {
+            self.context.statements.close(name);
+        }
         let mut parsed = self.parse_text(text)?;
         if parsed.len() > 1 {
             let message = "cannot insert multiple commands into a prepared statement";
