@@ -191,7 +191,7 @@ impl Connection {
                     }
                     let syncs = matches!(request.parts().last(), Some(Request::Sync));
                     let (after, is_done) = self.answer(runner, session, request).await?;
-                    (session, has_synced) = (after, syncs && is_done);
+                    (has_synced, session) = (syncs && is_done && !after.awaits_sync(), after);
                     if !is_done {
                         skips_to_sync = true;
                         self.flush().await?;

@@ -110,6 +110,8 @@ pub struct Session {
     committing: bool,
     outcome: Option<Outcome>,
     copy_input: VecDeque<CopyInput>,
+    /// The request has run a COPY FROM STDIN, which ignores a Sync that came before its data.
+    has_copied_in: bool,
     attempts: u32,
     /// Since [`Session::begin_history`]. No rollback moves the cursor back.
     has_moved_held_cursor: bool,
@@ -155,6 +157,7 @@ impl Session {
             committing: false,
             outcome: None,
             copy_input: VecDeque::new(),
+            has_copied_in: false,
             attempts: 0,
             has_moved_held_cursor: false,
             is_one_of_several: false,
@@ -354,7 +357,7 @@ impl Session {
         (self.attempts, self.answered) = (0, None);
         self.request_counts = RequestCounts::default();
         self.copy_input.clear();
-        self.is_one_of_several = false;
+        (self.is_one_of_several, self.has_copied_in) = (false, false);
         self.task = Some(match request {
             Request::Query { text } => match self.shaped_portal(text) {
                 Ok(portal) => {

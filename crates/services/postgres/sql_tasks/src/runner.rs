@@ -179,11 +179,10 @@ impl SessionRunner {
                     && error.code != state::QUERY_CANCELED
             }
         };
+        let is_idle = session.transaction_status() == TransactionStatus::Idle;
         match again {
             // No later request belongs to its transaction, so its answer needs no hash.
-            _ if ends_implicit && session.transaction_status() == TransactionStatus::Idle => {
-                self.history.clear();
-            }
+            _ if ends_implicit && is_idle && !session.awaits_sync() => self.history.clear(),
             Some(request) if is_repeatable => {
                 let error = result.as_ref().err().map(Box::as_ref);
                 self.history.note(request, now, || client.hash_answer(error));

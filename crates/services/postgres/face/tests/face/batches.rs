@@ -93,6 +93,10 @@ fn a_copy_ignores_the_first_sync(client: &mut Client) {
     send_with_sync(client, &unnamed("copy t (a) from stdin"));
     assert_eq!(kinds(&client.until(b'G')), "12nG");
     assert_eq!(kinds(&ask(client, &[(b'd', b"5\n".to_vec()), (b'c', Vec::new())])), "CZ");
+    send_with_sync(client, &unnamed("copy t (a) from stdin"));
+    client.until(b'G');
+    let failing = [(b'd', b"6\n".to_vec()), (b'c', Vec::new()), parse("", "selec")];
+    assert_eq!(kinds(&ask(client, &failing)), "CEZ");
     assert_eq!(client.query("select max(a) from t"), ["5", "SELECT 1"]);
 }
 

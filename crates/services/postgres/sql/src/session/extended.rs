@@ -89,7 +89,8 @@ impl Session {
                     return Err(missing(state::INVALID_CURSOR_NAME, "portal", portal));
                 };
                 self.has_moved_held_cursor |= found.kept;
-                let result = self.run_portal(&mut found, *row_limit, *sync_follows);
+                let ends_transaction = *sync_follows && !self.has_copied_in;
+                let result = self.run_portal(&mut found, *row_limit, ends_transaction);
                 self.portals.insert(portal.clone(), found);
                 result
             }
@@ -103,6 +104,7 @@ impl Session {
                 self.steps.push_back(Step::Closed);
                 Ok(true)
             }
+            Request::Sync if self.has_copied_in => Ok(true),
             Request::Sync => {
                 self.end_implicit()?;
                 if self.block.is_none() {

@@ -545,6 +545,7 @@ impl Session {
         if portal.plain || portal.sent == 0 {
             portal.plain = false;
             portal.sent = 1;
+            self.has_copied_in = true;
             let (format, columns) = copy.shape();
             self.steps.push_back(Step::CopyIn { format, columns });
             return Ok(false);
