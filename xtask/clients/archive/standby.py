@@ -296,6 +296,8 @@ def a_majority_is_enough_and_a_node_killed_during_promotion_joins() -> None:
             west.wait_until_following()
         late = west.nodes[2]
         late.kill()
+        done = attempt("promote", "--admin", west.nodes[0].at["admin"], "--archive-key", archive.key)
+        assert done.returncode and "only 1 of the standby's 3 nodes" in done.stderr, done
         west.promote()
         west.mark("without-a-node")
         # Each kill comes a little later, until one is too late.

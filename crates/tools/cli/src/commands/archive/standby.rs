@@ -78,6 +78,19 @@ fn unasked(reports: &[StandbyReport]) -> Option<String> {
     Some(format!("{name} may not be ready: name all nodes of the standby with --admin"))
 }
 
+/// A node that has lost its directory cannot follow a sealed archive, so a minority may stay one.
+fn minority(reports: &[StandbyReport]) -> Option<String> {
+    let nodes = &reports.first()?.nodes;
+    let answering = nodes.iter().filter(|name| reports.iter().any(|it| it.name == **name)).count();
+    (2 * answering <= nodes.len()).then(|| {
+        format!(
+            "only {answering} of the standby's {} nodes answer: start a majority, and name it \
+             with --admin",
+            nodes.len()
+        )
+    })
+}
+
 /// Why a node is not ready to take over.
 fn objection(
     StandbyReport { name, state, lag_seconds, problem, .. }: &StandbyReport,
@@ -131,7 +144,8 @@ async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
     // Only a disaster is a reason to go on without a node.
     let absence =
         failures.first().cloned().or_else(|| unasked(&reports)).filter(|_| options.planned);
-    let doubt = objection.clone().or(absence).filter(|_| !options.force);
+    let doubt =
+        objection.clone().or(absence).or_else(|| minority(&reports)).filter(|_| !options.force);
     if let Some(why) = disagreement(&reports).or(doubt) {
         return Err(refused(why));
     }
