@@ -59,7 +59,11 @@ struct Group {
 
 impl Group {
     fn keeps_tables_closed(&self) -> bool {
-        self.holds == TABLES && matches!(self.condition, Condition::Revivable(_))
+        self.holds == TABLES && self.is_revivable()
+    }
+
+    fn is_revivable(&self) -> bool {
+        matches!(self.condition, Condition::Revivable(_))
     }
 }
 
@@ -93,6 +97,9 @@ impl Revival<'_> {
                 )),
                 None => has_worked |= self.repair(&groups).await?,
             }
+        }
+        if let Some(due) = listed(&others, Group::is_revivable) {
+            (self.say)(&format!("still without a majority: {due}"));
         }
         if let Some(lost) = listed(&chosen, |group| group.condition == Condition::Lost) {
             return Err(format!("no member that is left has a copy of {lost}: restore a backup"));
@@ -236,7 +243,8 @@ fn damage(holds: &str, revived: &ReviveGroupResponse) -> Option<String> {
     let text = match holds {
         TABLES if revived.fenced => return None,
         TABLES => {
-            "SQL transactions may be half applied; their repair needs a finalized upgrade to 0.6.0"
+            "SQL transactions may be half applied: check the data, or restore a backup. Only \
+             losses after a finalized upgrade to 0.6.0 can be repaired"
         }
         "topics" => {
             let partitions = match revived.partitions.is_empty() {
