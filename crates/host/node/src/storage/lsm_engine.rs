@@ -14,6 +14,7 @@
 
 mod backpressure;
 mod checks;
+mod idle_cleanup;
 mod lending_scan;
 mod manifest;
 mod memtable;
@@ -34,6 +35,7 @@ use crate::storage::write_behind;
 use backpressure::Relief;
 use bytes::Bytes;
 use clocks::GroupId;
+use idle_cleanup::IdleCleanup;
 use lsm_tree::config::RestartIntervalPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, SequenceNumberCounter};
 use memtable::{Change, Memtable};
@@ -166,6 +168,8 @@ struct Chores {
     wanted: bool,
     /// Whether to merge all tables into one run without deleted data.
     reclaim: bool,
+    /// Whether the next merges take all tables to the last level. They end when a flush is due.
+    sinks: bool,
     reclaimed_at: Option<Instant>,
     /// How long the engine then rests, at least.
     reclaim_pause: Duration,
@@ -494,7 +498,9 @@ impl Shared {
     }
 
     fn run_chores(&self) {
+        let mut cleanup = IdleCleanup::since(Instant::now(), self);
         loop {
+            cleanup.check(Instant::now(), self);
             let mut chores = lock(&self.chores);
             if !chores.wanted && !chores.stopping {
                 let waited = self.chore_wanted.wait_timeout(chores, RELEASE_INTERVAL);

@@ -28,7 +28,7 @@ use store::EngineError;
 const TABLE_BYTES: u64 = 64 << 20;
 
 /// New tables go down once they change at least one part in so many of what is rewritten for them.
-const REWRITE_FACTOR_MAX: u64 = 10;
+pub(super) const REWRITE_FACTOR_MAX: u64 = 10;
 
 /// Smallest size of the tables that sink.
 const NARROW_TABLE_BYTES: u64 = 4 << 10;
@@ -120,10 +120,11 @@ impl Shared {
 
     /// Merges tables until nothing is left to merge, or a flush is due.
     fn merge(&self) -> Result<(), Failure> {
+        let sinks = std::mem::take(&mut lock(&self.chores).sinks);
         loop {
             let before = self.tree.current_version().id();
             let usual = Leveled::default();
-            if self.has_room_for(&usual)? {
+            if !sinks && self.has_room_for(&usual)? {
                 match self.rewrites_too_much(&usual) {
                     true => self.merge_new_tables()?,
                     false => self.merge_by(usual)?,

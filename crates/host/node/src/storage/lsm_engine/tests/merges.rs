@@ -1,6 +1,7 @@
 //! What merges rewrite.
 
 use super::*;
+use idle_cleanup::{DELETIONS_MIN, IDLE_TIME};
 use std::collections::BTreeSet;
 
 const RESTING: u32 = 8_000;
@@ -65,6 +66,49 @@ fn many_writes_or_deletions_go_down() {
             change(&engine, numbers.map(|number| (number, value.clone())));
         }
         assert!(tables(&engine).is_disjoint(&before));
+    }
+}
+
+/// Lets so much time pass without a flush. Returns whether the engine has cleaned up.
+fn cleans_up_after(engine: &LsmEngine, time: Duration) -> bool {
+    let (shared, now) = (&*engine.shared, Instant::now());
+    *lock(&shared.chores) = Chores::default();
+    IdleCleanup::since(now, shared).check(now + time, shared);
+    let is_wanted = std::mem::take(&mut lock(&shared.chores).wanted);
+    shared.merge_tables(false).expect("merge");
+    shared.release_merged().expect("release");
+    is_wanted
+}
+
+#[test]
+fn an_idle_engine_frees_the_space_of_many_deletions() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, _) = resting(directory.path());
+    change(&engine, (0..DELETIONS_MIN as u32).map(|number| (number, None)));
+    assert!(!cleans_up_after(&engine, IDLE_TIME), "too much would be rewritten");
+    let (full, mut batch) = (engine.disk_bytes(), WriteBatch::default());
+    (0..RESTING).filter(|number| number % 10 > 0).for_each(|number| batch.delete(numbered(number)));
+    engine.write(batch).expect("write");
+    let left = everything(&*engine.snapshot());
+    assert!(!cleans_up_after(&engine, IDLE_TIME / 2));
+    assert!(cleans_up_after(&engine, IDLE_TIME));
+    assert!(engine.disk_bytes() < full / 5, "{} of {full} bytes are left", engine.disk_bytes());
+    assert_eq!(everything(&*engine.snapshot()), left);
+    assert!(!cleans_up_after(&engine, IDLE_TIME), "nothing is left to gain");
+}
+
+#[test]
+fn an_idle_engine_frees_one_long_value_but_not_one_short_one() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = without_merges(directory.path(), ROOMY);
+    let mut values = batch(&[(1, Some(1))]);
+    values.put(key(2), Bytes::from(vec![7; 1 << 20]));
+    engine.write(values).expect("write");
+    engine.flush().expect("flush");
+    for (number, is_long) in [(1, false), (2, true)] {
+        engine.write(batch(&[(number, None)])).expect("write");
+        assert_eq!(cleans_up_after(&engine, IDLE_TIME), is_long);
+        assert_eq!(engine.shared.values.bytes() == 0, is_long);
     }
 }
 
