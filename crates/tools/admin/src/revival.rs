@@ -223,8 +223,8 @@ fn has_majority(nodes: &[NodeView], voters: &[u64]) -> bool {
     voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len()
 }
 
-/// A group that lost nodes while its voters changed can be shown with enough live voters, so nobody
-/// would name it. Such groups of tables are revived with the last one whose loss is visible.
+/// The groups of tables to revive with `named`: those without a majority that are `shown` with one,
+/// as after a loss during a change of voters. Empty while another one is shown without a majority.
 fn hidden_beside(
     named: u32,
     groups: &[Group],
