@@ -10,9 +10,10 @@ use crate::failure::{Code, Failure, Refusal, Result, invalid, refuse};
 use crate::limits::{BATCH_EXECUTIONS, BATCHES_RUNNING, NAME_BYTES, PAYLOAD_BYTES};
 use crate::names::{self, Due, DueAt, Part};
 use crate::namespaces;
-use crate::reads::visibility_filter::{Filter, Test, with_statuses};
+use crate::reads::visibility_filter::{Filter, Test};
 use crate::records::BatchRecord;
 use crate::runs::signals::find_run;
+use crate::search::terms::{BUILT_IN, UNINDEXED};
 use crate::work::Work;
 use bytes::Bytes;
 use prost::Message;
@@ -21,6 +22,10 @@ use temporal_api::common::v1::{Execution, WorkflowExecution};
 use temporal_api::enums::v1::{BatchOperationState as State, BatchOperationType, ExecutionType};
 use temporal_api::workflowservice::v1::start_batch_operation_request::Operation;
 use temporal_api::workflowservice::v1::{StartBatchOperationRequest, StopBatchOperationRequest};
+
+/// Search attributes that SDKs and schedules set, and nobody registers.
+const PREDEFINED: [&str; 3] =
+    ["TemporalChangeVersion", "TemporalScheduledById", "TemporalScheduledStartTime"];
 
 struct Batch {
     namespace: u32,
@@ -48,6 +53,7 @@ pub(crate) fn start(
         let text = format!("another batch operation has the job id {}", request.job_id);
         return refuse(Code::AlreadyExists, text);
     }
+    check_absences(work, &request)?;
     let running = names::running_batches(namespace);
     if work.scan_step(&running, &after_prefix(&running), BATCHES_RUNNING)?.len() == BATCHES_RUNNING
     {
@@ -123,6 +129,22 @@ fn check(request: &StartBatchOperationRequest) -> Result<(BatchOperationType, &s
     filter_of(request).map(|_| (operation, identity.as_str()))
 }
 
+/// With a mistyped name, `IS NULL` would select all runs.
+fn check_absences(work: &Work<'_>, request: &StartBatchOperationRequest) -> Result<()> {
+    let registered = namespaces::find(work, &request.namespace)?.search_attributes;
+    for name in filter_of(request)?.absences(true) {
+        let is_built_in =
+            [&BUILT_IN[..], &UNINDEXED, &PREDEFINED].iter().any(|all| all.contains(&name));
+        if !is_built_in && !registered.contains_key(name) {
+            return invalid(format!(
+                "invalid query: {name} is not a registered search attribute, which IS NULL needs \
+                 in a batch operation"
+            ));
+        }
+    }
+    Ok(())
+}
+
 fn check_text(field: &str, text: &str) -> Result<()> {
     match text.len() {
         0 => invalid(format!("{field} is not set on request.")),
@@ -134,7 +156,7 @@ fn check_text(field: &str, text: &str) -> Result<()> {
 /// Only a deletion applies to closed runs.
 fn filter_of(request: &StartBatchOperationRequest) -> Result<Filter> {
     let filter = match Filter::parse(&request.visibility_query) {
-        Ok((filter, None)) => with_statuses(filter),
+        Ok((filter, None)) => filter,
         Ok(_) => return invalid("invalid query: a batch operation takes no GROUP BY"),
         Err(why) => return invalid(format!("invalid query: {why}")),
     };

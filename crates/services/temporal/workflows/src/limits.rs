@@ -86,6 +86,8 @@ pub(crate) const SEARCH_RANGE_ENTRIES: usize = 10_000;
 /// Records that one step of a backfill, a purge or a batch's search reads, and the pause after it.
 pub(crate) const BACKGROUND_STEP_RECORDS: usize = 500;
 pub(crate) const BACKGROUND_PAUSE_MS: u64 = 20;
+/// Fuel after which a step of a batch's search ends, since all namespaces wait for it.
+pub(crate) const BATCH_SEARCH_FUEL: usize = 1 << 20;
 
 /// Batch operations that run at a time in one namespace.
 pub const BATCHES_RUNNING: usize = 10;

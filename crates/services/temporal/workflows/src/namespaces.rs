@@ -60,7 +60,7 @@ pub(crate) fn unknown(name: &str) -> Refusal {
     refusal.with("NamespaceNotFoundFailure", &detail)
 }
 
-fn find(work: &Work<'_>, name: &str) -> Result<NamespaceRecord> {
+pub(crate) fn find(work: &Work<'_>, name: &str) -> Result<NamespaceRecord> {
     let record = work.draft.get(&names::namespace(name))?;
     let record = record.map(|record| work.decode(record, "a namespace")).transpose()?;
     found(name, record).ok_or_else(|| unknown(name).into())

@@ -3,6 +3,7 @@
 pub mod batch_reading;
 pub mod census;
 pub mod deployment_reading;
+pub(crate) mod filter_literals;
 pub mod finished_runs;
 pub(crate) mod history_sizes;
 pub mod operator_reading;

@@ -6,7 +6,8 @@
 use super::{Batch, filter_of};
 use crate::failure::Result;
 use crate::limits::{
-    BACKGROUND_PAUSE_MS, BACKGROUND_STEP_RECORDS, BATCH_RATE, BATCH_STEPS_A_SECOND,
+    BACKGROUND_PAUSE_MS, BACKGROUND_STEP_RECORDS, BATCH_RATE, BATCH_SEARCH_FUEL,
+    BATCH_STEPS_A_SECOND,
 };
 use crate::names::{self, DueAt, Part};
 use crate::runs::run::Run;
@@ -14,6 +15,7 @@ use crate::runs::{held_signals, signals};
 use crate::search::Search;
 use crate::work::Work;
 use store::after_prefix;
+use structures::frame;
 use temporal_api::enums::v1::{BatchOperationState as State, WorkflowExecutionStatus as Status};
 use temporal_api::history::v1::{
     WorkflowExecutionCancelRequestedEventAttributes as CancelRequested,
@@ -61,13 +63,14 @@ fn select(work: &mut Work<'_>, batch: &mut Batch, request: &Request) -> Result<(
     }
     let filter = filter_of(request)?;
     let mut search = Search::new(reader, batch.namespace, &filter, &batch.record.next)?;
+    let fuel_min = frame::fuel_left().saturating_sub(BATCH_SEARCH_FUEL);
     for _ in 0..BACKGROUND_STEP_RECORDS {
         if let Some((run, summary)) = search.step()?
             && filter.takes(run, &summary)
         {
             batch.add_target(work, run)?;
         }
-        if search.is_done() || work.is_full() {
+        if search.is_done() || work.is_full() || frame::fuel_left() < fuel_min {
             break;
         }
     }

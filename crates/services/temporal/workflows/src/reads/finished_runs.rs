@@ -2,9 +2,10 @@
 
 use crate::events::as_people_write;
 use crate::names;
+use crate::reads::filter_literals::status_named;
 use crate::reads::paging::{SEEN_MAX, has_read_much};
 use crate::reads::reading::{ReadError, decode, namespace_number};
-use crate::reads::visibility_filter::{Filter, Test, Value, with_statuses};
+use crate::reads::visibility_filter::{Filter, Test};
 use crate::records::Summary;
 use crate::runs::run_ids::run_id;
 use crate::search::terms::{Attribute, Kind};
@@ -51,10 +52,9 @@ pub fn latest(
         }
         return Ok(found);
     }
-    let is = |status: &str| {
-        Filter::Is("ExecutionStatus".to_owned(), Test::Equal(Value::Text(status.to_owned())))
-    };
-    let filter = with_statuses(status.map_or_else(|| Filter::Not(Box::new(is("Running"))), is));
+    let is =
+        |status: &str| Filter::Is("ExecutionStatus".to_owned(), Test::Equal(status_named(status)));
+    let filter = status.map_or_else(|| Filter::Not(Box::new(is("Running"))), is);
     let mut search = Search::new(reader, namespace, &filter, &[])?;
     for _ in 0..SEEN_MAX {
         if found.len() == count || search.is_done() || has_read_much() {

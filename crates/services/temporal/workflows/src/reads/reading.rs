@@ -8,7 +8,7 @@ use crate::names::{self, Part, last_number, part, parts};
 use crate::namespaces;
 use crate::reads::paging::{PAGE_BYTES, Paging};
 use crate::reads::visibility::summary;
-use crate::reads::visibility_filter::{Filter, with_statuses};
+use crate::reads::visibility_filter::Filter;
 use crate::records::{
     ActivityRecord, ChildRecord, Current, ParentRecord, PauseRecord, QueryRecord, RunRecord,
     Summary, TaskRecord, UpdateRecord, VersionName,
@@ -714,5 +714,5 @@ pub(crate) fn filter_of(text: &str) -> Result<(Filter, Option<String>)> {
         let text = format!("invalid query: {why}");
         ReadError::Refused(Refusal::new(Code::InvalidArgument, text))
     };
-    Filter::parse(text).map(|(filter, group)| (with_statuses(filter), group)).map_err(wrong)
+    Filter::parse(text).map_err(wrong)
 }

@@ -1,10 +1,13 @@
 //! Filters of lists: `WorkflowType = 'Order' AND StartTime > '2026-01-01T00:00:00Z'`.
 //!
-//! An attribute that a run does not have equals nothing, and differs from nothing either.
+//! As in SQL, a comparison with a missing attribute is unknown, and so is its negation. The same
+//! holds for a value of another type. A filter takes only the runs for which it is true.
 
+use super::filter_literals::{date_ms, number, status_named, typed};
 use crate::records::Summary;
 use crate::runs::run_ids::run_id;
 use serde_json::Value as Json;
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use structures::frame;
 use temporal_api::common::v1::Payload;
@@ -44,7 +47,7 @@ pub(crate) enum Value {
     Integer(i64),
     Number(f64),
     /// Milliseconds.
-    Date(u64),
+    Date(i64),
     Flag(bool),
     /// An attribute with several values.
     List(Vec<Value>),
@@ -185,8 +188,7 @@ impl Reader {
     fn test(&mut self, name: String) -> Parsed<Filter> {
         let is = |test| Filter::Is(name.clone(), test);
         let not = |filter| Filter::Not(Box::new(filter));
-        // What is not there differs from nothing.
-        let but = |test| Filter::And(vec![not(is(Test::Null)), not(is(test))]);
+        let but = |test| not(is(test));
         if self.takes("is") {
             let is_not = self.takes("not");
             return if self.takes("null") {
@@ -198,36 +200,35 @@ impl Reader {
         let is_not = self.takes("not");
         if self.takes("in") {
             self.expect("(")?;
-            let mut values = vec![self.value()?];
+            let mut values = vec![self.value(&name)?];
             while self.next == Some(Word::Sign(",")) {
                 self.take();
-                values.push(self.value()?);
+                values.push(self.value(&name)?);
             }
             self.expect(")")?;
             return Ok(if is_not { but(Test::OneOf(values)) } else { is(Test::OneOf(values)) });
         }
         if self.takes("between") {
-            let least = self.value()?;
+            let least = self.value(&name)?;
             if !self.takes("and") {
                 return Err("AND is expected".to_owned());
             }
-            let greatest = self.value()?;
+            let greatest = self.value(&name)?;
             let within =
                 Filter::And(vec![not(is(Test::Less(least))), not(is(Test::Greater(greatest)))]);
-            let within = if is_not { not(within) } else { within };
-            return Ok(Filter::And(vec![not(is(Test::Null)), within]));
+            return Ok(if is_not { not(within) } else { within });
         }
         if self.takes("starts_with") {
-            let Value::Text(text) = self.value()? else {
+            let Value::Text(text) = self.literal()? else {
                 return Err("a text is expected".to_owned());
             };
             let test = Test::BeginsWith(text);
             return Ok(if is_not { but(test) } else { is(test) });
         }
-        let Some(Word::Sign(sign)) = self.take() else {
+        let (Some(Word::Sign(sign)), false) = (self.take(), is_not) else {
             return Err(format!("a comparison is expected behind {name}"));
         };
-        let value = self.value()?;
+        let value = self.value(&name)?;
         Ok(match sign {
             "=" => is(Test::Equal(value)),
             "!=" => but(Test::Equal(value)),
@@ -239,7 +240,11 @@ impl Reader {
         })
     }
 
-    fn value(&mut self) -> Parsed<Value> {
+    fn value(&mut self, attribute: &str) -> Parsed<Value> {
+        typed(attribute, self.literal()?)
+    }
+
+    fn literal(&mut self) -> Parsed<Value> {
         match self.take() {
             Some(Word::Text(text)) => Ok(Value::Text(text)),
             Some(Word::Name(text)) if text.eq_ignore_ascii_case("true") => Ok(Value::Flag(true)),
@@ -276,36 +281,54 @@ impl Filter {
     }
 
     pub(crate) fn takes(&self, run: u64, summary: &Summary) -> bool {
+        self.truth(run, summary) == Some(true)
+    }
+
+    /// `None` is unknown.
+    fn truth(&self, run: u64, summary: &Summary) -> Option<bool> {
+        let truth = |part: &Filter| part.truth(run, summary);
         match self {
-            Filter::All => true,
-            Filter::And(parts) => parts.iter().all(|part| part.takes(run, summary)),
-            Filter::Or(parts) => parts.iter().any(|part| part.takes(run, summary)),
-            Filter::Not(part) => !part.takes(run, summary),
+            Filter::All => Some(true),
+            Filter::And(parts) => decided_by(false, parts.iter().map(truth)),
+            Filter::Or(parts) => decided_by(true, parts.iter().map(truth)),
+            Filter::Not(part) => Some(!truth(part)?),
             // The frame drops the result of a request that it has ended.
-            Filter::Is(name, _) if frame::burn(TEST_FUEL + name.len()).is_err() => false,
-            Filter::Is(name, test) => match (attribute(run, summary, name), test) {
-                (None, test) => *test == Test::Null,
-                (Some(_), Test::Null) => false,
-                (Some(value), test) => fits(&value, test),
-            },
+            Filter::Is(name, _) if frame::burn(TEST_FUEL + name.len()).is_err() => None,
+            Filter::Is(name, Test::Null) => Some(attribute(run, summary, name).is_none()),
+            Filter::Is(name, test) => fits(&attribute(run, summary, name)?, test),
+        }
+    }
+
+    /// The attributes whose absence can give the filter this result.
+    pub(crate) fn absences(&self, result: bool) -> Vec<&str> {
+        match self {
+            Filter::And(parts) | Filter::Or(parts) => {
+                parts.iter().flat_map(|part| part.absences(result)).collect()
+            }
+            Filter::Not(part) => part.absences(!result),
+            Filter::Is(name, Test::Null) if result => vec![name],
+            _ => Vec::new(),
         }
     }
 }
 
-pub(crate) fn date(text: &str) -> Option<u64> {
-    let at: jiff::Timestamp = text.parse().ok()?;
-    u64::try_from(at.as_millisecond()).ok()
-}
-
-/// Statuses are named as people write them, and as the API does.
-fn status(text: &str) -> String {
-    let text = text.trim_start_matches("WORKFLOW_EXECUTION_STATUS_");
-    text.chars().filter(|letter| *letter != '_').flat_map(char::to_lowercase).collect()
+/// SQL's OR if `decisive` is true, and its AND otherwise.
+fn decided_by(decisive: bool, parts: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let mut result = Some(!decisive);
+    for part in parts {
+        if part == Some(decisive) {
+            return part;
+        }
+        result = result.and(part);
+    }
+    result
 }
 
 pub(crate) fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value> {
     let text = |text: &str| Some(Value::Text(text.to_owned()));
-    let date = |ms: u64| (ms != 0).then_some(Value::Date(ms));
+    let date = |ms: u64| (ms != 0).then_some(Value::Date(ms as i64));
+    // The summary of an open run is not rewritten for each event.
+    let once_closed = |number: f64| (summary.closed_ms != 0).then_some(Value::Number(number));
     match name {
         "WorkflowId" => text(&summary.workflow),
         "RunId" => text(&run_id(summary.created_ms, run)),
@@ -313,17 +336,24 @@ pub(crate) fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value
         "TaskQueue" => text(&summary.queue),
         "ExecutionStatus" => {
             let found = Status::try_from(summary.status).unwrap_or_default();
-            text(&status(found.as_str_name()))
+            Some(status_named(found.as_str_name()))
         }
         "StartTime" => date(summary.created_ms),
         "ExecutionTime" => date(summary.begins_ms.max(summary.created_ms)),
         "CloseTime" => date(summary.closed_ms),
-        "HistoryLength" => Some(Value::Number(summary.history_length as f64)),
-        "HistorySizeBytes" => Some(Value::Number(summary.history_bytes as f64)),
-        "ExecutionDuration" => (summary.closed_ms != 0).then(|| {
+        "HistoryLength" => once_closed(summary.history_length as f64),
+        "HistorySizeBytes" => once_closed(summary.history_bytes as f64),
+        "ExecutionDuration" => {
             let ms = summary.closed_ms.saturating_sub(summary.begins_ms.max(summary.created_ms));
-            Value::Number(ms as f64 * 1_000_000.0)
-        }),
+            once_closed(ms as f64 * 1_000_000.0)
+        }
+        "ParentRunId" => {
+            summary.parent.as_ref().and_then(|it| text(&run_id(it.created_ms, it.run)))
+        }
+        "RootRunId" => match &summary.root {
+            Some(root) => text(&run_id(root.created_ms, root.run)),
+            None => attribute(run, summary, "RunId"),
+        },
         "ParentWorkflowId" => summary.parent.as_ref().and_then(|parent| text(&parent.workflow)),
         "RootWorkflowId" => match &summary.root {
             Some(root) => text(&root.workflow),
@@ -349,7 +379,7 @@ fn of_json(json: Json, kind: &[u8]) -> Option<Value> {
         Json::Number(number) => {
             number.as_i64().map(Value::Integer).or_else(|| number.as_f64().map(Value::Number))
         }
-        Json::String(text) if kind == b"Datetime" => date(&text).map(Value::Date),
+        Json::String(text) if kind == b"Datetime" => date_ms(&Value::Text(text)).map(Value::Date),
         Json::String(text) if kind == b"Text" => Some(Value::Prose(text)),
         Json::String(text) => Some(Value::Text(text)),
         // Older SDKs send every value as a list, and remove one by an empty list.
@@ -361,10 +391,6 @@ fn of_json(json: Json, kind: &[u8]) -> Option<Value> {
     }
 }
 
-pub(crate) fn number(text: &str) -> Option<Value> {
-    text.parse().map(Value::Integer).or_else(|_| text.parse().map(Value::Number)).ok()
-}
-
 /// The words by which an attribute of the type `Text` is found.
 pub(crate) fn words_of(text: &str) -> BTreeSet<String> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
@@ -372,11 +398,9 @@ pub(crate) fn words_of(text: &str) -> BTreeSet<String> {
 }
 
 /// The value of a filter as the attribute's type, if it can be one.
-fn compared(value: &Value, with: &Value) -> Option<std::cmp::Ordering> {
+fn compared(value: &Value, with: &Value) -> Option<Ordering> {
     match (value, with) {
-        (Value::Date(one), Value::Text(other)) => Some(one.cmp(&date(other)?)),
-        (Value::Date(one), Value::Number(nanos)) => Some(one.cmp(&((nanos / 1e6) as u64))),
-        (Value::Date(one), Value::Integer(nanos)) => Some((*one as i64).cmp(&(nanos / 1_000_000))),
+        (Value::Date(one), other) => Some(one.cmp(&date_ms(other)?)),
         (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(other)),
         (Value::Integer(one), Value::Number(other)) => (*one as f64).partial_cmp(other),
         (Value::Number(one), Value::Integer(other)) => one.partial_cmp(&(*other as f64)),
@@ -391,51 +415,25 @@ fn compared(value: &Value, with: &Value) -> Option<std::cmp::Ordering> {
     }
 }
 
-fn fits(value: &Value, test: &Test) -> bool {
-    use std::cmp::Ordering::{Equal, Greater, Less};
-    let is_paid = |bytes: usize| frame::burn(TEST_FUEL + bytes).is_ok();
+fn fits(value: &Value, test: &Test) -> Option<bool> {
+    let pay = |bytes: usize| frame::burn(TEST_FUEL + bytes).ok();
     match (value, test) {
-        (_, Test::OneOf(some)) if !is_paid(some.len() * TEST_FUEL) => false,
-        (Value::Prose(text), Test::Equal(Value::Text(other)))
-            if !is_paid(text.len() + other.len()) =>
-        {
-            false
-        }
-        (Value::List(all), _) => all.iter().any(|one| fits(one, test)),
+        (Value::List(all), _) => decided_by(true, all.iter().map(|one| fits(one, test))),
         (Value::Prose(text), Test::Equal(Value::Text(other))) => {
-            text == other || !words_of(text).is_disjoint(&words_of(other))
+            pay(text.len() + other.len())?;
+            Some(text == other || !words_of(text).is_disjoint(&words_of(other)))
         }
-        (_, Test::Equal(with)) => compared(value, with) == Some(Equal),
-        (_, Test::Less(with)) => compared(value, with) == Some(Less),
-        (_, Test::Greater(with)) => compared(value, with) == Some(Greater),
-        (_, Test::OneOf(some)) => some.iter().any(|one| compared(value, one) == Some(Equal)),
+        (_, Test::Equal(with)) => compared(value, with).map(Ordering::is_eq),
+        (_, Test::Less(with)) => compared(value, with).map(Ordering::is_lt),
+        (_, Test::Greater(with)) => compared(value, with).map(Ordering::is_gt),
+        (_, Test::OneOf(some)) => {
+            pay(some.len() * TEST_FUEL)?;
+            decided_by(true, some.iter().map(|one| compared(value, one).map(Ordering::is_eq)))
+        }
         (Value::Text(text) | Value::Prose(text), Test::BeginsWith(begin)) => {
-            text.starts_with(begin.as_str())
+            Some(text.starts_with(begin.as_str()))
         }
-        _ => false,
-    }
-}
-
-/// Statuses in a filter, as they are compared.
-pub(crate) fn with_statuses(filter: Filter) -> Filter {
-    let all = |parts: Vec<Filter>| parts.into_iter().map(with_statuses).collect();
-    let plain = |value| match value {
-        Value::Text(text) => Value::Text(status(&text)),
-        value => value,
-    };
-    match filter {
-        Filter::And(parts) => Filter::And(all(parts)),
-        Filter::Or(parts) => Filter::Or(all(parts)),
-        Filter::Not(part) => Filter::Not(Box::new(with_statuses(*part))),
-        Filter::Is(name, test) if name == "ExecutionStatus" => Filter::Is(
-            name,
-            match test {
-                Test::Equal(value) => Test::Equal(plain(value)),
-                Test::OneOf(values) => Test::OneOf(values.into_iter().map(plain).collect()),
-                test => test,
-            },
-        ),
-        filter => filter,
+        _ => None,
     }
 }
 
@@ -458,7 +456,7 @@ mod tests {
 
     fn takes(text: &str) -> bool {
         let (filter, _) = Filter::parse(text).expect(text);
-        with_statuses(filter).takes(1, &summary())
+        filter.takes(1, &summary())
     }
 
     #[test]
@@ -481,6 +479,10 @@ mod tests {
             "(WorkflowType = 'x' OR HistoryLength >= 12) AND NOT TaskQueue = 'y'",
             "HistoryLength BETWEEN 10 AND 12",
             "Missing IS NULL",
+            "NOT (Missing = 1 AND WorkflowType = 'Refund')",
+            "ExecutionStatus = 7",
+            "ExecutionDuration = '1m' AND ExecutionDuration = '00:01:00'",
+            "ExecutionDuration BETWEEN '59.5s' AND '1d' AND ExecutionDuration < '100:00:00'",
         ] {
             assert!(takes(text), "{text}");
         }
@@ -489,6 +491,10 @@ mod tests {
             "Missing = 'x'",
             "Missing != 'x'",
             "Missing > 3",
+            "NOT Missing > 3",
+            "NOT (Missing = 1 OR WorkflowType = 'Refund')",
+            "StartTime <= '1969-01-01T00:00:00Z'",
+            "ExecutionDuration >= '1h30m'",
             "ExecutionStatus NOT IN ('TimedOut')",
             "StartTime > '2024-01-01T00:00:00Z'",
             "HistoryLength NOT BETWEEN 10 AND 12",
@@ -509,6 +515,8 @@ mod tests {
             ("KeywordList", "[]", "A IS NULL", true),
             ("Int", "[7]", "A > 6.5", true),
             ("Int", "9007199254740993", "A = 9007199254740992", false),
+            ("Int", "7", "A >= '1,000' OR A != 'x' OR A NOT IN ('x')", false),
+            ("Datetime", r#""1960-01-01T00:00:00Z""#, "A < '1961-01-01T00:00:00Z'", true),
             ("Double", "1e3", "A = 1000", true),
             ("Bool", "true", "A = 'true'", true),
             ("Text", r#""Red shoes, size 9""#, "A = 'red'", true),
@@ -521,6 +529,16 @@ mod tests {
             attributes.indexed_fields.insert("A".to_owned(), value);
             let (filter, _) = Filter::parse(text).expect(text);
             assert_eq!(filter.takes(1, &summary), is_taken, "{json}: {text}");
+        }
+    }
+
+    #[test]
+    fn an_open_child_has_the_ids_of_its_ancestors_and_no_sizes() {
+        let ancestor = |run| Some(crate::records::ParentRecord { run, ..Default::default() });
+        let child = Summary { closed_ms: 0, parent: ancestor(2), root: ancestor(3), ..summary() };
+        let ids = format!("ParentRunId = '{}' AND RootRunId = '{}'", run_id(0, 2), run_id(0, 3));
+        for text in [&ids, "HistoryLength IS NULL AND HistorySizeBytes IS NULL"] {
+            assert!(Filter::parse(text).expect(text).0.takes(1, &child), "{text}");
         }
     }
 

@@ -42,11 +42,9 @@ struct Planner<'a> {
     entries_left: usize,
 }
 
-/// What a conjunction says about one attribute. Both bounds count as inclusive.
+/// What a conjunction says about an attribute that it requires. Both bounds count as inclusive.
 #[derive(Default)]
 struct Bounds<'f> {
-    /// If not, runs without the attribute may match.
-    is_required: bool,
     lower: Option<&'f Value>,
     upper: Option<&'f Value>,
 }
@@ -69,21 +67,20 @@ impl Planner<'_> {
                 Filter::Is(name, _) if name == STATUS => parts.push(self.by_status(filter)),
                 Filter::Is(name, test @ (Test::Less(value) | Test::Greater(value))) => {
                     let bounds = bounded.entry(name).or_default();
-                    bounds.is_required |= !is_negated;
                     if matches!(test, Test::Less(_)) == is_negated {
                         bounds.lower = Some(value);
                     } else {
                         bounds.upper = Some(value);
                     }
                 }
-                Filter::Is(name, Test::Null) if is_negated => {
-                    bounded.entry(name).or_default().is_required = true;
+                Filter::Is(name, _) if is_negated => {
+                    bounded.entry(name).or_default();
                 }
-                Filter::Is(name, test) if !is_negated => parts.push(self.by_test(name, test)?),
+                Filter::Is(name, test) => parts.push(self.by_test(name, test)?),
                 _ => {}
             }
         }
-        for (name, bounds) in bounded.iter().filter(|(_, bounds)| bounds.is_required) {
+        for (name, bounds) in &bounded {
             parts.push(self.by_bounds(name, bounds)?);
         }
         Ok(Cursor::Intersection(parts))

@@ -6,7 +6,8 @@
 
 use crate::limits::{INDEXED_ATTRIBUTE_BYTES, INDEXED_TEXT_BYTES, INDEXED_VALUES};
 use crate::names;
-use crate::reads::visibility_filter::{Value, attribute, date, number, words_of};
+use crate::reads::filter_literals::{self, numeric};
+use crate::reads::visibility_filter::{Value, attribute, words_of};
 use crate::records::Summary;
 use crate::schedules::calendar::hash;
 use bytes::Bytes;
@@ -43,11 +44,10 @@ impl Kind {
                 let ordered = if *number < 0.0 { !bits } else { bits | 1 << 63 };
                 return Some(ordered.to_be_bytes().into());
             }
-            (Kind::Date, Value::Date(ms)) => return Some(ms.to_be_bytes().into()),
+            (Kind::Date, _) => return Some(date_ms(value)?.to_be_bytes().into()),
             (Kind::Flag, Value::Flag(flag)) => return Some(vec![u8::from(*flag)]),
             (Kind::Number, Value::Integer(integer)) => Value::Number(*integer as f64),
-            (Kind::Number, Value::Text(text)) => number(text)?,
-            (Kind::Date, literal) => Value::Date(date_ms(literal)?),
+            (Kind::Number, Value::Text(_)) => numeric(value)?,
             (Kind::Flag, Value::Text(text)) => Value::Flag(text.parse().ok()?),
             _ => return None,
         };
@@ -55,13 +55,9 @@ impl Kind {
     }
 }
 
-pub(super) fn date_ms(literal: &Value) -> Option<u64> {
-    match literal {
-        Value::Text(text) => date(text),
-        Value::Number(nanos) => Some((nanos / 1e6) as u64),
-        Value::Integer(nanos) => u64::try_from(nanos / 1_000_000).ok(),
-        _ => None,
-    }
+/// A date in the index, where all dates before 1970 share the value 0.
+pub(super) fn date_ms(value: &Value) -> Option<u64> {
+    filter_literals::date_ms(value).map(|ms| u64::try_from(ms).unwrap_or(0))
 }
 
 /// The indexed part of a text. It has no zero byte, which ends it in a term.
@@ -114,9 +110,11 @@ pub(super) fn overflow(namespace: u32) -> Bytes {
     Attribute::new(namespace, "").term(Kind::Overflow, &[])
 }
 
-/// Attributes that have no terms: they change too often, or the position of a run tells them.
-pub(super) const UNINDEXED: [&str; 6] = [
+/// Attributes that have no terms: few searches use them, or the position of a run tells them.
+pub(crate) const UNINDEXED: [&str; 8] = [
     "RunId",
+    "ParentRunId",
+    "RootRunId",
     "StartTime",
     "ExecutionTime",
     "ExecutionDuration",
@@ -125,7 +123,7 @@ pub(super) const UNINDEXED: [&str; 6] = [
 ];
 
 /// Attributes that have terms even if a run's search attributes overflow.
-pub(super) const BUILT_IN: [&str; 7] = [
+pub(crate) const BUILT_IN: [&str; 7] = [
     "WorkflowId",
     "WorkflowType",
     "TaskQueue",

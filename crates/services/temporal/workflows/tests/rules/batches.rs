@@ -103,6 +103,19 @@ fn a_batch_keeps_its_rate_can_be_stopped_and_leaves_nothing() {
 }
 
 #[test]
+fn a_costly_query_selects_few_runs_in_each_step() {
+    let mut server = with_runs(100);
+    let visibility_query = "WorkflowId < 'a' OR ".repeat(4000) + "WorkflowId > 'a'";
+    server
+        .done::<()>(Call::StartBatch, &Request { visibility_query, ..batch("j", terminations()) });
+    server.pass_with_failovers(1);
+    let (_, [selected, ..]) = progress(&server, "j");
+    assert!((1..20).contains(&selected), "{selected}");
+    server.pass_with_failovers(15);
+    assert_eq!(progress(&server, "j"), (State::Completed, [100, 100, 0]));
+}
+
+#[test]
 fn a_named_workflow_that_continues_as_new_does_not_escape() {
     let mut server = with_runs(1);
     let executions = ["w0", "w0", "unknown"].into_iter().filter_map(named).collect();
@@ -149,6 +162,15 @@ fn a_rejection_names_its_cause() {
         (right(), "at most 10 batch"),
         (by(" "), "either a visibility query"),
         (by("a = "), "invalid query"),
+        (by("WorkflowId NOT = 'a'"), "a comparison is expected"),
+        (by("StartTime <= '2020-01-01'"), "StartTime takes a time with a zone"),
+        (by("CloseTime BETWEEN '' AND ''"), "CloseTime takes a time"),
+        (by("ExecutionStatus != 'Runing'"), "takes a status"),
+        (by("ExecutionDuration >= 'long'"), "takes nanoseconds"),
+        (by("HistoryLength >= '1,000'"), "takes a number"),
+        (by("Typo IS NULL"), "Typo is not a registered"),
+        (by("NOT (Typo IS NOT NULL AND A = 1)"), "Typo is not a registered"),
+        (by("Typo IS NOT NULL AND ParentRunId IS NULL"), "at most 10 batch"),
         (by("GROUP BY ExecutionStatus"), "no GROUP BY"),
         (Request { executions, ..by("") }, "at most 1000 executions"),
         (Request { reason: String::new(), ..right() }, "Reason is not set"),

@@ -50,16 +50,22 @@ fn found(server: &Server, query: &str) -> Vec<String> {
 }
 
 fn queries() -> impl Strategy<Value = String> {
-    let names = "A A A A A WorkflowId RootWorkflowId ExecutionStatus StartTime CloseTime TaskQueue";
     let values = "'a' 'ab' '' 'RED' 'a\0b' 7 '7' 0 -2.5 9007199254740993 true 'true' nan 'w1' 'q' \
-                  'Running' 'Terminated' '2023-11-14T22:13:29Z' 1700000020000000000";
+                  '1960-01-01T00:00:00Z' '2023-11-14T22:13:29Z' 1700000020000000000";
     let one_of = |words: &'static str| select(words.split(' ').collect::<Vec<_>>());
     let forms = "= $|= $|!= $|< $|<= $|> $|>= $|IN ($, #)|NOT IN ($)|BETWEEN $ AND #|IS NULL|\
                  IS NOT NULL|STARTS_WITH 'a'|STARTS_WITH 'w1'|> $ AND A < #";
     let forms = select(forms.split('|').collect::<Vec<_>>());
-    let test = (one_of(names), forms, one_of(values), one_of(values)).prop_map(
-        |(name, form, one, other)| format!("{name} {}", form.replace('$', one).replace('#', other)),
-    );
+    let times = "-5000000 '2023-11-14T22:13:29Z' 1700000020000000000";
+    let on = |names, values| (one_of(names), one_of(values), one_of(values));
+    let operands = prop_oneof![
+        8 => on("A A A A A WorkflowId RootWorkflowId TaskQueue", values),
+        2 => on("StartTime CloseTime", times),
+        1 => on("ExecutionStatus", "'Running' 'Terminated' 2"),
+    ];
+    let test = (operands, forms).prop_map(|((name, one, other), form)| {
+        format!("{name} {}", form.replace('$', one).replace('#', other))
+    });
     test.prop_recursive(2, 4, 2, |part| {
         (part.clone(), select(vec!["AND", "OR", "AND NOT"]), part)
             .prop_map(|(one, word, other)| format!("({one} {word} {other})"))
@@ -76,6 +82,7 @@ fn the_index_finds_what_a_scan_finds() {
     values.extend([
         attribute("Text", r#""a red hat""#),
         attribute("Datetime", r#""2023-11-14T22:13:29Z""#),
+        attribute("Datetime", r#""1965-01-01T00:00:00Z""#),
         None,
     ]);
     let mut server = Server::new();
