@@ -219,7 +219,8 @@ pub(super) fn since(text: &str, now_ms: u64) -> Result<u64, String> {
     if let Some(ago) = long_duration(text) {
         return Ok(now_ms.saturating_sub(ago.as_millis().try_into().unwrap_or(u64::MAX)));
     }
-    let of_day = text.parse::<Time>().ok().filter(|_| !text.contains(['-', '+']));
+    let of_day =
+        text.parse::<Time>().ok().filter(|_| text.contains(':') && !text.contains(['-', '+']));
     let first = of_day.and_then(|time| TimeZone::UTC.to_timestamp(time.on(1970, 1, 1)).ok());
     match first.map(|first| first.as_millisecond().unsigned_abs()) {
         Some(of_day_ms) => Ok(now_ms - now_ms.saturating_sub(of_day_ms) % DAY_MS),
@@ -255,5 +256,6 @@ mod tests {
             ["11:00", "13:00", "2h", "1d", "1970-01-01T05:00Z"].map(hour),
             [35, 13, 34, 12, 5]
         );
+        assert!(since("2020", DAY_MS).is_err(), "a year is not 20:20");
     }
 }
