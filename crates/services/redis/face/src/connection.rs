@@ -11,9 +11,9 @@ use crate::clients::Entry;
 use crate::front_end::Shared;
 use crate::front_end::pool::{FrontEnd, Stay};
 use crate::limits::{
-    LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_BYTES, PIPELINED_KEPT, PIPELINED_MAX,
-    READ_AHEAD_DELAY, SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT,
-    UNSHARED_ANSWER_BYTES, UNSHARED_ANSWER_TIME,
+    LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_KEPT, READ_AHEAD_DELAY,
+    SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT, UNSHARED_ANSWER_BYTES,
+    UNSHARED_ANSWER_TIME,
 };
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::own_commands::unknown_command;
@@ -210,7 +210,9 @@ impl Connection {
             };
             let wrong = match first {
                 Ok(None) => return Ok(None),
-                Ok(Some(first)) => self.add_pipelined(first, &mut requests),
+                Ok(Some(first)) => {
+                    self.reader.add_pipelined(first, &mut self.stream, &mut requests).err()
+                }
                 Err(error) => Some(error),
             };
             if self.shared.slots.is_some() {
@@ -229,30 +231,6 @@ impl Connection {
             }
         }
         Ok(None)
-    }
-
-    /// Adds the requests that have arrived behind the first one, up to a malformed one. What comes
-    /// behind a login is read after it.
-    fn add_pipelined(
-        &mut self,
-        first: Received,
-        requests: &mut Vec<Received>,
-    ) -> Option<ReadError> {
-        let weight = |received: &Received| received.arguments.iter().map(Bytes::len).sum::<usize>();
-        let mut bytes = weight(&first);
-        requests.push(first);
-        while !self.reader.is_stranger && requests.len() < PIPELINED_MAX && bytes < PIPELINED_BYTES
-        {
-            match self.reader.ready() {
-                Ok(Some(next)) => {
-                    bytes += weight(&next);
-                    requests.push(next);
-                }
-                Ok(None) => break,
-                Err(error) => return Some(error),
-            }
-        }
-        None
     }
 
     async fn answer(&mut self, requests: &mut Vec<Received>, run: &mut Run) -> Result<(), Ended> {

@@ -18,6 +18,8 @@ pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 pub(crate) const PIPELINED_MAX: usize = 1000;
 /// … and about how many bytes of them.
 pub(crate) const PIPELINED_BYTES: usize = 1 << 20;
+/// With fewer bytes, the socket is not asked for more of them.
+pub(crate) const PIPELINED_BYTES_MIN: usize = 1 << 10;
 /// A connection keeps room for so many requests while it is idle.
 pub(crate) const PIPELINED_KEPT: usize = 64;
 /// Writes of a connection up to this size share a program with those of others …

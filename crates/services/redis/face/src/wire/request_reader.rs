@@ -6,15 +6,17 @@
 
 use crate::limits::{
     ARGUMENT_BYTES, ARGUMENTS_MAX, ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES, FREE_BYTES,
-    LINE_BYTES_MAX, READ_AHEAD_UNITS, READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT,
-    SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
-    STRANGER_BYTES_MAX, budget_units,
+    LINE_BYTES_MAX, PIPELINED_BYTES, PIPELINED_BYTES_MIN, PIPELINED_MAX, READ_AHEAD_UNITS,
+    READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT, SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES,
+    STALLED_CLIENT, STRANGER_ARGUMENTS_MAX, STRANGER_BYTES_MAX, budget_units,
 };
 use crate::wire::short_request;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -55,6 +57,12 @@ impl RequestBudget {
     pub(crate) fn new(large_units: usize) -> RequestBudget {
         let part = |units| Arc::new(Semaphore::new(units));
         RequestBudget { small: part(SMALL_BUDGET_UNITS), large: part(large_units) }
+    }
+
+    /// A unit for reading ahead, unless half of all units are taken.
+    fn spare_unit(&self) -> Option<OwnedSemaphorePermit> {
+        let is_scarce = self.large.available_permits() <= budget_units() / 2;
+        if is_scarce { None } else { Arc::clone(&self.large).try_acquire_owned().ok() }
     }
 }
 
@@ -126,6 +134,57 @@ impl RequestReader {
         }
     }
 
+    /// Adds the first request and those that have arrived behind it, up to a malformed one. What
+    /// comes behind a login is read after it. Their writes share one round of replication, so it
+    /// also takes what the socket holds.
+    pub(crate) fn add_pipelined(
+        &mut self,
+        first: Received,
+        stream: &mut (impl AsyncRead + Unpin),
+        requests: &mut Vec<Received>,
+    ) -> Result<(), ReadError> {
+        let weight = |received: &Received| received.arguments.iter().map(Bytes::len).sum::<usize>();
+        let (mut bytes, mut read) = (weight(&first), 0);
+        requests.push(first);
+        while !self.is_stranger && requests.len() < PIPELINED_MAX && bytes < PIPELINED_BYTES {
+            if let Some(next) = self.ready()? {
+                bytes += weight(&next);
+                requests.push(next);
+            } else if bytes >= PIPELINED_BYTES_MIN
+                && read < PIPELINED_BYTES
+                && let Some(more @ 1..) = self.read_arrived(stream, &mut requests[0].memory)
+            {
+                read += more;
+            } else {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads without waiting, under a share of the memory. Large requests and a broken connection
+    /// are left to [`Self::next`].
+    fn read_arrived(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+        share: &mut Option<OwnedSemaphorePermit>,
+    ) -> Option<usize> {
+        if !self.ahead.is_empty() || self.arrived() + self.awaited() > PART_BYTES {
+            return None;
+        }
+        if share.is_none() {
+            *share = Some(self.budget.spare_unit()?);
+        }
+        if self.received.len() == self.received.capacity() {
+            self.received.reserve(self.awaited() + READ_BYTES);
+        }
+        let read = pin!(stream.read_buf(&mut self.received));
+        match read.poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(read) => read.ok(),
+            Poll::Pending => None,
+        }
+    }
+
     /// Reads on while the client takes no answers. Returns false if nothing more comes, or there is
     /// no room for it. What was read is kept if the future is dropped.
     pub(crate) async fn read_ahead(
@@ -133,13 +192,10 @@ impl RequestReader {
         stream: &mut (impl AsyncRead + Unpin),
     ) -> io::Result<bool> {
         if self.ahead.back().is_none_or(|(bytes, _)| bytes.len() == bytes.capacity()) {
-            let is_scarce = self.budget.large.available_permits() <= budget_units() / 2;
-            if self.is_stranger || is_scarce || self.ahead.len() >= READ_AHEAD_UNITS {
+            if self.is_stranger || self.ahead.len() >= READ_AHEAD_UNITS {
                 return Ok(false);
             }
-            let Ok(share) = Arc::clone(&self.budget.large).try_acquire_owned() else {
-                return Ok(false);
-            };
+            let Some(share) = self.budget.spare_unit() else { return Ok(false) };
             self.ahead.push_back((BytesMut::with_capacity(BUDGET_UNIT_BYTES), share));
         }
         let (bytes, _) = self.ahead.back_mut().expect("there is one with room");
@@ -173,6 +229,11 @@ impl RequestReader {
         Ok(partial.check.map(|(at, _)| at))
     }
 
+    /// Bytes of the request that has begun.
+    fn arrived(&self) -> usize {
+        self.partial.as_ref().map_or(0, |partial| partial.bytes + self.received.len())
+    }
+
     /// Bytes that the next argument still lacks.
     fn awaited(&self) -> usize {
         let next = self.partial.as_ref().and_then(|partial| partial.next);
@@ -182,8 +243,7 @@ impl RequestReader {
     /// Waits for a share of the memory if much of the request has arrived. It gives a smaller one
     /// back first, so that requests do not wait for each other.
     async fn take_memory(&mut self) -> Result<(), ReadError> {
-        let arrived =
-            self.partial.as_ref().map_or(0, |partial| partial.bytes + self.received.len());
+        let arrived = self.arrived();
         let (wanted, part) = if arrived <= FREE_BYTES {
             return Ok(());
         } else if arrived + self.awaited() <= SMALL_SHARE_BYTES {
@@ -209,7 +269,7 @@ impl RequestReader {
     }
 
     /// The next request, if it has arrived whole.
-    pub(crate) fn ready(&mut self) -> Result<Option<Received>, ReadError> {
+    fn ready(&mut self) -> Result<Option<Received>, ReadError> {
         if self.partial.is_none()
             && !self.is_stranger
             && let Some(arguments) = short_request::take(&mut self.received)
@@ -399,6 +459,31 @@ mod tests {
         reader.is_stranger = true;
         reader.received.extend_from_slice(b"*1\r\n$20000\r\n");
         assert!(reader.ready().is_err());
+    }
+
+    /// The number of requests in each batch of a pipeline of 250 values of 10 kB.
+    async fn batches(mut reader: RequestReader, reads_ahead: bool) -> Vec<usize> {
+        let values: Vec<_> = (0..250).map(|number| format!("{number:010000}")).collect();
+        let sent: String = values.iter().flat_map(|it| ["*1\r\n$10000\r\n", it, "\r\n"]).collect();
+        let (mut stream, mut found, mut batches) = (sent.as_bytes(), Vec::new(), Vec::new());
+        while let Some(first) = reader.next(&mut stream).await.expect("it is right") {
+            if reads_ahead {
+                reader.read_ahead(&mut stream).await.expect("it is right");
+            }
+            let mut batch = Vec::new();
+            reader.add_pipelined(first, &mut stream, &mut batch).expect("it is right");
+            batches.push(batch.len());
+            found.extend(batch.into_iter().flat_map(|request| request.arguments));
+        }
+        assert!(found == values, "requests are lost or out of order");
+        batches
+    }
+
+    #[tokio::test]
+    async fn a_pipeline_of_long_values_takes_few_batches_unless_memory_is_scarce() {
+        assert_eq!(batches(reader(), false).await, [105, 105, 40]);
+        assert_eq!(batches(reader(), true).await[0], 1, "what was read ahead comes first");
+        assert!(batches(RequestReader::new(RequestBudget::new(1)), false).await.len() > 50);
     }
 
     /// Requests that wait for each other's memory would all end with their patience.
