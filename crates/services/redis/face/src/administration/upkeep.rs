@@ -1,5 +1,5 @@
-//! Upkeep: the task that reports this node's reads to the leaders, for LRU and LFU. In the groups
-//! that the node leads, it also has old data counted, and keys evicted that no write would evict.
+//! Upkeep: the task that reports this node's reads to the leaders, for LRU and LFU. It also has old
+//! data counted, and keys evicted that no write would evict.
 
 use super::maxmemory::{database_of, usage_of};
 use crate::front_end::Shared;
@@ -13,7 +13,7 @@ use node::NodeHandle;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use store::EvictionPolicy;
+use store::{EvictionPolicy, Shortage};
 use tasks::{DecidedGroup, GroupKind, join, known_groups};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -56,9 +56,7 @@ pub(crate) async fn keep_up(node: NodeHandle, shared: Arc<Shared>) {
         let mut reads =
             std::mem::take(&mut *state.reads.lock().unwrap_or_else(PoisonError::into_inner));
         let serve = |group| {
-            let works = is_due
-                && node.led_term(group).is_some()
-                && (evicts || is_counting(&node, &shared, group));
+            let works = is_due && may_have_work(&node, &shared, group, evicts);
             let work_bytes = if works { UPKEEP_BYTES } else { 0 };
             let used_keys = reads.remove(&group).unwrap_or_default();
             serve_group(&node, &shared, group, Upkeep { work_bytes, used_keys })
@@ -99,10 +97,27 @@ fn read_budgets(node: &NodeHandle, shared: &Shared) -> bool {
     evicts
 }
 
-fn is_counting(node: &NodeHandle, shared: &Shared, group: GroupId) -> bool {
+/// A request is logged and archived even if it finds no work, so an idle cache must send none.
+fn may_have_work(node: &NodeHandle, shared: &Shared, group: GroupId, evicts: bool) -> bool {
+    // The leader's task does not know the disks of other nodes.
+    if evicts && node.own_shortage() > Shortage::None {
+        return true;
+    }
+    if node.led_term(group).is_none() || !shared.group.upkeep.leaders_judge.load(Ordering::Relaxed)
+    {
+        return false;
+    }
     let layout = if shared.slots.is_some() { Layout::Ranges } else { Layout::Databases };
-    shared.group.upkeep.leaders_judge.load(Ordering::Relaxed)
-        && usage_of(node, group, layout).is_ok_and(|usage| usage.is_counting)
+    let Ok(usage) = usage_of(node, group, layout) else { return false };
+    usage.is_counting || evicts && is_over_budget(node, shared, usage.bytes)
+}
+
+fn is_over_budget(node: &NodeHandle, shared: &Shared, group_bytes: u64) -> bool {
+    let of_port = node.budget(shared.budget_name());
+    let mut caches =
+        node.budget_reports().into_iter().filter(|it| it.policy != EvictionPolicy::NoEviction);
+    of_port.limit.is_some_and(|limit| group_bytes > limit)
+        || caches.any(|cache| cache.limit.is_some_and(|limit| cache.used > limit))
 }
 
 /// Works for about as long as the task rests afterwards. Returns whether work is left.

@@ -36,6 +36,19 @@ fn a_full_port_rejects_growth_until_it_has_a_policy() {
 }
 
 #[test]
+fn an_idle_cache_logs_nothing() {
+    let server = Server::start();
+    let mut client = server.connect();
+    for line in ["set a 1", "config set maxmemory 1mb maxmemory-policy allkeys-lru"] {
+        assert_eq!(client.say(line), "+OK");
+    }
+    let before = server.applied();
+    // The upkeep looks each second.
+    std::thread::sleep(std::time::Duration::from_millis(2500));
+    assert_eq!(server.applied(), before);
+}
+
+#[test]
 fn subscribers_watchers_and_trackers_notice_an_eviction() {
     let server = Server::start();
     let [mut client, mut subscriber, mut tracker] = [(); 3].map(|()| server.connect());
