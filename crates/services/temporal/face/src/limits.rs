@@ -47,6 +47,8 @@ pub(crate) const COUNTED_FROM: usize = 64 << 10;
 /// Queues whose breakers a list of open workflows asks the leader for.
 pub(crate) const BREAKERS_ASKED: usize = 100;
 
+/// Time between two long counts of the histories' sizes, while no budget applies to them.
+pub(crate) const SIZES_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between two censuses of open workflows, and the same while the console shows them.
 pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) const WATCHED_CENSUS_INTERVAL: Duration = Duration::from_secs(4);
