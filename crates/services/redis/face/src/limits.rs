@@ -20,6 +20,8 @@ pub(crate) const PIPELINED_MAX: usize = 1000;
 pub(crate) const PIPELINED_BYTES: usize = 1 << 20;
 /// With fewer bytes, the socket is not asked for more of them.
 pub(crate) const PIPELINED_BYTES_MIN: usize = 1 << 10;
+/// Nor is it after a request with more arguments.
+pub(crate) const CHEAP_ARGUMENTS_MAX: usize = 16;
 /// A connection keeps room for so many requests while it is idle.
 pub(crate) const PIPELINED_KEPT: usize = 64;
 /// Writes of a connection up to this size share a program with those of others …

@@ -5,13 +5,15 @@
 //! stops arriving loses its share, and its connection ends.
 
 use crate::limits::{
-    ARGUMENT_BYTES, ARGUMENTS_MAX, ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES, FREE_BYTES,
-    LINE_BYTES_MAX, PIPELINED_BYTES, PIPELINED_BYTES_MIN, PIPELINED_MAX, READ_AHEAD_UNITS,
-    READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT, SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES,
-    STALLED_CLIENT, STRANGER_ARGUMENTS_MAX, STRANGER_BYTES_MAX, budget_units,
+    ARGUMENT_BYTES, ARGUMENTS_MAX, ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES,
+    CHEAP_ARGUMENTS_MAX, FREE_BYTES, LINE_BYTES_MAX, PIPELINED_BYTES, PIPELINED_BYTES_MIN,
+    PIPELINED_MAX, READ_AHEAD_UNITS, READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT,
+    SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
+    STRANGER_BYTES_MAX, budget_units,
 };
 use crate::wire::short_request;
 use bytes::{Buf, Bytes, BytesMut};
+use commands::Command;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
@@ -27,6 +29,14 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) struct Received {
     pub(crate) arguments: Vec<Bytes>,
     pub(crate) memory: Option<OwnedSemaphorePermit>,
+}
+
+impl Received {
+    /// Whether many such requests can run together while other clients wait.
+    fn is_cheap(&self) -> bool {
+        let command = self.arguments.first().and_then(|name| commands::named(name));
+        self.arguments.len() <= CHEAP_ARGUMENTS_MAX && !command.is_some_and(Command::is_scripting)
+    }
 }
 
 #[derive(Debug)]
@@ -136,7 +146,7 @@ impl RequestReader {
 
     /// Adds the first request and those that have arrived behind it, up to a malformed one. What
     /// comes behind a login is read after it. Their writes share one round of replication, so it
-    /// also takes what the socket holds.
+    /// also takes what the socket holds, while they are cheap.
     pub(crate) fn add_pipelined(
         &mut self,
         first: Received,
@@ -144,7 +154,7 @@ impl RequestReader {
         requests: &mut Vec<Received>,
     ) -> Result<(), ReadError> {
         let weight = |received: &Received| received.arguments.iter().map(Bytes::len).sum::<usize>();
-        let (mut bytes, mut read) = (weight(&first), 0);
+        let (mut bytes, mut read, mut checked) = (weight(&first), 0, 0);
         requests.push(first);
         while !self.is_stranger && requests.len() < PIPELINED_MAX && bytes < PIPELINED_BYTES {
             if let Some(next) = self.ready()? {
@@ -152,9 +162,10 @@ impl RequestReader {
                 requests.push(next);
             } else if bytes >= PIPELINED_BYTES_MIN
                 && read < PIPELINED_BYTES
+                && requests[checked..].iter().all(Received::is_cheap)
                 && let Some(more @ 1..) = self.read_arrived(stream, &mut requests[0].memory)
             {
-                read += more;
+                (read, checked) = (read + more, requests.len());
             } else {
                 break;
             }
@@ -484,6 +495,17 @@ mod tests {
         assert_eq!(batches(reader(), false).await, [105, 105, 40]);
         assert_eq!(batches(reader(), true).await[0], 1, "what was read ahead comes first");
         assert!(batches(RequestReader::new(RequestBudget::new(1)), false).await.len() > 50);
+    }
+
+    #[tokio::test]
+    async fn costly_requests_are_not_gathered_from_the_socket() {
+        for (name, word) in [("EVAL", "xx"), ("SADD", " x")] {
+            let sent = format!("{name} {}\r\n", word.repeat(5000)).repeat(10);
+            let (mut reader, mut stream, mut batch) = (reader(), sent.as_bytes(), Vec::new());
+            let first = reader.next(&mut stream).await.expect("it is right").expect("it is whole");
+            reader.add_pipelined(first, &mut stream, &mut batch).expect("it is right");
+            assert_eq!(batch.len(), 1, "{name}");
+        }
     }
 
     /// Requests that wait for each other's memory would all end with their patience.
