@@ -23,9 +23,13 @@ use temporal_api::enums::v1::{BatchOperationState as State, BatchOperationType, 
 use temporal_api::workflowservice::v1::start_batch_operation_request::Operation;
 use temporal_api::workflowservice::v1::{StartBatchOperationRequest, StopBatchOperationRequest};
 
-/// Search attributes that SDKs and schedules set, and nobody registers.
-const PREDEFINED: [&str; 3] =
-    ["TemporalChangeVersion", "TemporalScheduledById", "TemporalScheduledStartTime"];
+/// Search attributes that Temporal defines, so nobody registers them.
+const PREDEFINED: [&str; 4] = [
+    "TemporalChangeVersion",
+    "TemporalNamespaceDivision",
+    "TemporalScheduledById",
+    "TemporalScheduledStartTime",
+];
 
 struct Batch {
     namespace: u32,

@@ -39,10 +39,19 @@ pub(crate) fn numeric(literal: &Value) -> Option<Value> {
 pub(crate) fn date_ms(literal: &Value) -> Option<i64> {
     match literal {
         Value::Date(ms) => Some(*ms),
-        Value::Text(text) => text.parse().ok().map(Timestamp::as_millisecond),
+        Value::Text(text) => parsed_ms(text),
         Value::Number(nanos) if !nanos.is_nan() => Some((nanos / 1e6) as i64),
         Value::Integer(nanos) => Some(nanos / 1_000_000),
         _ => None,
+    }
+}
+
+/// `Timestamp` ends before 9999-12-31, which applications write for "never".
+fn parsed_ms(text: &str) -> Option<i64> {
+    const YEAR_MS: i64 = 365 * 24 * 3_600_000;
+    match text.strip_prefix("9999-") {
+        Some(rest) => Some(parsed_ms(&format!("9998-{rest}"))? + YEAR_MS),
+        None => text.parse().ok().map(Timestamp::as_millisecond),
     }
 }
 

@@ -219,7 +219,7 @@ impl Reader {
             return Ok(if is_not { not(within) } else { within });
         }
         if self.takes("starts_with") {
-            let Value::Text(text) = self.literal()? else {
+            let Value::Text(text) = self.value(&name)? else {
                 return Err("a text is expected".to_owned());
             };
             let test = Test::BeginsWith(text);
@@ -517,6 +517,7 @@ mod tests {
             ("Int", "9007199254740993", "A = 9007199254740992", false),
             ("Int", "7", "A >= '1,000' OR A != 'x' OR A NOT IN ('x')", false),
             ("Datetime", r#""1960-01-01T00:00:00Z""#, "A < '1961-01-01T00:00:00Z'", true),
+            ("Datetime", r#""9999-12-31T23:59:59Z""#, "A > '9998-12-31T23:59:59Z'", true),
             ("Double", "1e3", "A = 1000", true),
             ("Bool", "true", "A = 'true'", true),
             ("Text", r#""Red shoes, size 9""#, "A = 'red'", true),

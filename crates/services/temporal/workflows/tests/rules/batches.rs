@@ -166,6 +166,7 @@ fn a_rejection_names_its_cause() {
         (by("StartTime <= '2020-01-01'"), "StartTime takes a time with a zone"),
         (by("CloseTime BETWEEN '' AND ''"), "CloseTime takes a time"),
         (by("ExecutionStatus != 'Runing'"), "takes a status"),
+        (by("ExecutionStatus NOT STARTS_WITH 'Run'"), "takes a status"),
         (by("ExecutionDuration >= 'long'"), "takes nanoseconds"),
         (by("HistoryLength >= '1,000'"), "takes a number"),
         (by("Typo IS NULL"), "Typo is not a registered"),

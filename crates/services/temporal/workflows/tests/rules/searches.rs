@@ -63,7 +63,10 @@ fn queries() -> impl Strategy<Value = String> {
         2 => on("StartTime CloseTime", times),
         1 => on("ExecutionStatus", "'Running' 'Terminated' 2"),
     ];
-    let test = (operands, forms).prop_map(|((name, one, other), form)| {
+    let valid = (operands, forms).prop_filter("only texts have prefixes", |((name, ..), form)| {
+        !form.contains("STARTS_WITH") || !(name.ends_with("Time") || name.ends_with("Status"))
+    });
+    let test = valid.prop_map(|((name, one, other), form)| {
         format!("{name} {}", form.replace('$', one).replace('#', other))
     });
     test.prop_recursive(2, 4, 2, |part| {
