@@ -23,7 +23,7 @@ use temporal_api::enums::v1::{BatchOperationState as State, BatchOperationType, 
 use temporal_api::workflowservice::v1::start_batch_operation_request::Operation;
 use temporal_api::workflowservice::v1::{StartBatchOperationRequest, StopBatchOperationRequest};
 
-/// Search attributes that Temporal defines, so nobody registers them.
+/// Temporal's predefined search attributes. A batch accepts them without registration.
 const PREDEFINED: [&str; 4] = [
     "TemporalChangeVersion",
     "TemporalNamespaceDivision",
