@@ -158,19 +158,24 @@ class Calls:
     """How long the calls of an ordinary client take."""
 
     def __init__(self, call):
-        self.took, self.stopped = [], threading.Event()
+        self.took, self.failure, self.stopped = [], None, threading.Event()
         self.thread = threading.Thread(target=self.run, args=(call,), daemon=True)
         self.thread.start()
 
     def run(self, call):
         while not self.stopped.wait(PAUSE):
             begun = time.monotonic()
-            call()
+            try:
+                call()
+            except Exception as error:
+                self.failure = error
+                return
             self.took.append(time.monotonic() - begun)
 
     def end(self, name):
-        self.stopped.set()
         self.thread.join(60)
+        assert not self.thread.is_alive(), f"{name}: a call hangs"
+        assert self.failure is None, f"{name}: a call fails: {self.failure!r}"
         assert len(self.took) > 50, f"{name}: only {len(self.took)} calls in {SECONDS} s"
         late = sorted(self.took)[len(self.took) * 99 // 100]
         assert late < LONGEST, f"{name}: the 99th percentile is {late * 1000:.0f} ms"
@@ -200,6 +205,8 @@ def check_of(hostile, node, group):
             time.sleep(SECONDS)
         finally:
             process.kill()
+            for call in calls.values():
+                call.stopped.set()
             late = {name: f"{call.end(name) * 1000:.0f} ms" for name, call in calls.items()}
         node.check_runs()
         print(f"{hostile.__name__}: {json.dumps(late)}, {taken(node)} MiB", flush=True)
