@@ -25,7 +25,7 @@ import grpc
 from checks import LIMIT_BYTES
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
-from nodes import HOST, Cluster, Node, memory_group
+from nodes import HOST, Cluster, Node, memory_group, until
 from report import run
 from temporalio.api import operatorservice, workflowservice
 
@@ -44,8 +44,9 @@ OWN, OWN_TYPE = {"DescribeQueue", "LimitQueue", "List"}, workflowservice.v1.Desc
 # None of these is an answer to a request that is merely too large.
 BROKEN = {grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN, grpc.StatusCode.UNIMPLEMENTED,
           grpc.StatusCode.UNAVAILABLE}
-# The response to a request with this field, whatever its size.
-UNSUPPORTED = "completion callbacks are not supported"
+# The responses to requests with certain fields, whatever their size.
+UNSUPPORTED = {"completion callbacks are not supported",
+               "a batch operation can only terminate, cancel, signal or delete workflows"}
 HOUR = {"seconds": 3600}
 
 Fields = dict[str, Any]
@@ -73,14 +74,15 @@ class Client:
         try:
             self.send(name, request, WAIT_SECONDS if name in WAITING else CALL_SECONDS)
         except grpc.RpcError as error:
-            is_broken = error.code() in BROKEN and error.details() != UNSUPPORTED
+            is_broken = error.code() in BROKEN and error.details() not in UNSUPPORTED
             assert not is_broken, f"{name}: {error.code()}: {error.details()[:200]}"
             return error.code()
         return grpc.StatusCode.OK
 
 
 def service(name: str) -> Any:
-    return operatorservice.v1 if name.endswith("SearchAttributes") else workflowservice.v1
+    is_operator = hasattr(operatorservice.v1, f"{name}Request")
+    return operatorservice.v1 if is_operator else workflowservice.v1
 
 
 def path(name: str) -> str:
@@ -146,6 +148,15 @@ class Scene:
                 "request": {"meta": {"update_id": "u"}, "input": {"name": "add"}},
                 "wait_policy": {"lifecycle_stage": 1}}
 
+    @property
+    def batch(self) -> Fields:
+        return {"job_id": self.name, "reason": "check", "signal_operation": {"signal": "go"},
+                "visibility_query": f"WorkflowId = '{self.execution['workflow_id']}'"}
+
+    def batched(self) -> Fields:
+        self.client.call("StartBatchOperation", **self.batch)
+        return {"job_id": self.name}
+
     def updated(self) -> Fields:
         self.client.call("UpdateWorkflowExecution", **self.update)
         return {"workflow_execution": self.execution, "update_id": "u"}
@@ -193,8 +204,10 @@ REQUESTS: dict[str, Callable[[Scene], Fields]] = {
     "CountSchedules": lambda s: {},
     "CountWorkflowExecutions": lambda s: {},
     "CreateSchedule": lambda s: {"schedule_id": s.name, "schedule": s.schedule},
+    "DeleteNamespace": lambda s: s.registered(),
     "DeleteSchedule": lambda s: s.scheduled(),
     "DeleteWorkflowExecution": lambda s: {"workflow_execution": s.execution},
+    "DescribeBatchOperation": lambda s: s.batched(),
     "DescribeNamespace": lambda s: {},
     "DescribeQueue": lambda s: {"schedule_id": s.name},
     "DescribeSchedule": lambda s: s.scheduled(),
@@ -213,6 +226,7 @@ REQUESTS: dict[str, Callable[[Scene], Fields]] = {
     "GetWorkflowExecutionHistoryReverse": lambda s: {"execution": s.execution},
     "LimitQueue": lambda s: {"schedule_id": s.name},
     "List": lambda s: {},
+    "ListBatchOperations": lambda s: {},
     "ListNamespaces": lambda s: {},
     "ListScheduleMatchingTimes": lambda s: s.scheduled() | {"end_time": {"seconds": 1 << 35}},
     "ListSchedules": lambda s: {},
@@ -252,7 +266,9 @@ REQUESTS: dict[str, Callable[[Scene], Fields]] = {
     "ShutdownWorker": lambda s: {"sticky_task_queue": s.name},
     "SignalWithStartWorkflowExecution": lambda s: s.start | {"signal_name": "go"},
     "SignalWorkflowExecution": lambda s: {"workflow_execution": s.execution, "signal_name": "go"},
+    "StartBatchOperation": lambda s: s.batch,
     "StartWorkflowExecution": lambda s: s.start,
+    "StopBatchOperation": lambda s: s.batched() | {"reason": "check"},
     "TerminateWorkflowExecution": lambda s: {"workflow_execution": s.execution},
     "UnpauseActivity": lambda s: {"execution": s.execution, "id": "1"},
     "UpdateActivityOptions": lambda s: {"execution": s.execution, "id": "1"},
@@ -370,6 +386,22 @@ def a_run_with_large_activities(client: Client) -> None:
     client.call("TerminateWorkflowExecution", workflow_execution=execution)
 
 
+def a_batch_of_large_signals(client: Client) -> None:
+    """One request writes 400 MB, and another deletes them."""
+    runs, namespace = 200, Scene(client).registered()
+    for _ in range(runs):
+        client.call("StartWorkflowExecution", **namespace, **Scene(client).start)
+    job = namespace | {"job_id": "large"}
+    client.call("StartBatchOperation", **job, reason="check",
+                visibility_query="WorkflowType = 'Order'",
+                signal_operation={"signal": "go", "input": payloads(2_000_000)})
+    until(lambda: client.call("DescribeBatchOperation", **job).complete_operation_count == runs,
+          CALL_SECONDS, "the batch has not signalled all runs")
+    client.call("DeleteNamespace", **namespace)
+    # The runs are deleted in the background.
+    time.sleep(5)
+
+
 def the_longest_history(client: Client) -> None:
     execution = Scene(client).execution
     for _ in range(12):
@@ -451,7 +483,7 @@ def main() -> None:
     binary, directory, first_port, *chosen = sys.argv[1:]
     asks = {name: functools.partial(largest_requests, name) for name in REQUESTS}
     for ask in (lists_of_large_memos, schedules_that_never_fire, tasks_with_countless_commands,
-                a_run_with_large_activities, the_longest_history):
+                a_run_with_large_activities, a_batch_of_large_signals, the_longest_history):
         asks[ask.__name__] = ask
     address = f"{HOST}:{int(first_port) + 19}"
     with (memory_group("neighbours", LIMIT_BYTES) as group,
