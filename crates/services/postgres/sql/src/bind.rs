@@ -2,6 +2,7 @@
 //!
 //! Not here: the choice of indexes and the order of joins (`planner`).
 
+mod aggregate_level;
 mod collations;
 mod column_parts;
 mod data_types;
@@ -89,6 +90,8 @@ pub(crate) struct Calls {
     aggregates: Vec<AggregateCall>,
     windows: Vec<WindowCall>,
     sets: Vec<Expr>,
+    /// Its position among the scopes, once FROM is bound.
+    scope: Option<usize>,
     place: Place,
     /// The function at hand stands in FROM.
     scanning: bool,
@@ -112,6 +115,8 @@ pub(crate) struct Binder<'a> {
     scopes: Vec<Scope>,
     common_tables: Vec<CommonTableName>,
     calls: Calls,
+    /// Those of the queries around this one, the innermost last.
+    outer_calls: Vec<Calls>,
     /// For the next query: see [`Calls::wanted`].
     wanted: Vec<DataType>,
     /// The outermost scope that anything has referred to since this was last set.
@@ -292,6 +297,7 @@ impl<'a> Binder<'a> {
             scopes: Vec::new(),
             common_tables: Vec::new(),
             calls: Calls { place: Place::ALONE, ..Calls::default() },
+            outer_calls: Vec::new(),
             reach: usize::MAX,
             kept: std::collections::BTreeMap::new(),
             next_result: 0,

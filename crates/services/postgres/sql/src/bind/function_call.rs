@@ -233,12 +233,10 @@ impl Binder<'_> {
             return self.window_function(name, function, &arguments, over);
         }
         if let Some(found) = functions::find_aggregate(name, arguments.values.len()) {
-            self.calls.place.check_aggregate()?;
             let (call, order) =
                 self.aggregate(found, &arguments, function.filter.as_deref(), false)?;
             let result = call.result;
-            self.calls.aggregates.push(call);
-            let expr = order.unkeyed(Expr::Aggregate(self.calls.aggregates.len() - 1));
+            let expr = order.unkeyed(self.add_aggregate(call)?);
             return Ok(Typed { expr, data_type: result });
         }
         let values = arguments.values.iter().map(|value| self.expression(value));

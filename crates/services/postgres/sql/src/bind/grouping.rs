@@ -5,6 +5,8 @@ use std::sync::Arc;
 use sql_types::error::state;
 
 use super::Binder;
+use super::aggregate_level::has_outer_aggregate;
+use super::place::Place;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Node};
@@ -112,6 +114,10 @@ impl Binder<'_> {
         mut groups: Groups,
         given: Vec<&mut Expr>,
     ) -> Result<Node> {
+        let own_scope = self.scopes.len() - 1;
+        if groups.values.iter().any(|value| has_outer_aggregate(value, own_scope)) {
+            Place::Other(Place::GROUP_BY).check_aggregate()?;
+        }
         let mut windows = std::mem::take(&mut self.calls.windows);
         let mut sets = std::mem::take(&mut self.calls.sets);
         let mut expressions: Vec<&mut Expr> = given.into_iter().collect();
@@ -124,13 +130,12 @@ impl Binder<'_> {
         let count = groups.values.len();
         for expression in expressions {
             expression.visit(0, &mut |expr, depth| {
-                if let Expr::Aggregate(number) = expr {
-                    let column = count + *number;
-                    *expr = match depth {
-                        0 => Expr::Column(column),
-                        level => Expr::Outer { level, column },
-                    };
-                }
+                let number = match *expr {
+                    Expr::Aggregate(number) => number,
+                    Expr::OuterAggregate { scope, number } if scope == own_scope => number,
+                    _ => return,
+                };
+                *expr = Expr::column_at(depth, count + number);
             });
         }
         self.calls.windows = windows;

@@ -57,7 +57,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("SELECT INTO").hint("Use CREATE TABLE AS.").into());
         }
         let wanted = std::mem::take(&mut self.wanted);
-        let outer = std::mem::take(&mut self.calls);
+        self.outer_calls.push(std::mem::take(&mut self.calls));
         self.calls.keys = if locks.is_empty() { keys } else { Keys::Returned };
         self.calls.with_keys = self.calls.keys == Keys::Returned;
         self.calls.locked = match keys == Keys::Returned && self.checks.is_locked {
@@ -68,11 +68,12 @@ impl Binder<'_> {
         let source = self.from(&select.from);
         let bound = source.and_then(|source| {
             let node = source.node;
+            self.calls.scope = Some(self.scopes.len());
             self.in_scope(source.columns, |binder| {
                 binder.select_over(select, node, order, locks, keys)
             })
         });
-        self.calls = outer;
+        self.calls = self.outer_calls.pop().expect("it was pushed above");
         bound
     }
 

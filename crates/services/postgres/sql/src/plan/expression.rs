@@ -75,6 +75,11 @@ pub(crate) enum Expr {
     Aggregate(usize),
     Window(usize),
     Set(usize),
+    /// While a subquery is bound: the result of an aggregate of the query with this scope.
+    OuterAggregate {
+        scope: usize,
+        number: usize,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,6 +207,7 @@ macro_rules! children {
             | Expr::Column(_)
             | Expr::Outer { .. }
             | Expr::Aggregate(_)
+            | Expr::OuterAggregate { .. }
             | Expr::Window(_)
             | Expr::Set(_) => Vec::new(),
             Expr::And(values)
@@ -234,6 +240,11 @@ macro_rules! children {
 impl Expr {
     pub(crate) const TRUE: Self = Self::Constant(Datum::Bool(true));
     pub(crate) const FALSE: Self = Self::Constant(Datum::Bool(false));
+
+    /// A column of the row `level` rows outwards; level 0 is the current row.
+    pub(crate) fn column_at(level: usize, column: usize) -> Self {
+        if level == 0 { Self::Column(column) } else { Self::Outer { level, column } }
+    }
 
     pub(crate) fn and(mut conditions: Vec<Self>) -> Self {
         match conditions.len() {

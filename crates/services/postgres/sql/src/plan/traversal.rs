@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{CommonTablePlan, Expr, FrameBound, KeyPart, Node, WindowCall, WindowFunction};
+use super::{
+    AggregateCall, CommonTablePlan, Expr, FrameBound, KeyPart, Node, WindowCall, WindowFunction,
+};
 
 /// The nodes directly below one, each with the number of further rows that lie around it.
 macro_rules! inputs {
@@ -237,6 +239,14 @@ impl Node {
             Arc::make_mut(&mut node).visit(0, &mut Expr::deepen);
         }
         node
+    }
+}
+
+impl AggregateCall {
+    pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        let mut all = Vec::new();
+        aggregate_expressions!(all, self, mut);
+        all
     }
 }
 
