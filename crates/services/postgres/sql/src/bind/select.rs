@@ -44,6 +44,21 @@ struct Rest {
     having: Option<Expr>,
 }
 
+impl Rest {
+    /// The values of ORDER BY and DISTINCT ON.
+    fn keys_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let order = self.order.iter_mut().map(|key| &mut key.value);
+        order.chain(self.distinct_on.iter_mut().flatten())
+    }
+
+    /// With ORDER BY, PostgreSQL calls set-returning functions after DISTINCT ON, unless a key
+    /// needs one of them.
+    fn postpones_sets(&self) -> bool {
+        let Some(on) = &self.distinct_on else { return false };
+        !self.order.is_empty() && !self.order.iter().map(|key| &key.value).chain(on).any(uses_set)
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn select(
         &mut self,
@@ -121,7 +136,20 @@ impl Binder<'_> {
             node = self.grouped(node, groups, all)?;
             node = node.filtered(rest.having.take().unwrap_or(Expr::TRUE));
         }
-        node = self.with_windows_and_sets(node, &mut items, &mut rest);
+        let (mut node, width) = self.with_windows(node, &mut items, &mut rest);
+        if !self.calls.sets.is_empty() {
+            if rest.postpones_sets() {
+                return self.distinct_before_sets(
+                    node,
+                    width,
+                    items,
+                    rest,
+                    select.distinct.as_ref(),
+                );
+            }
+            let values = items.iter_mut().map(|item| &mut item.value).chain(rest.keys_mut());
+            node = self.with_sets(node, width, values);
+        }
         self.output(node, items, rest, select.distinct.as_ref(), locks)
     }
 
@@ -372,45 +400,69 @@ impl Binder<'_> {
         Ok((value, order))
     }
 
-    /// Computes window functions and sets of rows, whose results follow the columns so far.
-    fn with_windows_and_sets(
-        &mut self,
-        mut node: Node,
-        items: &mut [Item],
-        rest: &mut Rest,
-    ) -> Node {
+    /// Appends the results of window functions to each row. Also returns the new number of columns.
+    fn with_windows(&mut self, node: Node, items: &mut [Item], rest: &mut Rest) -> (Node, usize) {
         let scope = self.scopes.last().map_or(0, |scope| scope.columns.len());
-        let mut width = self.calls.width.unwrap_or(scope);
-        let mut replace = |find: fn(&Expr) -> Option<usize>, width: usize| {
-            let values = items.iter_mut().map(|item| &mut item.value);
-            let order = rest.order.iter_mut().map(|key| &mut key.value);
-            for value in values.chain(order).chain(rest.distinct_on.iter_mut().flatten()) {
-                value.visit(0, &mut |expr, depth| {
-                    if let Some(number) = find(expr) {
-                        let column = width + number;
-                        *expr = match depth {
-                            0 => Expr::Column(column),
-                            level => Expr::Outer { level, column },
-                        };
-                    }
-                });
-            }
+        let width = self.calls.width.unwrap_or(scope);
+        let calls = std::mem::take(&mut self.calls.windows);
+        if calls.is_empty() {
+            return (node, width);
+        }
+        let values = items.iter_mut().map(|item| &mut item.value);
+        for value in values.chain(rest.keys_mut()).chain(&mut self.calls.sets) {
+            value.visit(0, &mut |expr, depth| {
+                if let Expr::Window(number) = *expr {
+                    *expr = Expr::column_at(depth, width + number);
+                }
+            });
+        }
+        let width = width + calls.len();
+        (Node::Window { input: Arc::new(node), calls, is_presorted: false }, width)
+    }
+
+    /// Appends the results of set-returning functions to rows of `width` columns, and makes
+    /// `values` refer to them.
+    fn with_sets<'v>(
+        &mut self,
+        node: Node,
+        width: usize,
+        values: impl Iterator<Item = &'v mut Expr>,
+    ) -> Node {
+        for value in values {
+            value.visit(0, &mut |expr, depth| {
+                if let Expr::Set(number) = *expr {
+                    *expr = Expr::column_at(depth, width + number);
+                }
+            });
+        }
+        Node::ProjectSet { input: Arc::new(node), calls: std::mem::take(&mut self.calls.sets) }
+    }
+
+    /// Sorts and drops duplicates, and then calls the set-returning functions. For these, the
+    /// `width` input columns are kept.
+    fn distinct_before_sets(
+        &mut self,
+        node: Node,
+        width: usize,
+        mut items: Vec<Item>,
+        rest: Rest,
+        distinct: Option<&Distinct>,
+    ) -> Result<Bound> {
+        let mut early: Vec<Expr> = (0..width).map(Expr::Column).collect();
+        let is_key = |value: &Expr| {
+            let order = rest.order.iter().map(|key| key.value.split_key().0);
+            order.chain(rest.distinct_on.iter().flatten()).any(|key| key == value)
         };
-        let windows = std::mem::take(&mut self.calls.windows);
-        if !windows.is_empty() {
-            replace(
-                |expr| if let Expr::Window(number) = expr { Some(*number) } else { None },
-                width,
-            );
-            width += windows.len();
-            node = Node::Window { input: Arc::new(node), calls: windows, is_presorted: false };
+        // A volatile key must show the value that it was sorted by.
+        for item in items.iter_mut().filter(|item| is_key(&item.value)) {
+            let result = Expr::Column(early.len());
+            early.push(std::mem::replace(&mut item.value, result));
         }
-        let sets = std::mem::take(&mut self.calls.sets);
-        if !sets.is_empty() {
-            replace(|expr| if let Expr::Set(number) = expr { Some(*number) } else { None }, width);
-            node = Node::ProjectSet { input: Arc::new(node), calls: sets };
-        }
-        node
+        let width = early.len();
+        let node = self.ordered_rows(node, early, rest, distinct, &[])?;
+        let node = self.with_sets(node, width, items.iter_mut().map(|item| &mut item.value));
+        let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
+        Ok(Bound { node: Node::Project { input: Arc::new(node), values }, columns })
     }
 
     /// Computes the select list, and sorts, locks and drops duplicates as asked.
@@ -428,9 +480,20 @@ impl Binder<'_> {
             let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
             return Ok(Bound { node: Node::Project { input, values }, columns });
         }
-        let visible = items.len();
-        let (mut values, columns): (Vec<Expr>, Vec<OutputColumn>) =
-            items.into_iter().map(|item| (item.value, item.column)).unzip();
+        let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
+        Ok(Bound { node: self.ordered_rows(node, values, rest, distinct, locks)?, columns })
+    }
+
+    /// Rows of `values`, after DISTINCT, ORDER BY and locking.
+    fn ordered_rows(
+        &mut self,
+        node: Node,
+        mut values: Vec<Expr>,
+        rest: Rest,
+        distinct: Option<&Distinct>,
+        locks: &[LockClause],
+    ) -> Result<Node> {
+        let visible = values.len();
         let mut place = |value: Expr| match values.iter().position(|known| *known == value) {
             Some(position) => position,
             None => {
@@ -480,7 +543,7 @@ impl Binder<'_> {
             let values = (0..visible).map(Expr::Column).collect();
             node = Node::Project { input: Arc::new(node), values };
         }
-        Ok(Bound { node, columns })
+        Ok(node)
     }
 }
 
@@ -499,6 +562,10 @@ impl Calls {
             _ => {}
         });
     }
+}
+
+fn uses_set(value: &Expr) -> bool {
+    value.contains(|expr, _| matches!(expr, Expr::Set(_)))
 }
 
 fn refuse_too_many(columns: usize) -> Result<()> {
