@@ -10,9 +10,12 @@ use crate::{
 };
 use bytes::Bytes;
 use clocks::GroupId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
+
+/// The most pairs that a scan reads with one search of the tree.
+const READ_AHEAD_MAX: usize = 64;
 
 /// Clones share one engine.
 #[derive(Clone, Default)]
@@ -229,12 +232,7 @@ impl EngineSnapshot for MemSnapshot {
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a> {
-        let (mut from, to) = (owned(from), owned(to));
-        Box::new(std::iter::from_fn(move || {
-            let pair = self.first(as_bound(&from), as_bound(&to), Direction::Ascending)?;
-            from = Bound::Excluded(pair.0.clone());
-            Some(Ok(pair))
-        }))
+        Box::new(Scan::new(self, from, to, Direction::Ascending))
     }
 
     fn scan_back<'a>(
@@ -242,12 +240,7 @@ impl EngineSnapshot for MemSnapshot {
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a> {
-        let (from, mut to) = (owned(from), owned(to));
-        Box::new(std::iter::from_fn(move || {
-            let pair = self.first(as_bound(&from), as_bound(&to), Direction::Descending)?;
-            to = Bound::Excluded(pair.0.clone());
-            Some(Ok(pair))
-        }))
+        Box::new(Scan::new(self, from, to, Direction::Descending))
     }
 }
 
@@ -257,22 +250,61 @@ enum Direction {
     Descending,
 }
 
-impl MemSnapshot {
-    fn first(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, direction: Direction) -> Option<Pair> {
-        if is_empty(from, to) {
-            return None;
+/// Holds no lock between pairs, because its reader may write. Batches start with one pair and
+/// double, so that a reader who stops early pays little for the read-ahead.
+struct Scan<'a> {
+    snapshot: &'a MemSnapshot,
+    /// The range after `ahead`, or `None` at the end.
+    unread: Option<(Bound<Bytes>, Bound<Bytes>)>,
+    direction: Direction,
+    ahead: VecDeque<Pair>,
+    batch_size: usize,
+}
+
+impl<'a> Scan<'a> {
+    fn new(
+        snapshot: &'a MemSnapshot,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        direction: Direction,
+    ) -> Scan<'a> {
+        let unread = Some((owned(from), owned(to)));
+        Scan { snapshot, unread, direction, ahead: VecDeque::new(), batch_size: 1 }
+    }
+
+    fn read_ahead(&mut self) {
+        let Some((from, to)) = self.unread.take() else { return };
+        if is_empty(as_bound(&from), as_bound(&to)) {
+            return;
         }
-        let versions = self.engine.lock();
-        let mut range = versions.keys.range::<[u8], _>((from, to));
-        loop {
-            let (key, all) = match direction {
-                Direction::Ascending => range.next()?,
-                Direction::Descending => range.next_back()?,
-            };
-            if let Some(value) = visible(all, self.sequence) {
-                return Some((key.clone(), value.clone()));
-            }
+        let snapshot = self.snapshot;
+        let versions = snapshot.engine.lock();
+        let range = versions.keys.range::<[u8], _>((as_bound(&from), as_bound(&to)));
+        let pairs = range.filter_map(|(key, all)| {
+            visible(all, snapshot.sequence).map(|value| (key.clone(), value.clone()))
+        });
+        match self.direction {
+            Direction::Ascending => self.ahead.extend(pairs.take(self.batch_size)),
+            Direction::Descending => self.ahead.extend(pairs.rev().take(self.batch_size)),
         }
+        // A batch that is not full has reached the end of the range.
+        let Some((last, _)) = self.ahead.get(self.batch_size - 1) else { return };
+        self.unread = Some(match self.direction {
+            Direction::Ascending => (Bound::Excluded(last.clone()), to),
+            Direction::Descending => (from, Bound::Excluded(last.clone())),
+        });
+        self.batch_size = READ_AHEAD_MAX.min(self.batch_size * 2);
+    }
+}
+
+impl Iterator for Scan<'_> {
+    type Item = Result<Pair, EngineError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.ahead.is_empty() {
+            self.read_ahead();
+        }
+        self.ahead.pop_front().map(Ok)
     }
 }
 
@@ -350,6 +382,29 @@ mod tests {
         assert_eq!(keys(&*engine.crash(0).snapshot()), ["a"]);
         assert_eq!(keys(&*engine.crash(1).snapshot()), ["b"]);
         assert_eq!(keys(&*engine.crash(9).snapshot()), ["b", "c"]);
+    }
+
+    #[test]
+    fn scans_of_every_length_return_their_snapshot_while_the_reader_writes() {
+        let engine = MemEngine::new();
+        let set = |key, value| engine.write(WriteBatch { changes: vec![(key, value)] }).unwrap();
+        let all: Vec<Bytes> = (0..200).map(|byte| Bytes::from(vec![byte])).collect();
+        for key in &all {
+            set(key.clone(), Some(key.clone()));
+        }
+        let snapshot = engine.snapshot();
+        let replace = |pair: Result<Pair, EngineError>| {
+            let (key, value) = pair.unwrap();
+            set(Bytes::from(vec![key[0], 0]), Some(value.clone()));
+            set(key, None);
+            value
+        };
+        for (last, key) in all.iter().enumerate() {
+            let (from, to) = (Bound::Excluded(&all[0][..]), Bound::Included(&key[..]));
+            let forward: Vec<Bytes> = snapshot.scan(from, to).map(replace).collect();
+            assert_eq!(forward, all[1..=last]);
+            assert!(snapshot.scan_back(from, to).map(replace).eq(forward.into_iter().rev()));
+        }
     }
 
     #[test]
