@@ -41,6 +41,7 @@ pub(super) const FILE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_
 pub(super) const SQL_SEEDS: &[Step] = &[
     ("build", build),
     ("slow-relay", simulation_steps::slow_relay),
+    ("overtaken-migration", simulation_steps::overtaken_migration),
     ("seeds", simulation_steps::sql),
 ];
 

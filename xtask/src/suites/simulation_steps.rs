@@ -100,6 +100,14 @@ pub(super) fn slow_relay(context: &Context, tally: &mut Tally) {
     tally.check("a changefeed is awaited while its records arrive", || run_to_end(&mut run));
 }
 
+/// In this seed, a paused migration loses its locks, and a rival replaces its table.
+pub(super) fn overtaken_migration(context: &Context, tally: &mut Tally) {
+    let features = "Sql,Changefeeds,SqlShards,RivalMigrations,StalledMigrations";
+    let mut run = Command::new(context.binary());
+    run.args(["sim", "--seed", "2217975354", "--features", features]);
+    tally.check("an overtaken migration gets a serialization failure", || run_to_end(&mut run));
+}
+
 /// So many seeds with each list of features.
 fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     let Some(mut base) = base_seed(context, tally) else { return };

@@ -622,6 +622,7 @@ impl Session {
     /// Ends the request with an error, and the transaction unless BEGIN has opened it.
     fn fail(&mut self, error: Error) {
         let error = self.context.without_hidden_values(error);
+        let error = self.context.blame_schema_conflict(error);
         self.task = None;
         self.context.temp_space.progress.begin(None);
         self.copy_input.clear();

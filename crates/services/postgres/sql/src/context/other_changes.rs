@@ -10,12 +10,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rows::{Span, Timestamp};
+use sql_types::error::{Error, state};
 use transactions::RowView;
 
 use super::{Context, Isolation};
 use crate::catalog::footprint::Footprint;
 use crate::catalog::{self, Catalog, Root, root_key};
 use crate::outcome::Result;
+
+/// SQLSTATE classes and codes of errors that an inconsistent catalog can cause: dependent objects,
+/// missing schemas, missing, duplicate or mistyped objects, their state, and dangling references.
+const CATALOG_ERRORS: [&str; 5] = ["2B", "3F", "42", "55000", "XX000"];
 
 /// What the open transaction's changes are based on.
 pub(super) struct Base {
@@ -78,6 +83,22 @@ impl Context {
             self.forget_changed_catalog();
         }
         Ok(())
+    }
+
+    /// After a conflicting schema change, the transaction's catalog is stale or mixes both changes.
+    /// An error that this can explain becomes a serialization failure, so that the client retries.
+    /// Statements that succeed go on, because COMMIT can replay them without the client.
+    pub(crate) fn blame_schema_conflict(&self, error: Error) -> Error {
+        let has_conflict = self.transaction.base.as_ref().is_some_and(|base| base.view.is_none());
+        let is_explained = error.code != state::SYNTAX_ERROR
+            && CATALOG_ERRORS.iter().any(|prefix| error.code.0.starts_with(prefix));
+        if !(has_conflict && is_explained && self.writes_root()) {
+            return error;
+        }
+        let message = "could not serialize access due to a concurrent schema change";
+        Error::new(state::SERIALIZATION_FAILURE, message)
+            .detail(format!("The statement failed with: {}", error.message))
+            .hint("The transaction might succeed if retried.")
     }
 
     /// No number in the catalog is as great as this one, or as its own next one.

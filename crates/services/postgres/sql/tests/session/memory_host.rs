@@ -399,6 +399,11 @@ impl MemoryHost {
         MemoryHost { locks: Arc::new(locks), sessions: self.sessions + 100, ..*self }
     }
 
+    /// The leader drops all locks, and their holders are not told.
+    pub(crate) fn lose_locks(&self) {
+        self.locks.keeper.as_ref().unwrap().lock().unwrap().0 = LockKeeper::default();
+    }
+
     /// How many transactions have committed.
     pub(crate) fn clock(&self) -> u64 {
         self.locks.store.lock().unwrap().clock

@@ -1,6 +1,7 @@
 //! Two transactions that change the schema of one database.
 
 use crate::concurrency::{fails, run};
+use crate::memory_host::MemoryHost;
 use crate::migrations::{Nodes, clients, is_done, waits, works};
 
 const SCHEMA: &str = r#"
@@ -98,4 +99,38 @@ fn what_a_savepoint_brings_back_counts_as_changed() {
     works(&mut other, "create table c (y int)");
     works(&mut migration, "select from a; rollback to s");
     fails(&migration.query("commit", ""), "40001");
+}
+
+#[test]
+fn a_migration_that_lost_its_locks_to_a_rival_fails_with_a_serialization_failure() {
+    let copy = "begin; create table new_a (id int); alter table a rename to old_a";
+    let swap = "alter table new_a rename to a; drop table old_a; commit";
+    let mut host = MemoryHost::with_shared_locks();
+    let (mut migration, mut rival) = (host.connect(), host.another_node().connect());
+    works(&mut migration, SCHEMA);
+    works(&mut migration, copy);
+    host.lose_locks();
+    works(&mut rival, &format!("{copy}; {swap}"));
+    // A rollback reloads the catalog, which then has the tables of both.
+    works(&mut migration, "savepoint s; insert into b values (1); rollback to s");
+    fails(&migration.query(swap, ""), "40001");
+    works(&mut migration, &format!("rollback; {copy}; {swap}"));
+}
+
+#[test]
+fn errors_keep_their_codes_unless_a_conflicting_schema_change_can_explain_them() {
+    let (mut migration, mut other) = clients(Nodes::Two, SCHEMA);
+    works(&mut migration, "begin; savepoint before; create table c (x int); savepoint after");
+    works(&mut other, "create table unrelated (x int)");
+    fails(&migration.query("select from d", ""), "42P01");
+    works(&mut other, "create table c (y int); create table d (y int)");
+    works(&mut migration, "rollback to after");
+    fails(&migration.query("select from d", ""), "40001");
+    fails(&migration.query("select 1", ""), "25P02");
+    works(&mut migration, "rollback to after");
+    fails(&migration.query("selec", ""), "42601");
+    works(&mut migration, "rollback to after");
+    fails(&migration.query("select 1 / 0", ""), "22012");
+    works(&mut migration, "rollback to before");
+    fails(&migration.query("select x from c", ""), "42703");
 }
