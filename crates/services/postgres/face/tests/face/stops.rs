@@ -25,6 +25,27 @@ fn assert_ends(observer: &mut Client, process: &str, at_most: Duration) {
     }
 }
 
+#[test]
+fn the_current_role_decides_which_sessions_may_be_stopped() {
+    let server = Server::start();
+    let (mut superuser, mut observer) = (server.log_in(), server.log_in());
+    superuser.query("create role ann login; create role guest; grant pg_signal_backend to ann");
+    superuser.query("create role bob login");
+    let (mut ann, mut bob) = (server.log_in_as("ann"), server.log_in_as("bob"));
+    assert_eq!(observer.query("set role guest"), ["SET"]);
+    let [of_superuser, of_ann, of_bob] = [&mut superuser, &mut ann, &mut bob].map(process_of);
+    for function in ["pg_cancel_backend", "pg_terminate_backend"] {
+        let stop = |process: &str| format!("select {function}({process})");
+        assert_eq!(observer.query(&stop(&of_superuser)), ["error 42501"]);
+        assert_eq!(observer.query(&stop(&of_bob)), ["error 42501"]);
+        assert_eq!(bob.query(&stop(&of_ann)), ["error 42501"]);
+        assert_eq!(ann.query(&stop(&of_superuser)), ["error 42501"]);
+    }
+    terminate(&mut ann, &of_bob);
+    assert_eq!(observer.query("set role ann"), ["SET"]);
+    terminate(&mut observer, &of_ann);
+}
+
 /// Pools connect again after 57P01, and pass a cancellation on to the application.
 #[test]
 fn a_node_that_stops_tells_a_running_statement_so() {

@@ -217,6 +217,12 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
         let may_signal =
             principal.inherits(&session.user) || principal.inherits("pg_signal_backend");
         let may_stop = principal.attributes.superuser || (is_plain && may_signal);
+        // The host checks only the login, which SET ROLE does not change.
+        if !may_stop && !principal.permissions.manages_databases {
+            let message = format!("permission denied to stop a session of \"{}\"", session.user);
+            let hint = "This needs database:*, or pg_signal_backend if that user is no superuser.";
+            return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint));
+        }
         context.outside.stop(&session, ends_session, if may_stop { Reach::All } else { Reach::Own })
     };
     let is_there = session.map_or(Ok(false), stop)?;
