@@ -90,7 +90,8 @@ impl Context {
     /// Statements that succeed go on, because COMMIT can replay them without the client.
     pub(crate) fn blame_schema_conflict(&self, error: Error) -> Error {
         let has_conflict = self.transaction.base.as_ref().is_some_and(|base| base.view.is_none());
-        let is_explained = error.code != state::SYNTAX_ERROR
+        let is_explained = ![state::SYNTAX_ERROR, state::INSUFFICIENT_PRIVILEGE]
+            .contains(&error.code)
             && CATALOG_ERRORS.iter().any(|prefix| error.code.0.starts_with(prefix));
         if !(has_conflict && is_explained && self.writes_root()) {
             return error;

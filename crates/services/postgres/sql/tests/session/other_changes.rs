@@ -131,6 +131,8 @@ fn errors_keep_their_codes_unless_a_conflicting_schema_change_can_explain_them()
     fails(&migration.query("selec", ""), "42601");
     works(&mut migration, "rollback to after");
     fails(&migration.query("select 1 / 0", ""), "22012");
+    works(&mut migration, "rollback to after");
+    fails(&migration.query("do $$ begin raise 'no' using errcode = '42501'; end $$", ""), "42501");
     works(&mut migration, "rollback to before");
     fails(&migration.query("select x from c", ""), "42703");
 }
