@@ -93,6 +93,10 @@ pub(crate) struct Calls {
     /// Its position among the scopes, once FROM is bound.
     scope: Option<usize>,
     place: Place,
+    /// The level of the ordered-set aggregate that is being bound.
+    ordered_set_level: Option<usize>,
+    /// The innermost scope of the columns that the current aggregate reads as constants.
+    constant_columns: Option<usize>,
     /// The function at hand stands in FROM.
     scanning: bool,
     named_windows: Vec<(String, ast::WindowSpec)>,

@@ -4,9 +4,10 @@
 //! thus groups `t` and has one row; for the subquery, the maximum is a constant.
 
 use sql_types::error::{Error, state};
+use sqlparser::ast;
 
-use super::Binder;
 use super::place::Place;
+use super::{Binder, Typed};
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr};
 
@@ -15,12 +16,19 @@ impl Binder<'_> {
     pub(super) fn add_aggregate(&mut self, mut call: AggregateCall) -> Result<Expr> {
         let innermost = self.scopes.len().saturating_sub(1);
         let mut inputs = call.expressions_mut();
-        let level = inputs.iter().filter_map(|input| nearest_level(input, innermost)).min();
-        let Some(level @ 1..) = level else {
+        let nearest = self.take_level(inputs.iter().map(|input| &**input));
+        // An aggregate among the arguments of an ordered-set one has its own level.
+        let decided = self.calls.ordered_set_level.filter(|_| self.calls.place != Place::Aggregate);
+        let Some(level @ 1..) = decided.or(nearest) else {
             self.calls.place.check_aggregate()?;
             self.calls.aggregates.push(call);
             return Ok(Expr::Aggregate(self.calls.aggregates.len() - 1));
         };
+        if nearest.is_some_and(|nearest| nearest < level) {
+            let message = "outer-level aggregate cannot contain a lower-level variable in its \
+                           direct arguments";
+            return refuse(state::GROUPING_ERROR, message);
+        }
         let scope = innermost.saturating_sub(level);
         let leaves_with = self.common_tables.iter().any(|table| table.depth > scope);
         for input in &mut inputs {
@@ -41,6 +49,41 @@ impl Binder<'_> {
         owner.place.check_aggregate()?;
         owner.aggregates.push(call);
         Ok(Expr::OuterAggregate { scope, number: owner.aggregates.len() - 1 })
+    }
+
+    /// Binds a call with WITHIN GROUP. Only its sort keys and its filter decide its level.
+    pub(super) fn ordered_set(
+        &mut self,
+        call: &ast::Function,
+        bind: fn(&mut Self, &ast::Function) -> Result<Typed>,
+    ) -> Result<Typed> {
+        if self.scopes.len() < 2 {
+            return bind(self, call);
+        }
+        let mut inputs = Vec::new();
+        for input in call.within_group.iter().map(|key| &key.expr).chain(call.filter.as_deref()) {
+            inputs.push(self.at(Place::Aggregate, |binder| binder.expression(input))?.expr);
+        }
+        let level = self.take_level(inputs.iter()).unwrap_or(0);
+        let before = self.calls.ordered_set_level.replace(level);
+        let bound = bind(self, call);
+        self.calls.ordered_set_level = before;
+        bound
+    }
+
+    /// A column such as `tableoid` is bound as a constant, and still decides an aggregate's level.
+    pub(super) fn note_constant_column(&mut self, scope: usize) {
+        if self.calls.place == Place::Aggregate {
+            self.calls.constant_columns = self.calls.constant_columns.max(Some(scope));
+            self.reach = self.reach.min(scope);
+        }
+    }
+
+    /// The level of the nearest row that these inputs of an aggregate, just bound, read.
+    fn take_level<'e>(&mut self, inputs: impl Iterator<Item = &'e Expr>) -> Option<usize> {
+        let innermost = self.scopes.len().saturating_sub(1);
+        let constant = self.calls.constant_columns.take().and_then(|at| innermost.checked_sub(at));
+        inputs.filter_map(|input| nearest_level(input, innermost)).chain(constant).min()
     }
 }
 

@@ -166,7 +166,10 @@ fn all_units(mut values: Vec<Typed>) -> Vec<Typed> {
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Typed> {
         query_clauses::function(function)?;
-        let called = self.function_with_rows(function)?;
+        let called = match function.within_group.is_empty() {
+            true => self.function_with_rows(function)?,
+            false => self.ordered_set(function, Self::function_with_rows)?,
+        };
         refuse_clauses_of_aggregates(function)?;
         Ok(called)
     }

@@ -11,7 +11,6 @@ use sqlparser::ast::{
 use super::{Binder, Typed};
 use crate::outcome::Result;
 use crate::parser::query_clauses::is_descending;
-use crate::plan::Expr;
 
 pub(super) const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
@@ -124,13 +123,6 @@ impl Binder<'_> {
                 joined(share, BinaryOperator::Divide, plus_one(all()))
             }
         };
-        let bound = self.expression(&result)?;
-        // Their count of all rows reads no column, and so would stay in the subquery.
-        if matches!(name, "percent_rank" | "cume_dist")
-            && bound.expr.contains(|expr, _| matches!(expr, Expr::OuterAggregate { .. }))
-        {
-            return Err(Error::unsupported(format!("An outer-level {name}")).into());
-        }
-        Ok(Some(bound))
+        self.expression(&result).map(Some)
     }
 }

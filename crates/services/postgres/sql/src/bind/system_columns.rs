@@ -102,6 +102,7 @@ impl Binder<'_> {
                 let guards: Vec<_> =
                     columns.iter().filter(is_of_table).map(|it| it.guard).collect();
                 guards.into_iter().for_each(|guard| self.use_guard(guard));
+                self.note_constant_column(depth);
                 return Some(found);
             }
             if number == XMIN

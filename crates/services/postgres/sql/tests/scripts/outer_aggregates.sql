@@ -38,3 +38,13 @@ select sum((select max(s.amount))) from sales s;
 select (select sum(max(s.amount))) from sales s;
 do $$ begin update sales s set amount = (select max(s.amount)); exception when grouping_error then raise notice 'rejected'; end $$;
 do $$ begin perform 1 from sales s, lateral (select max(s.amount)) m; exception when grouping_error then raise notice 'rejected'; end $$;
+-- The direct arguments of an ordered-set aggregate do not decide its level.
+select (select rank(s.amount) within group (order by 15)) from sales s order by id;
+select (select percentile_disc(s.id / 10.0) within group (order by 1) from tiers) from sales s;
+select (select cume_dist(30) within group (order by least_total) filter (where s.id > 1) from tiers)
+    from sales s order by id;
+select (select percent_rank(20) within group (order by s.amount)) from sales s;
+select (select rank(least_total) within group (order by s.amount) from tiers) from sales s;
+-- `tableoid` is a column of its table.
+select (select count(*) filter (where t.tableoid > s.id) from tiers t) from sales s;
+select (select count(s.tableoid)) from sales s group by shop order by shop;
