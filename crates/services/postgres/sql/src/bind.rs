@@ -22,6 +22,7 @@ mod policies;
 mod privileges;
 mod program_call;
 mod query;
+mod repeated_subqueries;
 mod row_locks;
 mod scope;
 mod select;
@@ -97,6 +98,8 @@ pub(crate) struct Calls {
     ordered_set_level: Option<usize>,
     /// The innermost scope of the columns that the current aggregate reads as constants.
     constant_columns: Option<usize>,
+    /// `None` if no clause needs to recognise them.
+    subqueries: Option<repeated_subqueries::Subqueries>,
     /// The function at hand stands in FROM.
     scanning: bool,
     named_windows: Vec<(String, ast::WindowSpec)>,

@@ -25,6 +25,7 @@ use crate::plan::{Comparison, Expr, Quantifier, Subquery, SubqueryKind};
 impl Binder<'_> {
     pub(crate) fn expression(&mut self, ast: &Ast) -> Result<Typed> {
         match ast {
+            _ if self.is_repeatable_subquery(ast) => self.repeatable_subquery(ast),
             Ast::Nested(inner) => self.expression(inner),
             Ast::Value(value) => self.literal(&value.value),
             Ast::Identifier(name) if name.quote_style.is_none() => {

@@ -20,6 +20,7 @@ use super::function_call::sort_key;
 use super::grouping::Groups;
 use super::place::Place;
 use super::query::{Bound, ordinal, sorted};
+use super::repeated_subqueries::{Subqueries, matches_expressions};
 use super::row_locks::{Keys, row_lock};
 use super::scope::Scope;
 use super::view_names::Named;
@@ -84,6 +85,7 @@ impl Binder<'_> {
         let bound = source.and_then(|source| {
             let node = source.node;
             self.calls.scope = Some(self.scopes.len());
+            self.calls.subqueries = matches_expressions(select).then(Subqueries::new);
             self.in_scope(source.columns, |binder| {
                 binder.select_over(select, node, order, locks, keys)
             })
