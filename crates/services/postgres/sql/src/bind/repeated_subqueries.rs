@@ -12,13 +12,16 @@ use super::place::Place;
 use super::{Binder, Typed};
 use crate::outcome::Result;
 
-/// The subquery expressions of a SELECT, by their text.
-pub(super) type Subqueries = BTreeMap<String, Typed>;
+/// The subquery expressions of a SELECT, by their text. Different ones can print alike.
+pub(super) type Subqueries = BTreeMap<String, (Ast, Typed)>;
 
-/// Whether the SELECT has a clause that matches expressions.
+/// Whether the SELECT has a clause that matches expressions. Grouping sets do not count: they would
+/// turn copies into NULL that PostgreSQL computes.
 pub(super) fn matches_expressions(select: &ast::Select) -> bool {
-    select.distinct.is_some()
-        || matches!(&select.group_by, GroupByExpr::Expressions(values, _) if !values.is_empty())
+    let GroupByExpr::Expressions(values, _) = &select.group_by else { return false };
+    let is_set =
+        |value: &Ast| matches!(value, Ast::Rollup(_) | Ast::Cube(_) | Ast::GroupingSets(_));
+    (select.distinct.is_some() || !values.is_empty()) && !values.iter().any(is_set)
 }
 
 fn is_subquery(ast: &Ast) -> bool {
@@ -46,12 +49,16 @@ impl Binder<'_> {
     /// Each repetition is bound too, so that its place is checked and a view records its names.
     pub(super) fn repeatable_subquery(&mut self, ast: &Ast) -> Result<Typed> {
         let known = self.calls.subqueries.take().unwrap_or_default();
+        let had_effects = std::mem::take(&mut self.has_effects);
         let bound = self.expression(ast);
+        let is_volatile = self.has_effects;
+        self.has_effects |= had_effects;
         let known = self.calls.subqueries.insert(known);
         let bound = bound?;
-        if bound.expr.is_volatile() {
+        if is_volatile {
             return Ok(bound);
         }
-        Ok(known.entry(ast.to_string()).or_insert(bound).clone())
+        let first = known.entry(ast.to_string()).or_insert_with(|| (ast.clone(), bound.clone()));
+        Ok(if first.0 == *ast { first.1.clone() } else { bound })
     }
 }

@@ -25,8 +25,7 @@ select coalesce((select max(stars) from likes where post = p.id), 0) + 1, count(
     from posts p group by (select max(stars) from likes where post = p.id) order by 1;
 select count(*) from posts p group by (select count(*) from likes where post = p.id)
     having (select count(*) from likes where post = p.id) < 2 order by 1;
-select exists (select from likes where post = p.id), count(*) from posts p
-    group by rollup (exists (select from likes where post = p.id)) order by 1;
+select (select 1) x, (select 1) + 1 from posts group by rollup (x) order by 1;
 -- One copy is computed before grouping, and one after it.
 select id, (select count(*) from likes where post = p.id) + 1 from posts p
     group by (select count(*) from likes where post = p.id) + 2, id
@@ -38,7 +37,11 @@ select distinct (select id), (select distinct (select id) from likes where stars
         id in (select post from likes), author in (select post from likes)
     from posts order by 1;
 create sequence numbers;
-select distinct (select nextval('numbers')), (select nextval('numbers'));
+select distinct (select nextval('numbers')), (select nextval('numbers')) order by 1;
+create view next_number as select nextval('numbers') n;
+select distinct (select n from next_number), (select n from next_number);
+select distinct (select random()) = (select random());
+select distinct (select ''''), (select '''''') order by 1;
 create view liked as select exists (select from likes where post = p.id), count(*) from posts p
     group by exists (select from likes where post = p.id);
 alter table likes rename to votes;
