@@ -78,11 +78,7 @@ impl Binder<'_> {
             Ast::Case { operand, conditions, else_result, case_token: _, end_token: _ } => {
                 self.case(operand.as_deref(), conditions, else_result.as_deref())
             }
-            Ast::Exists { subquery, negated } => {
-                let exists = self.subquery(subquery, |_| Ok(SubqueryKind::Exists))?;
-                let exists = Typed::new(exists.0, oid::BOOL);
-                Ok(if *negated { negate(exists) } else { exists })
-            }
+            Ast::Exists { subquery, negated } => self.exists(subquery, *negated),
             Ast::Subquery(query) => {
                 let (expr, data_type) = self.subquery(query, |_| Ok(SubqueryKind::Scalar))?;
                 Ok(Typed { expr, data_type })
@@ -357,6 +353,12 @@ impl Binder<'_> {
         let sides = [self.expression(left)?, self.expression(right)?];
         let (left, right) = self.comparable(sides)?;
         Ok(Typed::new(Expr::IsDistinct(Box::new(left), Box::new(right)), oid::BOOL))
+    }
+
+    fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Typed> {
+        let (exists, _) = self.subquery(query, |_| Ok(SubqueryKind::Exists))?;
+        let exists = Typed::new(exists, oid::BOOL);
+        Ok(if negated { negate(exists) } else { exists })
     }
 
     fn is_in(&mut self, value: &Ast, target: &InTarget, negated: bool) -> Result<Typed> {
