@@ -218,3 +218,18 @@ fn information_schema_lists_what_a_role_owns_without_any_privilege() {
         assert_eq!(client.query(&query, ""), "count\n1\n", "{listed}");
     }
 }
+
+#[test]
+fn reassigning_a_database_needs_createdb() {
+    let mut host = MemoryHost::default();
+    let mut root = host.connect();
+    run(&mut root, "create role team; create user ann in role team");
+    run(&mut root, "alter database postgres owner to team");
+    let mut ann = host.connect_as("ann");
+    fails(&ann.query("reassign owned by team to ann", ""), "42501");
+    run(&mut ann, "reassign owned by team to team");
+    run(&mut root, "alter role ann createdb");
+    run(&mut ann, "reassign owned by team to ann");
+    let owner = "select pg_get_userbyid(datdba) as o from pg_database where datname = 'postgres'";
+    assert_eq!(ann.query(owner, ""), "o\nann\n");
+}

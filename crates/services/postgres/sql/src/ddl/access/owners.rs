@@ -118,13 +118,16 @@ fn alter_database(context: &mut Context, name: &str, owner: &RoleName) -> Result
         one.may_alter(roles.database()) && one.creates_databases()
     };
     if !context.holds_for_all(may)? {
-        let message = "permission denied to change owner of database";
-        return skip_or_fail(context, Error::new(state::INSUFFICIENT_PRIVILEGE, message));
+        return skip_or_fail(context, database_owner_denied());
     }
     let Some(owner) = new_owner(context, owner)? else { return Ok(()) };
     context.change_directory(|directory| {
         directory.databases.entry(roles.database).or_default().access.set_owner(&owner);
     })
+}
+
+fn database_owner_denied() -> Error {
+    Error::new(state::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database")
 }
 
 /// Roles whose privileges the current one has. One may exist only as the owner of objects.
@@ -160,11 +163,19 @@ pub(super) fn reassign(context: &mut Context, roles: &[RoleName], to: &RoleName)
         }
     }
     let to = existing_role(context, to)?;
+    let is_moved = |access: &Access| {
+        let owner = access.owner();
+        owner != to && !Roles::is_predefined(owner) && roles.iter().any(|role| role == owner)
+    };
+    if context.roles()?.directory.databases.values().any(|database| is_moved(&database.access))
+        && !context.holds_for_all(Principal::creates_databases)?
+    {
+        return Err(database_owner_denied().into());
+    }
     enroll(context, std::slice::from_ref(&to))?;
     context.change_directory(|directory| {
         for database in directory.databases.values_mut() {
-            let owner = database.access.owner();
-            if !Roles::is_predefined(owner) && roles.iter().any(|role| role == owner) {
+            if is_moved(&database.access) {
                 database.access.set_owner(&to);
             }
         }
