@@ -11,6 +11,7 @@ use sqlparser::ast::{
 
 use super::Binder;
 use super::from::{Source, table_columns};
+use super::place::Place;
 use super::privileges::Reached;
 use super::scope::ScopeColumn;
 use super::target_access::TargetAccess;
@@ -21,7 +22,7 @@ use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{self, Command};
-use crate::plan::{Expr, Node};
+use crate::plan::{Expr, Node, RowCheck};
 use crate::write::TableWriter;
 
 pub(super) struct Target {
@@ -388,7 +389,7 @@ impl Binder<'_> {
         }
         let mut source = self.permitted_rows(target, &from)?;
         for one in &target.conditions {
-            let condition = self.view_condition(target, one, source.columns.clone())?;
+            let condition = self.view_filter(target, one, source.columns.clone())?;
             source.node = source.node.filtered(condition);
         }
         if target.access.views.iter().any(|(view, _)| view.relation.has_option("security_barrier"))
@@ -439,6 +440,32 @@ impl Binder<'_> {
         });
         (self.is_kept, self.common_tables) = (is_kept, tables);
         condition
+    }
+
+    /// A view's condition for a place that is planned, and so can have subqueries.
+    fn view_filter(
+        &mut self,
+        target: &Target,
+        one: &ViewCondition,
+        columns: Vec<ScopeColumn>,
+    ) -> Result<Expr> {
+        self.in_stored_text(|binder| {
+            binder.calls.place = Place::Other("WHERE");
+            binder.view_condition(target, one, columns)
+        })
+    }
+
+    /// Rejects an old row that the target's views hide. ON CONFLICT finds rows past the views.
+    pub(super) fn visibility_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
+        let check = |one: &ViewCondition| {
+            let columns = table_columns(&target.table, &one.alias, false);
+            let condition = self.view_filter(target, one, columns)?;
+            let view = &one.view.name;
+            let message = format!("conflicting row is not visible through view \"{view}\"");
+            let violation = Error::new(state::NOT_IN_PREREQUISITE_STATE, message);
+            Ok(RowCheck { condition, violation })
+        };
+        target.conditions.iter().map(check).collect()
     }
 
     /// Writes to the target's table, and checks what its views want of new rows.

@@ -134,7 +134,10 @@ impl Binder<'_> {
         columns.push(was_there(&alias, table.oid));
         let (returning, output) = self.returning(insert.returning.as_deref(), columns)?;
         let source = Arc::new(source);
-        let checks = self.check_insert(&target.access, conflict.as_ref())?;
+        let mut checks = self.check_insert(&target.access, conflict.as_ref())?;
+        if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
+            checks.before_update.extend(self.visibility_checks(&target)?);
+        }
         Ok((
             PlanKind::Insert(Insert { table, writer, source, conflict, checks, returning }),
             output,

@@ -1,4 +1,4 @@
-//! Row Checks: the conditions of row-level security that fail a write, instead of hiding a row.
+//! Row Checks: the conditions of policies and views that fail a write, instead of hiding a row.
 
 use sql_types::error::Error;
 
