@@ -60,6 +60,8 @@ impl Binder<'_> {
         if self.scopes.len() < 2 {
             return bind(self, call);
         }
+        // Each nested call multiplies how often the keys are bound.
+        self.context.burn(100)?;
         let mut inputs = Vec::new();
         for input in call.within_group.iter().map(|key| &key.expr).chain(call.filter.as_deref()) {
             inputs.push(self.at(Place::Aggregate, |binder| binder.expression(input))?.expr);

@@ -208,3 +208,15 @@ fn a_join_by_ranges_counts_the_bounds_that_are_known() {
     assert!(!plan.contains("Materialize"), "{plan}");
     assert_eq!(client.measure(query).0, "count\n99\n");
 }
+
+#[test]
+fn binding_nested_ordered_set_aggregates_can_be_cancelled() {
+    let nest = |inner, _| format!("(select mode() within group (order by {inner}))");
+    let query = format!("prepare p as select {}", (0..15).fold("1".to_owned(), nest));
+    let mut client = MemoryHost::default().connect();
+    client.interrupt_soon();
+    // A test's own stack is smaller than a server's.
+    let thread = std::thread::Builder::new().stack_size(16 << 20);
+    let answer = thread.spawn(move || client.query(&query, "")).unwrap().join().unwrap();
+    assert!(answer.contains("57014"), "{answer}");
+}
