@@ -411,6 +411,9 @@ impl Applier {
         let (index, rules) = (machine.applied().index, machine.feature_level());
         let (hashes, told) = (applied.hashes, applied.for_leader);
         self.tell_log(LogEvent::Applied { group, index, weight, answered, hashes, rules, told });
+        if is_core {
+            self.tell_fence()?;
+        }
         // This event must come last: when a session ends, the log machine sends all requests again
         // that have no outcome yet.
         for (session, open) in sessions {
@@ -418,7 +421,6 @@ impl Applier {
         }
         if is_core {
             self.check_feature_level()?;
-            self.tell_fence()?;
         }
         self.want_idle();
         self.unflushed += if flush_now { self.limits.flush_bytes } else { weight as u64 };

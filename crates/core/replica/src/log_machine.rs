@@ -24,6 +24,7 @@ mod reads;
 mod requests;
 mod setbacks;
 mod visits;
+mod write_fence;
 
 pub(crate) use copies::is_member;
 pub(crate) use cuts::Cuts;
@@ -126,7 +127,7 @@ pub struct LogMachine {
     discarded: BTreeMap<GroupId, HardState>,
     /// The cluster's feature level, as applied on this node.
     feature_level: u32,
-    is_fenced: bool,
+    fence: write_fence::KnownFence,
     incarnation: u64,
     /// The latest start of each member that this node knows of.
     latest_starts: BTreeMap<NodeId, u64>,
@@ -169,6 +170,7 @@ impl LogMachine {
         let mut machine = LogMachine {
             config: config.clone(),
             wal,
+            fence: write_fence::KnownFence::at_start(config, applied, &groups),
             groups,
             heartbeats: HeartbeatCoalescer::new(),
             effects: VecDeque::new(),
@@ -197,7 +199,6 @@ impl LogMachine {
             discarded,
             damaged,
             feature_level: applied.feature_level,
-            is_fenced: applied.is_fenced,
             incarnation,
             latest_starts: applied.latest_starts.clone(),
             seed,
@@ -273,7 +274,7 @@ impl LogMachine {
             LogEvent::Removed => self.on_removed(),
             LogEvent::RefusedAsRemoved => self.on_refused_as_removed(),
             LogEvent::MemberTable(table) => self.on_member_table(table),
-            LogEvent::Fenced(is_fenced) => self.is_fenced = is_fenced,
+            LogEvent::Fenced(is_fenced) => self.fence.is_set = is_fenced,
             LogEvent::LatestStarts(latest) => self.latest_starts = latest,
             LogEvent::AvailableSettled { changed_at, voters } => {
                 self.reconciler.available = AvailableQuorum::Settled { changed_at, voters };
@@ -656,6 +657,10 @@ impl LogMachine {
     }
 
     fn on_session(&mut self, group: GroupId, session: SessionId, open: bool) {
+        if open && group == GroupId::CONSISTENT_CORE && session == self.log(group).waiting.session()
+        {
+            self.on_core_session_opened();
+        }
         let log = self.log(group);
         let moved = log.waiting.on_session(session, open);
         let session = log.waiting.session();

@@ -139,7 +139,8 @@ impl Applier {
         Ok(())
     }
 
-    /// Call it after `Applied`: by then the host rejects the writes that have no log.
+    /// Call it after `Applied`: by then the host rejects the writes that have no log. Call it
+    /// before `Session`, which releases the writes that a new member holds.
     pub(super) fn tell_fence(&mut self) -> Result<(), StoreFailure> {
         let is_fenced = self.core().write_fence()? != WriteFence::Open;
         if std::mem::replace(&mut self.is_fenced, is_fenced) != is_fenced {

@@ -57,13 +57,17 @@ impl LogMachine {
         self.reject_expired(group, now);
         self.pace(group, now);
         while let Some((write, permit)) = self.log(group).admission.next(now) {
-            // Space may have run out meanwhile.
-            if self.has_space_for(group, write.command.needs()) {
-                self.enlist_client_write(group, write, Some(permit), now);
+            // Either may have changed while the write was queued.
+            let error = if self.fence.rejects(&write.command) {
+                RequestError::Fenced
+            } else if !self.has_space_for(group, write.command.needs()) {
+                RequestError::NoSpace
             } else {
-                self.log(group).admission.release(permit, now, None);
-                self.reply(write.request, Err(RequestError::NoSpace));
-            }
+                self.enlist_client_write(group, write, Some(permit), now);
+                continue;
+            };
+            self.log(group).admission.release(permit, now, None);
+            self.reply(write.request, Err(error));
         }
         let admission = &mut self.log(group).admission;
         let (queued, in_flight) = (admission.queued(), admission.bulk_bytes());

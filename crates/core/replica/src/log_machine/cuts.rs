@@ -103,7 +103,7 @@ impl LogMachine {
                     Err(error) => Err(error),
                 }
             }
-            CutAsk::CheckFenced if self.is_fenced && !self.has_writes() => Ok(CutReply::Noted),
+            CutAsk::CheckFenced if self.fence.is_set && !self.has_writes() => Ok(CutReply::Noted),
             CutAsk::CheckFenced => Err(RequestError::Behind),
             CutAsk::Archived(indexes) => {
                 for log in self.groups.values_mut() {

@@ -104,7 +104,7 @@ impl LogMachine {
         if needs.feature_level.max(of_size) > self.level_to_write() {
             return Err(RequestError::NotCapable);
         }
-        if self.is_fenced && command.changes_data() {
+        if self.fence.rejects(command) {
             return Err(RequestError::Fenced);
         }
         if !self.has_space_for(group, needs) {
@@ -166,7 +166,12 @@ impl LogMachine {
     }
 
     /// Answers writes that have left the waiting list without an outcome.
-    fn end_writes(&mut self, group: GroupId, writes: Vec<Expired>, error: &RequestError) {
+    pub(super) fn end_writes(
+        &mut self,
+        group: GroupId,
+        writes: Vec<Expired>,
+        error: &RequestError,
+    ) {
         let session = self.log(group).waiting.session();
         for Expired { sequence, request } in writes {
             self.log(group).copy.heard.remove(&sequence);
@@ -194,6 +199,9 @@ impl LogMachine {
     }
 
     pub(super) fn send_writes(&mut self, group: GroupId, now: Monotonic, wall: WallTime) {
+        if self.fence.holds(group) {
+            return;
+        }
         let us = self.config.node;
         let batch_bytes = self.config.window.append_bytes;
         let Some(to) = self.follow_leader(group, now) else {

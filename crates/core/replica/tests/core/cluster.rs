@@ -436,7 +436,8 @@ impl Cluster {
     }
 
     fn joiner(&self, id: NodeId) -> CoreConfig {
-        CoreConfig { initial_voters: Vec::new(), ..config(id, 3, self.limits.clone()) }
+        let founding = speaking(self.feature_level, config(id, 3, self.limits.clone()));
+        CoreConfig { initial_voters: Vec::new(), ..founding }
     }
 
     fn admit(&mut self, id: NodeId, node: TestNode) {

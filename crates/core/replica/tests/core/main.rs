@@ -23,3 +23,4 @@ mod snapshots_for_members;
 mod thinnest_thread;
 mod upgrades;
 mod whole_log;
+mod write_fence;
