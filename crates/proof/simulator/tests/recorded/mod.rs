@@ -264,11 +264,11 @@ macro_rules! recorded {
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =
-                Mutant::Core(Bug::FeedCopyUnchecked), 0, CHAIN;
+                Mutant::Core(Bug::FeedCopyUnchecked), 2, CHAIN;
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
-                Mutant::Core(Bug::FeedMarkCommitsApart), 0, CHAIN;
+                Mutant::Core(Bug::FeedMarkCommitsApart), 2, CHAIN;
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =
