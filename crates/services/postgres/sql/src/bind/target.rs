@@ -39,6 +39,8 @@ pub(super) struct Target {
     columns: Option<Columns>,
     /// Which rows the views have, the innermost first.
     conditions: Vec<ViewCondition>,
+    /// For each view with `security_barrier`, how many of the conditions it protects.
+    barriers: Vec<usize>,
     pub(super) access: TargetAccess,
 }
 
@@ -84,6 +86,7 @@ impl Target {
             inheritance: None,
             columns: None,
             conditions: Vec::new(),
+            barriers: Vec::new(),
             access,
         }
     }
@@ -369,6 +372,9 @@ impl Binder<'_> {
                 is_checked: option.is_some(),
             });
         }
+        if relation.has_option("security_barrier") {
+            target.barriers.push(target.conditions.len());
+        }
         target.name.clone_from(&relation.name);
         Ok(target)
     }
@@ -388,14 +394,14 @@ impl Binder<'_> {
             }
         }
         let mut source = self.permitted_rows(target, &from)?;
-        for one in &target.conditions {
+        let protected = |node: Node, conditions: usize| {
+            if target.barriers.contains(&conditions) { node.behind_barrier() } else { node }
+        };
+        for (below, one) in target.conditions.iter().enumerate() {
             let condition = self.view_filter(target, one, source.columns.clone())?;
-            source.node = source.node.filtered(condition);
+            source.node = protected(source.node, below).filtered(condition);
         }
-        if target.access.views.iter().any(|(view, _)| view.relation.has_option("security_barrier"))
-        {
-            source.node = source.node.behind_barrier();
-        }
+        source.node = protected(source.node, target.conditions.len());
         source.columns = target.named(source.columns, &alias);
         Ok(source)
     }

@@ -233,3 +233,21 @@ fn reassigning_a_database_needs_createdb() {
     let owner = "select pg_get_userbyid(datdba) as o from pg_database where datname = 'postgres'";
     assert_eq!(ann.query(owner, ""), "o\nann\n");
 }
+
+/// PostgreSQL protects them only in queries.
+#[test]
+fn a_barrier_without_a_condition_protects_the_views_below_it_in_writes() {
+    let mut client = MemoryHost::default().connect();
+    run(
+        &mut client,
+        "create table t (a int primary key, b int); insert into t values (1, 1), (2, 0);
+         create table shown as select 1 as a;
+         create view plain as select * from t where exists (select from shown s where s.a = t.a);
+         create view barrier with (security_barrier) as select * from plain;
+         create view dividing as select * from barrier where 1 / b = 1;
+         create function keeps() returns trigger language plpgsql as 'begin return old; end';
+         create trigger keeps instead of delete on plain for each row execute function keeps()",
+    );
+    assert_eq!(client.query("update dividing set b = 1", ""), "UPDATE 1\n");
+    assert_eq!(client.query("delete from dividing", ""), "DELETE 1\n");
+}
