@@ -200,9 +200,13 @@ def the_first_group_is_revived_by_its_number() -> None:
         session = connect(next(node for node in cluster.nodes if node not in (late, *lost)))
         groups = cluster.groups(lost[0], "tables")
         lose(lost, late)
+        said = ""
         for number, (_, voters) in groups.items():
-            if all(node.name in voters for node in lost):
-                revive(late, number)
+            # A group that was changing its voters is revived together with the last named one.
+            is_revived = f"group {number} goes on" in said
+            if all(node.name in voters for node in lost) and not is_revived:
+                said += revive(late, number)
+        assert f"group {group} goes on" in said, said
         with session, contextlib.suppress(psycopg.OperationalError):
             session.execute("select 1")
             raise AssertionError("a session has outlived the repair")
