@@ -32,6 +32,7 @@ mod table_sample;
 mod target;
 mod target_access;
 mod variables;
+mod view_layers;
 mod view_names;
 mod window_frame;
 mod writes;

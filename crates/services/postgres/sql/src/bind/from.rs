@@ -447,16 +447,13 @@ impl Binder<'_> {
         }
         // Only its own tables of WITH are visible, and no column around it.
         let tables = std::mem::take(&mut self.common_tables);
-        let columns: Vec<Vec<ScopeColumn>> =
-            self.scopes.iter_mut().map(|scope| std::mem::take(&mut scope.columns)).collect();
+        let scopes = self.scopes.iter_mut().map(std::mem::take).collect();
         let calls = std::mem::take(&mut self.calls);
         self.views += 1;
         let bound = inside(self);
         self.views -= 1;
         self.calls = calls;
-        for (scope, columns) in self.scopes.iter_mut().zip(columns) {
-            scope.columns = columns;
-        }
+        self.scopes = scopes;
         self.common_tables = tables;
         bound
     }

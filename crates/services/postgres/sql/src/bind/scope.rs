@@ -7,6 +7,7 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sqlparser::ast::Ident;
 
+use super::view_layers::ViewScope;
 use super::{Binder, Typed};
 use crate::names::folded;
 use crate::outcome::Result;
@@ -35,9 +36,11 @@ pub(crate) struct ScopeColumn {
     pub(crate) is_result: bool,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Scope {
     pub(crate) columns: Vec<ScopeColumn>,
+    /// Set within a view that a statement writes through.
+    pub(super) view: Option<ViewScope>,
 }
 
 /// A table of a WITH.
@@ -79,7 +82,7 @@ impl Scope {
         let column = |(name, data_type): &(String, DataType)| {
             ScopeColumn::new(table, name.clone(), *data_type, (0, 0))
         };
-        Self { columns: columns.iter().map(column).collect() }
+        Self { columns: columns.iter().map(column).collect(), view: None }
     }
 
     /// Positions of the columns with this name.
@@ -104,7 +107,7 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.scopes.push(Scope { columns });
+        self.scopes.push(Scope { columns, view: None });
         let result = inside(self);
         self.scopes.pop();
         result
@@ -121,7 +124,11 @@ impl Binder<'_> {
         for depth in (0..self.scopes.len()).rev() {
             let found = self.scopes[depth].find(table, name);
             match found[..] {
-                [] => {}
+                [] => {
+                    if let Some(computed) = self.computed_view_column(depth, table, name)? {
+                        return Ok(computed);
+                    }
+                }
                 [column] => {
                     self.note_policy_column(names, depth, Some(column));
                     return match self.prefers_variable(&folded)? {

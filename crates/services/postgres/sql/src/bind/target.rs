@@ -15,6 +15,7 @@ use super::place::Place;
 use super::privileges::Reached;
 use super::scope::ScopeColumn;
 use super::target_access::TargetAccess;
+use super::view_layers::{self, ViewLayer, ViewScope};
 use super::writes::column_of;
 use crate::access::PolicyCommand;
 use crate::catalog::{Relation, RelationKind, TriggerEvent};
@@ -37,6 +38,7 @@ pub(super) struct Target {
     inheritance: Option<TableInheritance>,
     /// The columns of the view, if it is one.
     columns: Option<Columns>,
+    outermost_view: Option<Arc<ViewLayer>>,
     /// Which rows the views have, the innermost first.
     conditions: Vec<ViewCondition>,
     /// For each view with `security_barrier`, how many of the conditions it protects.
@@ -45,11 +47,8 @@ pub(super) struct Target {
 }
 
 struct ViewCondition {
-    view: Arc<Relation>,
+    layer: Arc<ViewLayer>,
     condition: Ast,
-    /// What the view calls the table, and its columns.
-    alias: String,
-    columns: Columns,
     /// WITH CHECK OPTION: new rows have to be among them.
     is_checked: bool,
 }
@@ -61,7 +60,7 @@ const SEVERAL: &str =
     "Views that do not select from a single table or view are not automatically updatable.";
 
 /// Names of columns, and their places in the table. Others are computed.
-type Columns = Vec<(String, Option<usize>)>;
+pub(super) type Columns = Vec<(String, Option<usize>)>;
 
 /// The parts of a view that has one table's rows as they are.
 struct Simple {
@@ -85,6 +84,7 @@ impl Target {
             base,
             inheritance: None,
             columns: None,
+            outermost_view: None,
             conditions: Vec::new(),
             barriers: Vec::new(),
             access,
@@ -129,7 +129,7 @@ impl Target {
 }
 
 /// Gives columns of a table the names and the order that a view has for them.
-fn renamed(
+pub(super) fn renamed(
     columns: Vec<ScopeColumn>,
     width: usize,
     names: &Columns,
@@ -270,7 +270,7 @@ fn keeps_rows(node: &Node) -> bool {
 }
 
 /// The columns of a view, by what those of its table are called.
-fn columns(view: &Relation, items: &[SelectItem], known: &Columns) -> Columns {
+fn columns(view: &Relation, outputs: &[Ast], known: &Columns) -> Columns {
     let place = |value: &Ast| {
         let name = match value {
             Ast::Identifier(name) => folded(name),
@@ -279,19 +279,7 @@ fn columns(view: &Relation, items: &[SelectItem], known: &Columns) -> Columns {
         };
         known.iter().find(|(known, _)| *known == name)?.1
     };
-    let mut places = Vec::new();
-    for item in items {
-        match item {
-            SelectItem::UnnamedExpr(value) | SelectItem::ExprWithAlias { expr: value, .. } => {
-                places.push(place(value));
-            }
-            SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
-                places.extend(known.iter().map(|(_, place)| *place));
-            }
-            SelectItem::ExprWithAliases { .. } => places.push(None),
-        }
-    }
-    view.columns.iter().map(|column| column.name.clone()).zip(places).collect()
+    view.columns.iter().map(|column| column.name.clone()).zip(outputs.iter().map(place)).collect()
 }
 
 impl Binder<'_> {
@@ -357,18 +345,20 @@ impl Binder<'_> {
         for ((name, _), alias) in known.iter_mut().zip(view.column_aliases) {
             *name = alias;
         }
-        let shown = target.columns.insert(columns(&relation, &view.items, &known));
-        target.access.views.push((reached, shown.iter().map(|(_, place)| *place).collect()));
+        let outputs = view_layers::outputs(view.items, &known);
+        let shown = target.columns.insert(columns(&relation, &outputs, &known));
+        target.access.views.push((reached.clone(), shown.iter().map(|(_, at)| *at).collect()));
+        let below = target.outermost_view.take();
+        let layer = ViewLayer { view: reached, alias: view.alias, inputs: known, outputs, below };
+        let layer = target.outermost_view.insert(Arc::new(layer)).clone();
         let option = relation.options.iter().find_map(|one| one.strip_prefix(CHECK_OPTION));
         if option == Some("cascaded") {
             target.conditions.iter_mut().for_each(|inner| inner.is_checked = true);
         }
         if let Some(condition) = view.condition {
             target.conditions.push(ViewCondition {
-                view: relation.clone(),
+                layer,
                 condition,
-                alias: view.alias,
-                columns: known,
                 is_checked: option.is_some(),
             });
         }
@@ -437,13 +427,14 @@ impl Binder<'_> {
         one: &ViewCondition,
         columns: Vec<ScopeColumn>,
     ) -> Result<Expr> {
-        let columns = renamed(columns, target.table.columns.len(), &one.columns, &one.alias);
+        let (layer, width) = (one.layer.clone(), target.table.columns.len());
+        self.scopes.push(ViewScope { layer, table_columns: columns, width }.into_scope());
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);
         let tables = std::mem::take(&mut self.common_tables);
-        let condition = self.as_owner_of(&one.view, |binder| {
-            binder.in_scope(columns, |binder| binder.condition(&one.condition, "WHERE"))
-        });
+        let condition =
+            self.as_owner_of(&one.layer.view.relation, |it| it.condition(&one.condition, "WHERE"));
+        self.scopes.pop();
         (self.is_kept, self.common_tables) = (is_kept, tables);
         condition
     }
@@ -464,9 +455,9 @@ impl Binder<'_> {
     /// Rejects an old row that the target's views hide. ON CONFLICT finds rows past the views.
     pub(super) fn visibility_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
         let check = |one: &ViewCondition| {
-            let columns = table_columns(&target.table, &one.alias, false);
+            let columns = table_columns(&target.table, &one.layer.alias, false);
             let condition = self.view_filter(target, one, columns)?;
-            let view = &one.view.name;
+            let view = &one.layer.view.relation.name;
             let message = format!("conflicting row is not visible through view \"{view}\"");
             let violation = Error::new(state::NOT_IN_PREREQUISITE_STATE, message);
             Ok(RowCheck { condition, violation })
@@ -483,9 +474,9 @@ impl Binder<'_> {
                 let what = "Writing through WITH CHECK OPTION to a partitioned table";
                 return Err(Error::unsupported(what).into());
             }
-            let columns = table_columns(table, &one.alias, false);
+            let columns = table_columns(table, &one.layer.alias, false);
             let condition = self.view_condition(target, one, columns)?;
-            writer.views.push((one.view.name.clone(), condition));
+            writer.views.push((one.layer.view.relation.name.clone(), condition));
         }
         Ok(Arc::new(writer))
     }
