@@ -145,7 +145,7 @@ impl Binder<'_> {
             }
         }
         if table.is_none()
-            && let Some(record) = self.whole_row(name)
+            && let Some(record) = self.whole_row(name)?
         {
             let has_table =
                 |scope: &Scope| scope.columns.iter().any(|it| it.table.as_ref() == Some(name));
@@ -177,8 +177,11 @@ impl Binder<'_> {
     }
 
     /// `SELECT t FROM t`: the row as one value.
-    fn whole_row(&mut self, table: &str) -> Option<Typed> {
+    fn whole_row(&mut self, table: &str) -> Result<Option<Typed>> {
         for depth in (0..self.scopes.len()).rev() {
+            if let Some(row) = self.lower_view_row(depth, table)? {
+                return Ok(Some(row));
+            }
             let columns = self.scopes[depth].columns.iter().enumerate();
             let mut of_table: Vec<usize> = columns
                 .filter(|(_, column)| {
@@ -193,7 +196,7 @@ impl Binder<'_> {
             if let [only] = of_table[..]
                 && self.scopes[depth].columns[only].is_result
             {
-                return Some(self.column_at(depth, only));
+                return Ok(Some(self.column_at(depth, only)));
             }
             let named = |&position: &usize| {
                 let column = &self.scopes[depth].columns[position];
@@ -209,15 +212,15 @@ impl Binder<'_> {
                 values.iter().map(|value| Expr::IsNull(Box::new(value.clone()))).collect();
             let record = Expr::Record { fields, values };
             if !is_joined {
-                return Some(Typed::new(record, oid::RECORD));
+                return Ok(Some(Typed::new(record, oid::RECORD)));
             }
             // A join that found no row has NULL here, and no record of them. No row of a table with
             // a primary key has only NULLs.
             let branches = vec![(Expr::And(nothing), Expr::Constant(Datum::Null))];
             let otherwise = Box::new(record);
-            return Some(Typed::new(Expr::Case { branches, otherwise }, oid::RECORD));
+            return Ok(Some(Typed::new(Expr::Case { branches, otherwise }, oid::RECORD)));
         }
-        None
+        Ok(None)
     }
 
     fn missing_column(&self, table: Option<&str>, name: &str) -> Error {

@@ -170,10 +170,7 @@ impl Binder<'_> {
             }
             other => return Err(Error::unsupported(format!("The select item {other}")).into()),
         };
-        if let Ast::CompoundFieldAccess { root, access_chain } = ast
-            && let [AccessExpr::Dot(Ast::Identifier(field))] = &access_chain[..]
-            && field.value == ALL_FIELDS
-        {
+        if let Some(root) = expanded_record(ast) {
             let record = self.expression(root)?;
             return self.fields_as_items(record, items);
         }
@@ -682,4 +679,11 @@ fn type_name(data_type: &ast::DataType) -> String {
         other => return other.to_string().to_lowercase(),
     };
     name.to_owned()
+}
+
+/// The record of a select item that is `(record).*`.
+pub(super) fn expanded_record(item: &Ast) -> Option<&Ast> {
+    let Ast::CompoundFieldAccess { root, access_chain } = item else { return None };
+    let [AccessExpr::Dot(Ast::Identifier(field))] = &access_chain[..] else { return None };
+    (field.value == ALL_FIELDS).then_some(root)
 }

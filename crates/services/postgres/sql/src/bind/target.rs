@@ -15,7 +15,7 @@ use super::place::Place;
 use super::privileges::Reached;
 use super::scope::ScopeColumn;
 use super::target_access::TargetAccess;
-use super::view_layers::{self, ViewLayer, ViewScope};
+use super::view_layers::{ViewLayer, ViewScope};
 use super::writes::column_of;
 use crate::access::PolicyCommand;
 use crate::catalog::{Relation, RelationKind, TriggerEvent};
@@ -345,11 +345,18 @@ impl Binder<'_> {
         for ((name, _), alias) in known.iter_mut().zip(view.column_aliases) {
             *name = alias;
         }
-        let outputs = view_layers::outputs(view.items, &known);
-        let shown = target.columns.insert(columns(&relation, &outputs, &known));
-        target.access.views.push((reached.clone(), shown.iter().map(|(_, at)| *at).collect()));
-        let below = target.outermost_view.take();
-        let layer = ViewLayer { view: reached, alias: view.alias, inputs: known, outputs, below };
+        let source = target.access.views.last().map_or(&target.access.table, |(view, _)| view);
+        let mut layer = ViewLayer {
+            view: relation.clone(),
+            source: source.clone(),
+            alias: view.alias,
+            inputs: known,
+            outputs: Vec::new(),
+            below: target.outermost_view.take(),
+        };
+        layer.outputs = self.as_owner_of(&relation, |it| it.view_outputs(&layer, view.items))?;
+        let shown = target.columns.insert(columns(&relation, &layer.outputs, &layer.inputs));
+        target.access.views.push((reached, shown.iter().map(|(_, place)| *place).collect()));
         let layer = target.outermost_view.insert(Arc::new(layer)).clone();
         let option = relation.options.iter().find_map(|one| one.strip_prefix(CHECK_OPTION));
         if option == Some("cascaded") {
@@ -428,12 +435,13 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
     ) -> Result<Expr> {
         let (layer, width) = (one.layer.clone(), target.table.columns.len());
-        self.scopes.push(ViewScope { layer, table_columns: columns, width }.into_scope());
+        let scope = self.view_scope(ViewScope { layer, table_columns: columns, width });
+        self.scopes.push(scope);
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);
         let tables = std::mem::take(&mut self.common_tables);
         let condition =
-            self.as_owner_of(&one.layer.view.relation, |it| it.condition(&one.condition, "WHERE"));
+            self.as_owner_of(&one.layer.view, |it| it.condition(&one.condition, "WHERE"));
         self.scopes.pop();
         (self.is_kept, self.common_tables) = (is_kept, tables);
         condition
@@ -457,7 +465,7 @@ impl Binder<'_> {
         let check = |one: &ViewCondition| {
             let columns = table_columns(&target.table, &one.layer.alias, false);
             let condition = self.view_filter(target, one, columns)?;
-            let view = &one.layer.view.relation.name;
+            let view = &one.layer.view.name;
             let message = format!("conflicting row is not visible through view \"{view}\"");
             let violation = Error::new(state::NOT_IN_PREREQUISITE_STATE, message);
             Ok(RowCheck { condition, violation })
@@ -476,7 +484,7 @@ impl Binder<'_> {
             }
             let columns = table_columns(table, &one.layer.alias, false);
             let condition = self.view_condition(target, one, columns)?;
-            writer.views.push((one.layer.view.relation.name.clone(), condition));
+            writer.views.push((one.layer.view.name.clone(), condition));
         }
         Ok(Arc::new(writer))
     }

@@ -5,20 +5,27 @@
 
 use std::sync::Arc;
 
+use sql_types::error::Error;
 use sql_types::value::cast::Strictness;
-use sqlparser::ast::{Expr as Ast, Ident, SelectItem};
+use sql_types::value::data_type::oid;
+use sqlparser::ast::{AccessExpr, Expr as Ast, Ident, SelectItem};
 
 use super::privileges::Reached;
 use super::scope::{Scope, ScopeColumn};
+use super::select::expanded_record;
 use super::target::{Columns, renamed};
-use super::{Binder, Typed};
+use super::{Binder, Fields, Typed};
 use crate::access::Privileges;
+use crate::catalog::Relation;
 use crate::outcome::Result;
+use crate::plan::Expr;
 
 /// One of the views between a statement and its table.
 pub(super) struct ViewLayer {
-    pub(super) view: Reached,
-    /// What the view calls the relation below it, and that relation's columns.
+    pub(super) view: Arc<Relation>,
+    /// The table or view that it selects from.
+    pub(super) source: Reached,
+    /// What it calls the source, and the source's columns.
     pub(super) alias: String,
     pub(super) inputs: Columns,
     /// The view's own columns, as expressions over the inputs.
@@ -35,37 +42,76 @@ pub(super) struct ViewScope {
     pub(super) width: usize,
 }
 
-impl ViewScope {
-    pub(super) fn into_scope(self) -> Scope {
-        let ViewLayer { inputs, alias, .. } = &*self.layer;
-        let columns = renamed(self.table_columns.clone(), self.width, inputs, alias);
-        Scope { columns, view: Some(self) }
+impl ViewLayer {
+    /// The view's owner must be allowed to read what the view's expressions name.
+    fn check_input(&self, position: usize) -> std::result::Result<(), Error> {
+        let column = if self.below.is_some() { Some(position) } else { self.inputs[position].1 };
+        self.source.check(Privileges::SELECT, column)
     }
-
-    /// The lower view that has this column, and the column's position in it.
-    fn definition(&self, table: Option<&str>, name: &str) -> Option<(Self, usize)> {
-        if table.is_some_and(|table| table != self.layer.alias) {
-            return None;
-        }
-        let position = self.layer.inputs.iter().position(|(input, _)| input == name)?;
-        Some((Self { layer: self.layer.below.clone()?, ..self.clone() }, position))
-    }
-}
-
-/// A select list with `*` expanded.
-pub(super) fn outputs(items: Vec<SelectItem>, inputs: &Columns) -> Vec<Ast> {
-    let expand = |item| match item {
-        SelectItem::UnnamedExpr(expr)
-        | SelectItem::ExprWithAlias { expr, .. }
-        | SelectItem::ExprWithAliases { expr, .. } => vec![expr],
-        SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
-            inputs.iter().map(|(name, _)| Ast::Identifier(Ident::with_quote('"', name))).collect()
-        }
-    };
-    items.into_iter().flat_map(expand).collect()
 }
 
 impl Binder<'_> {
+    pub(super) fn view_scope(&mut self, view: ViewScope) -> Scope {
+        let layer = &view.layer;
+        let mut columns =
+            renamed(view.table_columns.clone(), view.width, &layer.inputs, &layer.alias);
+        for (position, (name, place)) in layer.inputs.iter().enumerate() {
+            if let Some(place) = place.filter(|place| columns[*place].name == *name)
+                && let Err(denial) = layer.check_input(position)
+            {
+                columns[place].guard = Some(self.add_guard(Some(denial)));
+            }
+        }
+        Scope { columns, view: Some(view) }
+    }
+
+    /// A view's select list with one expression for each column.
+    pub(super) fn view_outputs(
+        &mut self,
+        layer: &ViewLayer,
+        items: Vec<SelectItem>,
+    ) -> Result<Vec<Ast>> {
+        let named = |name: &String| Ast::Identifier(Ident::with_quote('"', name));
+        let (mut outputs, mut expands_record) = (Vec::new(), false);
+        for item in items {
+            let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item
+            else {
+                outputs.extend(layer.inputs.iter().map(|(name, _)| named(name)));
+                continue;
+            };
+            let Some(record) = expanded_record(&expr) else {
+                outputs.push(expr);
+                continue;
+            };
+            expands_record = true;
+            for (field, _) in self.record_fields(layer, record)?.iter() {
+                let access_chain = vec![AccessExpr::Dot(named(field))];
+                outputs
+                    .push(Ast::CompoundFieldAccess { root: record.clone().into(), access_chain });
+            }
+        }
+        if expands_record && outputs.len() != layer.view.columns.len() {
+            let what = "Writing through a view whose composite type has changed";
+            return Err(Error::unsupported(what).hint("Create the view again.").into());
+        }
+        Ok(outputs)
+    }
+
+    fn record_fields(&mut self, layer: &ViewLayer, record: &Ast) -> Result<Fields> {
+        let types = layer.source.relation.live_columns().map(|(_, column)| column.data_type);
+        let inputs: Vec<_> = layer.inputs.iter().map(|(name, _)| name.clone()).zip(types).collect();
+        let columns = Scope::of_columns(Some(&layer.alias), &inputs).columns;
+        let outer = std::mem::replace(&mut self.context.roles.only_describes, true);
+        let fields = self.in_stored_text(|binder| {
+            binder.in_scope(columns, |binder| {
+                let record = binder.expression(record)?;
+                binder.fields_of(&record)
+            })
+        });
+        self.context.roles.only_describes = outer;
+        fields?.ok_or_else(|| Error::unsupported("Writing through a view of this record").into())
+    }
+
     /// Binds a computed or repeated column, if the scope at this depth has one with the name.
     pub(super) fn computed_view_column(
         &mut self,
@@ -73,16 +119,37 @@ impl Binder<'_> {
         table: Option<&str>,
         name: &str,
     ) -> Result<Option<Typed>> {
-        let found = self.scopes[depth].view.as_ref().and_then(|it| it.definition(table, name));
-        let Some((below, position)) = found else { return Ok(None) };
-        let (layer, place) = (below.layer.clone(), self.calls.place);
-        layer.view.check(Privileges::SELECT, Some(position))?;
-        let view = &layer.view.relation;
-        let data_type = view.columns[position].data_type;
+        let Some(ViewScope { layer, .. }) = &self.scopes[depth].view else { return Ok(None) };
+        if table.is_some_and(|table| table != layer.alias) {
+            return Ok(None);
+        }
+        let position = layer.inputs.iter().position(|(input, _)| input == name);
+        position.map_or(Ok(None), |position| self.lower_view_column(depth, position))
+    }
+
+    /// The row of the lower view as one value, if the scope at this depth has such a view.
+    pub(super) fn lower_view_row(&mut self, depth: usize, table: &str) -> Result<Option<Typed>> {
+        let view = self.scopes[depth].view.as_ref().filter(|view| view.layer.alias == table);
+        let Some(layer) = view.map(|view| view.layer.clone()) else { return Ok(None) };
+        let (mut fields, mut values) = (Vec::new(), Vec::new());
+        for (position, (name, _)) in layer.inputs.iter().enumerate() {
+            let Some(value) = self.lower_view_column(depth, position)? else { return Ok(None) };
+            fields.push((name.clone(), value.data_type));
+            values.push(value.expr);
+        }
+        Ok(Some(Typed::new(Expr::Record { fields: fields.into(), values }, oid::RECORD)))
+    }
+
+    fn lower_view_column(&mut self, depth: usize, position: usize) -> Result<Option<Typed>> {
+        let Some(scope) = self.scopes[depth].view.clone() else { return Ok(None) };
+        let Some(lower) = scope.layer.below.clone() else { return Ok(None) };
+        scope.layer.check_input(position)?;
+        let (data_type, place) = (lower.view.columns[position].data_type, self.calls.place);
         self.in_stored_text(|binder| {
             binder.calls.place = place;
-            binder.scopes[depth] = below.into_scope();
-            let value = binder.as_owner_of(view, |it| it.expression(&layer.outputs[position]))?;
+            binder.scopes[depth] = binder.view_scope(ViewScope { layer: lower.clone(), ..scope });
+            let output = &lower.outputs[position];
+            let value = binder.as_owner_of(&lower.view, |it| it.expression(output))?;
             let expr = binder.coerce(value, data_type, Strictness::Explicit)?;
             Ok(Some(Typed { expr, data_type }))
         })

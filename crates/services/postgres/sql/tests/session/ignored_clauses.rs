@@ -179,3 +179,12 @@ fn a_binary_cursor_gives_binary_rows() {
     assert_eq!(columns[0].format, Format::Binary);
     assert_eq!(row.values().collect::<Vec<_>>(), [Some(&[0, 0, 0, 1][..])]);
 }
+
+#[test]
+fn a_view_with_shifted_columns_rejects_writes() {
+    let mut client = client();
+    works(&mut client, "create view flat as select (t).*, b as first, c as second from t");
+    works(&mut client, "update flat set second = '1'");
+    works(&mut client, "alter table t add column d int");
+    fails(&client.query("update flat set second = '1'", ""), "0A000");
+}
