@@ -21,6 +21,7 @@ pub(super) struct Checks {
     /// Of the innermost view; `None` for the current role.
     pub(super) view_owner: Option<Arc<Principal>>,
     guards: Vec<Guard>,
+    conditional_guards: Vec<ConditionalGuard>,
     /// Of the first forbidden column that was used.
     denial: Option<Error>,
     /// The next name in FROM is this target of a write, whose rows have to pass these clauses.
@@ -36,6 +37,13 @@ pub(super) struct Checks {
 struct Guard {
     denial: Option<Error>,
     is_used: bool,
+}
+
+/// Denies a statement that uses both `guard` and one of `others`.
+struct ConditionalGuard {
+    guard: usize,
+    others: Arc<[usize]>,
+    denial: Error,
 }
 
 /// A relation, and the role whose privileges on it count.
@@ -159,6 +167,12 @@ impl Binder<'_> {
         self.checks.guards.len() - 1
     }
 
+    pub(super) fn add_conditional_guard(&mut self, denial: Error, others: Arc<[usize]>) -> usize {
+        let guard = self.add_guard(None);
+        self.checks.conditional_guards.push(ConditionalGuard { guard, others, denial });
+        guard
+    }
+
     pub(super) fn use_guard(&mut self, guard: Option<usize>) {
         let Some(guard) = guard.map(|at| &mut self.checks.guards[at]) else { return };
         guard.is_used = true;
@@ -173,6 +187,12 @@ impl Binder<'_> {
 
     /// Must follow each query and each write.
     pub(super) fn check_used_columns(&self) -> Result<()> {
+        let is_used = |guard: &usize| self.is_guard_used(*guard);
+        for ConditionalGuard { guard, others, denial } in &self.checks.conditional_guards {
+            if is_used(guard) && others.iter().any(is_used) {
+                return Err(denial.clone().into());
+            }
+        }
         self.checks.denial.clone().map_or(Ok(()), |denial| Err(denial.into()))
     }
 

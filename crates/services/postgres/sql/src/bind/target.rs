@@ -435,7 +435,9 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
     ) -> Result<Expr> {
         let (layer, width) = (one.layer.clone(), target.table.columns.len());
-        let scope = self.view_scope(ViewScope { layer, table_columns: columns, width });
+        let target_guards = target.access.guards.as_slice().into();
+        let scope =
+            self.view_scope(ViewScope { layer, table_columns: columns, width, target_guards });
         self.scopes.push(scope);
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);

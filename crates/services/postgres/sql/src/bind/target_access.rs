@@ -26,7 +26,7 @@ pub(super) struct TargetAccess {
     /// The innermost first, each with the places of its columns in the table.
     pub(super) views: Vec<(Reached, Vec<Option<usize>>)>,
     /// One for each column, and a last one for system columns. Empty if reading needs no check.
-    guards: Vec<usize>,
+    pub(super) guards: Vec<usize>,
     /// The statement is bound as if it read no column.
     pub(super) is_blind: bool,
 }

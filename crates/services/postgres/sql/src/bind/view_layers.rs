@@ -40,26 +40,29 @@ pub(super) struct ViewScope {
     pub(super) table_columns: Vec<ScopeColumn>,
     /// How many of them are no system columns.
     pub(super) width: usize,
-}
-
-impl ViewLayer {
-    /// The view's owner must be allowed to read what the view's expressions name.
-    fn check_input(&self, position: usize) -> std::result::Result<(), Error> {
-        let column = if self.below.is_some() { Some(position) } else { self.inputs[position].1 };
-        self.source.check(Privileges::SELECT, column)
-    }
+    /// These show whether the statement reads its target.
+    pub(super) target_guards: Arc<[usize]>,
 }
 
 impl Binder<'_> {
+    /// Guards an input that the view's owner may not read. As in PostgreSQL, that matters only if
+    /// the statement itself reads a column of its target.
+    fn input_guard(&mut self, view: &ViewScope, position: usize) -> Option<usize> {
+        let layer = &view.layer;
+        let column = if layer.below.is_some() { Some(position) } else { layer.inputs[position].1 };
+        let denial = layer.source.check(Privileges::SELECT, column).err()?;
+        Some(self.add_conditional_guard(denial, view.target_guards.clone()))
+    }
+
     pub(super) fn view_scope(&mut self, view: ViewScope) -> Scope {
         let layer = &view.layer;
         let mut columns =
             renamed(view.table_columns.clone(), view.width, &layer.inputs, &layer.alias);
         for (position, (name, place)) in layer.inputs.iter().enumerate() {
             if let Some(place) = place.filter(|place| columns[*place].name == *name)
-                && let Err(denial) = layer.check_input(position)
+                && let Some(guard) = self.input_guard(&view, position)
             {
-                columns[place].guard = Some(self.add_guard(Some(denial)));
+                columns[place].guard = Some(guard);
             }
         }
         Scope { columns, view: Some(view) }
@@ -143,7 +146,8 @@ impl Binder<'_> {
     fn lower_view_column(&mut self, depth: usize, position: usize) -> Result<Option<Typed>> {
         let Some(scope) = self.scopes[depth].view.clone() else { return Ok(None) };
         let Some(lower) = scope.layer.below.clone() else { return Ok(None) };
-        scope.layer.check_input(position)?;
+        let guard = self.input_guard(&scope, position);
+        self.use_guard(guard);
         let (data_type, place) = (lower.view.columns[position].data_type, self.calls.place);
         self.in_stored_text(|binder| {
             binder.calls.place = place;

@@ -42,7 +42,7 @@ create view low as select id, height from flat where to_jsonb(flat) ->> 'h' is d
     with check option;
 insert into low values (4, 9);
 select * from shapes order by id;
--- A view's owner needs SELECT on the columns that its condition reads.
+-- A view's owner needs SELECT on the columns that its condition reads, if the statement reads any.
 create role computed_reader;
 grant create on schema public to computed_reader;
 grant select (id, note), update on priced to computed_reader;
@@ -50,6 +50,7 @@ grant select (id), delete on shapes to computed_reader;
 set role computed_reader;
 create view wide as select id from shapes where width > 1;
 delete from wide returning id;
+delete from wide;
 create view few as select id from priced where units < 9;
 update few set id = id;
 create view probing as select id, note from priced where spare = 10;
