@@ -172,7 +172,8 @@ def there_and_back(load):
     assert "upgrade n3" in refusal or "older version" in refusal, refusal
     replace(load, NEW, cluster.nodes[2:])
     until(lambda: pending_upgrade()["can_finalize"], PATIENCE, "finalizing is not due")
-    new_features_wait_for_finalizing(cluster.nodes[0])
+    if pending_upgrade()["in_force"] < 6:
+        new_features_wait_for_finalizing(cluster.nodes[0])
     before_backup.update(load.counts)
     cluster.run(*command("snapshot", "save", backup))
     # The old release also reads a log that was not closed in order.

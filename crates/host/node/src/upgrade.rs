@@ -139,7 +139,7 @@ impl NodeHandle {
         Ok(Finalized { before, after })
     }
 
-    /// Whether the previous release would apply a quota to the data of other services than etcd.
+    /// Whether a release of level 5 would apply a quota to the data of other services than etcd.
     /// Once there were objects, it left topics out too, which no budget can express.
     pub(crate) fn has_shared_quota(&self) -> bool {
         let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();

@@ -12,7 +12,6 @@ use crate::suites::{Context, Step, deep};
 
 pub(in crate::suites) const DEEP: &[Step] = &[("build", deep::build), ("stages", stages)];
 
-const LAST_RELEASE: &str = "b1fc0fd3";
 /// Twice what it takes.
 const TIMEOUT_SECONDS: &str = "14400";
 /// The folders whose modules the program imports.
@@ -34,7 +33,7 @@ fn program(context: &Context) -> Result<Command, String> {
     program.args(["--net", "--pid", "--mount-proc", "--kill-child"]);
     program.arg(python.get_program()).args(python.get_args());
     program.env("PYTHONPATH", modules.map_err(|error| error.to_string())?);
-    program.arg(upgrade::released(context, LAST_RELEASE)?).arg(context.binary());
+    program.arg(upgrade::released(context, upgrade::LAST_RELEASE)?).arg(context.binary());
     program.arg(context.target.join("ci/rehearsal"));
     Ok(program)
 }

@@ -180,7 +180,7 @@ impl NodeHandle {
             let groups = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
             !groups.is_empty() || !self.shared.member_list.borrow().available.is_empty()
         };
-        // Until an upgrade is finalized, the quota covers all services, as in the previous release.
+        // Below the level of budgets, the quota covers all services.
         let is_old =
             || self.cluster().is_ok_and(|core| core.feature_level() < cluster::BUDGETS_LEVEL);
         quota.set_covers_all(quota.bytes() > 0 && is_old() && self.has_shared_quota());

@@ -22,6 +22,7 @@ use crate::cluster::judges::Judges;
 use crate::cluster::network::Slot;
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
+use crate::faults::rolling_upgrade::LEVEL;
 use crate::feature::Feature;
 use crate::run::Options;
 use crate::swarm::Swarm;
@@ -180,7 +181,7 @@ fn profile(world: &World) -> &ArchiveProfile {
 
 /// The kinds of all groups.
 fn all_kinds(world: &World) -> Vec<Kind> {
-    [vec![cluster::kind(), keyspace::kind()], world.kinds(archive::FEATURE_LEVEL)].concat()
+    [vec![cluster::kind(), keyspace::kind()], world.kinds(LEVEL)].concat()
 }
 
 fn begin_archiver(world: &mut World, slot: Slot) {

@@ -14,6 +14,7 @@ use super::standby_node::{FlakyStore, StandbyNode, split};
 use super::{all_kinds, profile};
 use crate::cluster::witness::{Violation, violation};
 use crate::cluster::world::World;
+use crate::faults::rolling_upgrade::LEVEL;
 use crate::mark::Mark;
 use crate::run::Options;
 use crate::workloads::available::archived_copy::ArchivedCopy;
@@ -59,10 +60,7 @@ pub(super) fn promote_standby(world: &mut World, seed: Seed, options: &Options) 
         member: NodeId(1),
         kinds: &all_kinds(world),
         leaderless: Some(&leaderless),
-        store_limits: StoreLimits {
-            feature_level: archive::FEATURE_LEVEL,
-            ..world.nodes[0].config.store
-        },
+        store_limits: StoreLimits { feature_level: LEVEL, ..world.nodes[0].config.store },
     };
     let mut rng = seed.stream("standby", 0);
     let all = members.iter().map(|&member| StandbySettings { members, member, ..rival });
